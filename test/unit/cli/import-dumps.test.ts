@@ -165,6 +165,12 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     /a b.* keep their double quotes/,
     { dialect: 'mysql' },
   ],
+  [
+    'stray quotes around NULLs of a dump are named',
+    'id,a,b,c\n1,"x,\\N,\\N\n2,y",1,1\n',
+    /further rows/,
+    { dialect: 'mysql' },
+  ],
   ['an empty cell gets no note', 'id,a\n1,', '1 {"id":"1","a":""}'],
   ['NULL in CSV is advised no dialect', 'id,a\n1,NULL', /^cells of "a"[^-]*--null 'NULL'\|1 /],
   ['a float of sqlite3 is not called rounded', '[{"id":1,"a":0.98999999999999999111}]', /^1 /],

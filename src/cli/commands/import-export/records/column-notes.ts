@@ -32,7 +32,8 @@ export class ColumnNotes {
       this.#see(written, row, at)
     if (at === row.cells.length - 1 && written.endsWith('\r')) this.#see('CR', row, at)
     if (!isText || written === '' || written === 'NULL' || written === '\\N') return
-    const bare = reader.hasEscapes ? written.replace(/\\./gs, '_') : written
+    // With one character for each escape, only removed quotes make it longer than the cell.
+    const bare = reader.hasEscapes ? written.replace(/\\[^N.]/g, '_') : written
     if (bare.length === cell.length) this.#weighQuotes(bare, at)
     else if (holdsRows(bare, row, at, reader.delimiter)) this.#see('rows', row, at)
     else if (reader.hasEscapes || /^[^"\t\r\n]+$/.test(cell)) this.#see('lost quotes', row, at)

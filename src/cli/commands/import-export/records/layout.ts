@@ -239,9 +239,11 @@ function foundHeader(readers: readonly RowReader[], { keyField, name }: RecordOp
   )
   if (header) return header
   const reach = ({ row }: Candidate) => row.cells.findLastIndex((cell) => !isBlank(cell))
-  const [widest] = all.sort((a, b) => reach(b) - reach(a) || a.row.line - b.row.line)
-  const seen = widest
-    ? `line ${widest.row.line} has ${namesText(widest.row.cells.map(columnName))}`
+  // A title is short, and a broken row may be longer than the header.
+  const most = Math.max(...all.map(reach))
+  const [likely] = all.filter((one) => 2 * reach(one) >= most).sort((a, b) => a.row.line - b.row.line)
+  const seen = likely
+    ? `line ${likely.row.line} has ${namesText(likely.row.cells.map(columnName))}`
     : 'line 1 has a double quote that is never closed'
   throw new Fault(
     `${name} has no header with the --key-field ${namesText(keyField)}; ${seen}. If it has no header at all, name its columns with --columns NAME,…`,
