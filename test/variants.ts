@@ -8,6 +8,7 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
     'the first of the list dies as soon as it has begun',
     'in memory: one that ends comes back to the others',
     'a first node that lost its disk, started as on its first day',
+    'founders that lost their disks return',
     'two of three that lost their disks and found each other',
   ],
   'cluster/clones': [
@@ -34,11 +35,13 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
   'cluster/member-proxy': ['members that tell the address of another one'],
   'cluster/membership': ['five nodes that start at once'],
   'cluster/memory': ['with a small heap it is full before V8'],
+  'cluster/moving': ['a dead member is removed, and its partitions'],
   'cluster/page': ['a member with two processes is one line', 'seven windows share a stream'],
   'cluster/recovery': ['after a loss the hourly job goes on'],
   'cluster/replacing': ['a machine that lost its disk between two parts'],
   'cluster/rescue': ['hints of a removed founder are restored'],
   'cluster/restart': [
+    'a rolling restart under load: nothing acknowledged',
     'the whole cluster stopped and started',
     'a single node: killed again and again',
     'a node with another secret stays outside',

@@ -147,7 +147,9 @@ test('a client that says no more still gets its answer', async (t) => {
 })
 
 test('a server that closes does not wait for handshakes', async (t) => {
-  const server = await serverWith(t, { bounds: { headTimeoutMs: NEVER_MS, requestTimeoutMs: NEVER_MS } })
+  // Node takes no longer timeout for a head. A server that waits for it exceeds the test's.
+  t.timeout(240_000)
+  const server = await serverWith(t, { bounds: { headTimeoutMs: 300_000, requestTimeoutMs: NEVER_MS } })
   const stuck = [await RawConnection.open(server.port), await RawConnection.open(server.port)]
   stuck[1]!.write((await clientHello()).subarray(0, 100))
   const idle = await secured(server)

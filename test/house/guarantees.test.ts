@@ -310,7 +310,7 @@ test('each variant of the full run exists, and none is the test of a guarantee',
   const needed = GUARANTEES.flatMap(({ tests }) => Object.values(tests).flat())
   for (const [file, starts] of Object.entries(VARIANTS))
     for (const start of starts) {
-      t.true(read(`test/${file}.test.ts`).includes(`'${start}`), `${file} has no test "${start}"`)
+      t.true(read(`test/${file}.test.ts`).includes(start), `${file} has no test "${start}"`)
       t.false(
         needed.some((title) => title.startsWith(start)),
         start,

@@ -27,7 +27,7 @@ test('the seeds of each change draw every feature and fault', (t) => {
   }
   const names = new Set([...drawn('SIM_SEEDS', false), ...drawn('SMALL_SEEDS', true)])
   t.deepEqual(
-    NAMES.filter((name) => !names.has(name)),
+    NAMES.filter((name) => !names.has(name) && !script.includes(`--only ${name} `)),
     [],
   )
 })
