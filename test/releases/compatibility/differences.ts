@@ -18,6 +18,33 @@ export type Difference = {
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.7.0': [
+    ...Object.entries({ ist: 2, CET: 3, EST: 4, CEST: 5, PDT: 6, SST: 7, AET: 8, 'Etc/GMT+1': 9 }).map(
+      ([zone, nth]) => ({
+        file: 'unit/cli/import-flags',
+        title: `import --types t:time --time-zone=${zone} is taken in one way, or refused (${nth})`,
+        corrected:
+          'All abbreviations were refused as ambiguous, also unknown ones and those that 0.6.0 read rightly.',
+      }),
+    ),
+    ...Object.entries({ 'NULL,NA': 32, '""': 33 }).map(([text, nth]) => ({
+      file: 'unit/cli/import-flags',
+      title: `import --null ${text} is taken in one way, or refused (${nth})`,
+      corrected:
+        'A file may write null so. It is refused only if the file shows that another text was meant.',
+    })),
+    ...[
+      'quotes in a text do not hide that --batch has no mark for NULL',
+      'quotes that a dump would keep get a note',
+      'one note advises a type for each column that needs one',
+      'times that are none are reported',
+      'the output of COPY … (HEADER) gives the table, or names the flag for it',
+      'the output of COPY … CSV HEADER gives the table, or names the flag for it',
+    ].map((title) => ({
+      file: 'unit/cli/import-dumps',
+      title,
+      corrected:
+        'Notes left out the column, or advised flags that did not help. All types are now in one line.',
+    })),
     ...['bucket', 'documents', 'atomic'].map((kind) => ({
       file: 'conformance/client-schemas',
       title: `${kind}: normalize replaces other spellings and stale computed fields, and no value with a fallback`,
