@@ -7,7 +7,7 @@
  * Changes are parsed JSON here. Each function returns a Refusal where the change would do something else than it says.
  */
 import { keepsValue } from '../../common/same-value.js'
-import { issueText, jsonText, type Schema } from '../codecs.js'
+import { issuePath, issueText, jsonText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice } from '../schemas/converted-reads.js'
 import { mapGaps } from '../schemas/gaps.js'
 import type { Refusal } from '../schemas/schema-write.js'
@@ -70,7 +70,13 @@ export async function refusalOfOutput(
   const [before, after] = await Promise.all([validated(schema, stored), validated(schema, changed)])
   const ofRead = before.issues ? [] : conversions(stored, before.value)
   // A list that was read from a text is no valid input, so it would make the document unreadable.
-  if (after.issues) return convertedTwice(ofRead, partsOf(withValues({}, change)))
+  if (after.issues) {
+    const faulty = Array.from(after.issues, (issue) => `.${issuePath(issue)}`.replace(/\.\d+(\..*)?$/, ''))
+    const parts = partsOf(withValues({}, change)).filter(({ path }) =>
+      faulty.some((one) => path.startsWith(one)),
+    )
+    return convertedTwice(ofRead, parts)
+  }
   const old = new Set(ofRead.map(fingerprint))
   return convertedTwice(
     ofRead,

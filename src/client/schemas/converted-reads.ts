@@ -3,9 +3,8 @@
  * a write of it would be converted a second time: 5 seconds, read as 5000, would become 5000 seconds.
  */
 
-import { isDate } from '../../common/realms.js'
 import type { Schema } from '../codecs.js'
-import { fieldOf, fingerprint, isFields, isSame } from './trees.js'
+import { fieldOf, fingerprint, isFields } from './trees.js'
 
 /** For each schema. */
 const MAX_KEYS = 1_000
@@ -67,16 +66,17 @@ export function convertedTwice(
   )
 }
 
-/** The parts that differ, except dates, which no write mistakes. Paths have no indexes, since elements move. */
+/** The parts that differ, except dates and other instances, which JSON refuses. Paths have no indexes, since elements move. */
 export function conversions(
   input: unknown,
   output: unknown,
   path = '',
 ): { path: string; input: unknown; output: unknown }[] {
-  if (input === output || input === undefined || output === undefined || isDate(output)) return []
+  if (input === output || input === undefined || output === undefined) return []
   if (Array.isArray(input) && Array.isArray(output))
     return output.flatMap((one, at) => conversions(input[at], one, path))
-  if (!isFields(input) || !isFields(output)) return isSame(input, output) ? [] : [{ path, input, output }]
+  if (Object(output) === output && !isFields(output) && !Array.isArray(output)) return []
+  if (!isFields(input) || !isFields(output)) return [{ path, input, output }]
   return Object.keys(output).flatMap((name) =>
     conversions(fieldOf(input, name), output[name], `${path}.${name}`),
   )

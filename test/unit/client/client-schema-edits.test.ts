@@ -164,6 +164,13 @@ test('conversions finds the leaves that have changed, but no dates or defaults',
   ])
 })
 
+test('conversions does not look into an instance, which may refer to itself', (t) => {
+  class Model {
+    readonly self = this
+  }
+  t.deepEqual(conversions({ a: {} }, { a: new Model() }), [])
+})
+
 test('ConvertedReads keeps the latest thousand keys and about 4 MiB, and knows an output that is still held', (t) => {
   for (const [bytes, kept] of [
     [1, 1_000],

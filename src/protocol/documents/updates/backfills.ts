@@ -11,7 +11,7 @@ import { arrayEdit } from '../../../common/array-edit.js'
 import { RotundaError } from '../../../common/errors.js'
 import { keepsValue } from '../../../common/same-value.js'
 import type { Json } from '../change.js'
-import { memberText, parsed } from '../encoding/json-text.js'
+import { memberText, parsed, surplusOf } from '../encoding/json-text.js'
 import { CELL, type Cell, EMPTY_FIELD, type Field, ORIGIN } from '../fields.js'
 import type { Seen } from './update.js'
 
@@ -49,16 +49,18 @@ export function asBackfilled(
   const [from, to] = [read.map(memberText), made.map(memberText)]
   const elements = parsed(backfill.text) as readonly Json[]
   const forms = formsAmong(elements, read)
-  const [kept, known] = [new Set(to), new Set(forms.values())]
-  const isUnclear =
-    from.some((text) => !kept.has(text) && !forms.has(text)) &&
-    elements.some((one) => !known.has(memberText(one)))
+  const formOf = (text: string) => forms.get(text) ?? text
+  const strangers = new Set(surplusOf(elements.map(memberText), from.map(formOf)))
+  // A removal goes by value, so it would also take a stranger that has become equal to its element.
+  const isUnclear = surplusOf(from, to).some((text) =>
+    forms.has(text) ? strangers.has(formOf(text)) : strangers.size > 0,
+  )
   if (isUnclear && arrayEdit(from, to) === 'removal')
     throw new RotundaError(
       'DOCUMENT_CHANGED',
       'A backfill has changed the array from which this update removes an element: run the update again; nothing was written.',
     )
-  const inNewForm = (text: string) => parsed(forms.get(text) ?? text)
+  const inNewForm = (text: string) => parsed(formOf(text))
   return [from.map(inNewForm), to.map(inNewForm)]
 }
 
