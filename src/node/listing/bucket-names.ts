@@ -28,6 +28,8 @@ interface Question {
   readonly ring: Ring
   readonly done: (outcome: BucketsFound | Failure) => void
   readonly awaited: Set<string>
+  /** Half of its time. From then on a majority is enough, as if the others were down. */
+  readonly patientUntilMs: number
   /** The members that have given a complete answer. */
   readonly complete: Set<string>
   /** By `latin1` of a bucket's name, which sorts like the bytes: each member's first key in it. */
@@ -54,7 +56,16 @@ export class BucketNames implements Service {
     const { ring, self } = membership
     const id = conversations.nextId()
     const awaited = new Set(ring.members)
-    this.#questions.set(id, { request, ring, done, awaited, complete: new Set(), buckets: new Map() })
+    const patientUntilMs = (this.#deps.clock.monotonicMs() + request.deadlineMs) / 2
+    this.#questions.set(id, {
+      request,
+      patientUntilMs,
+      ring,
+      done,
+      awaited,
+      complete: new Set(),
+      buckets: new Map(),
+    })
     const range = { id, from: request.from, to: request.to, limit: request.limit }
     for (const to of ring.members) {
       // A member may just have gone back to an earlier build, which hangs up on messages that it does not know.
@@ -99,10 +110,13 @@ export class BucketNames implements Service {
   }
 
   tick(nowMs: number): void {
-    for (const [id, { request, done }] of this.#questions) {
-      if (nowMs < request.deadlineMs) continue
+    for (const [id, question] of this.#questions) {
+      const { request, done } = question
+      if (nowMs < question.patientUntilMs) continue
+      const outcome = nowMs < request.deadlineMs ? outcomeOf(question, this.#deps.membership) : undefined
+      if (outcome?.status === 'error') continue
       this.#questions.delete(id)
-      done({ status: 'error', code: 'TIMEOUT' })
+      done(outcome ?? { status: 'error', code: 'TIMEOUT' })
     }
   }
 
