@@ -31,6 +31,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} is cut off from a member'
+      - alert: RotundaTooFewMembers
+        expr: max by (job, cluster, namespace, release) (rotunda_members_lacking) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the cluster has fewer members than N, so each key lacks a copy'
       - alert: RotundaClusterSplit
         expr: rotunda_cluster_split == 1
         for: 1m
@@ -54,6 +60,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'the disk of {{ $labels.instance }} does not finish a write'
+      - alert: RotundaDiskSlow
+        expr: max by (job, cluster, namespace, release, instance) (rotunda_storage_slow_seconds) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write'
       - alert: RotundaDiskFull
         expr: increase(rotunda_storage_refused_total{reason="full"}[5m]) > 0
         labels: { severity: page }
@@ -121,7 +133,7 @@ groups:
         annotations:
           summary: 'the atomic keys of {{ $value }} partitions cannot be served'
       - alert: RotundaClockWrong
-        expr: max by (job, cluster, namespace, release, instance) (abs(rotunda_clock_offset_seconds)) > 30 or max by (job, cluster, namespace, release, instance) (rotunda_clock_in_doubt) == 1
+        expr: max by (job, cluster, namespace, release, instance) (abs(rotunda_clock_offset_seconds)) > 30 or max by (job, cluster, namespace, release, instance) (rotunda_clock_in_doubt unless rotunda_clocks_compared < 2) == 1
         for: 2m
         labels: { severity: page }
         annotations:

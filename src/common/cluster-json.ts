@@ -57,7 +57,11 @@ export interface MemberJson {
   readonly status: 'joining' | 'member' | 'leaving' | 'removed'
   /** The name of its successor. Present only if it was replaced. */
   readonly replacedBy?: string
+  /** Present only if its status is `removed` because it has finished leaving. */
+  readonly hasLeft?: boolean
   readonly liveness: 'self' | 'up' | 'suspected' | 'down'
+  /** How this node lost it. Present only if it is not up, and was since this node started. */
+  readonly absence?: Absence
   /** Time since this node last heard from it. Null if it has not since starting. */
   readonly silentSeconds?: number | null
   /** It is rebuilding its rows from the other owners. */
@@ -66,6 +70,24 @@ export interface MemberJson {
   readonly refill?: RefillJson
   /** The lowest and highest versions of its build, as last announced. The lowest storage version is the one its directory may hold. */
   readonly speaks?: { readonly wire: readonly [number, number]; readonly storage: readonly [number, number] }
+}
+
+export const ABSENCES = {
+  stopped: 'it was stopped cleanly',
+  broken: 'its connection broke without notice, as after a crash or kill',
+  silent: 'it fell silent, as a frozen process, a dead machine or a broken network does',
+} as const
+export type Absence = keyof typeof ABSENCES
+
+export const LINK_TROUBLES = {
+  breaks: 'keeps breaking',
+  slow: 'takes over a second for a round trip',
+} as const
+
+export interface PoorLinkJson {
+  /** Of the member at its other end. */
+  readonly id: string
+  readonly trouble: keyof typeof LINK_TROUBLES
 }
 
 /** An estimate of how far a refill has come. */
@@ -187,6 +209,8 @@ export interface ConditionJson {
     readonly state: string
     /** How long an overdue write has been running. */
     readonly stalledSeconds: number
+    /** How long a write takes, or 0 unless the disk is slow. */
+    readonly slowMs?: number | null
     readonly tablesDamaged: number
     /** Since the start: damaged rows, and how often storage was closed and checked after a failed write. */
     readonly rowsDamaged: number
@@ -236,6 +260,7 @@ export interface ConditionJson {
   readonly hotSpot?: HotSpotJson | null
   /** Members that answer this node's probes, but few of its requests. */
   readonly unanswered?: readonly UnansweredJson[] | null
+  readonly poorLinks?: readonly PoorLinkJson[] | null
   /** Members that have restarted in the last hour, as far as this node has seen. */
   readonly restarts?: readonly RestartsJson[] | null
   /** Losses of data that no operator has acknowledged. */
@@ -432,6 +457,8 @@ export interface PlanJson {
 }
 
 export interface PlacementWarning {
+  /** Absent if it can wait. */
+  readonly urgency?: 'now' | 'soon'
   readonly problem: string
   readonly remedy: string
 }

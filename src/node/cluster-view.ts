@@ -17,7 +17,9 @@ type ViewOf<Json> = Json extends null
   ? undefined
   : { readonly [Name in keyof Json]-?: Name extends 'hotSpot' ? HotSpotJson | undefined : ViewOf<Json[Name]> }
 
-export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refill' | 'speaks'>> {
+export interface MemberView
+  extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refill' | 'speaks' | 'hasLeft' | 'absence'>>,
+    Pick<MemberJson, 'hasLeft' | 'absence'> {
   readonly refill?: RefillEstimate | undefined
   readonly replacedBy: string | undefined
   readonly speaks: SupportedVersions
@@ -32,7 +34,8 @@ export interface ClusterView
   readonly reapHistory: GcHistoryJson | undefined
 }
 
-export type Condition = ViewOf<Omit<ConditionJson, 'groups'>> & { readonly groups?: GroupsJson | undefined }
+export type Condition = ViewOf<Omit<ConditionJson, 'groups' | 'placement'>> &
+  Pick<Required<ConditionJson>, 'placement'> & { readonly groups?: GroupsJson | undefined }
 
 export type MoveView = ViewOf<MoveJson>
 

@@ -166,6 +166,9 @@ function healthMeasurements(running: NodeParts, out: Map<Series, number>): void 
   const { hostAheadMs, isInDoubt } = running.ports.clock.report
   out.set('clock_offset_seconds', hostAheadMs / 1_000)
   out.set('clock_in_doubt', isInDoubt ? 1 : 0)
+  out.set('clocks_compared', running.ports.clock.time.heard)
+  out.set('storage_slow_seconds', running.slowDisk.commitMs / 1_000)
+  out.set('members_lacking', running.placementWarnings.membersLacking)
   out.set('lost_partitions', lost)
   out.set('damaged_partitions', damaged)
   out.set('unsynced_loss_partitions', losses.unsynced?.partitions ?? 0)

@@ -41,6 +41,7 @@ export const METRICS = {
   storage_open: '1 while the database is open for writes',
   memory_bytes: 'Memory that this process takes; on Linux without mapped files, which the kernel can drop',
   memory_limit_bytes: "This process's share of the memory of the machine or container",
+  storage_slow_seconds: 'How long a write to the disk takes; 0 unless most recent ones took 250 ms or more',
   wire_version: 'The wire version that all members use together',
   storage_version: 'The storage version that all members use together',
   requests_admitted_total: 'Admission control: client requests accepted',
@@ -77,6 +78,7 @@ export const METRICS = {
     'Sloppy-quorum fallback: requests coordinated here because no owner of the key could be reached',
   requests_hedged_total: 'Requests sent to another replica because one was late (speculative retry)',
   members: 'Members of the ring',
+  members_lacking: 'How many members fewer than N the cluster has, after leaves or removals',
   rebuilding: '1 while this replica fetches lost rows from others and does not count for reads',
   refill_done_ratio: 'Refill: the estimated share that is done; 1 while this replica is complete',
   refill_bytes_per_second: 'Refill: bytes of rows that arrive, as a mean over the last half minute',
@@ -146,6 +148,7 @@ export const METRICS = {
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
   clock_offset_seconds:
     "How far this host's clock is ahead of the cluster's time, the median of the members' clocks",
+  clocks_compared: 'Members whose clocks this node compares, itself among them',
   clock_in_doubt: '1 while this node cannot tell which clock is right',
   atomic_unserved_partitions: 'Partitions whose atomic keys this node cannot serve now',
   last_backup_timestamp_seconds: 'When the last complete backup finished, in Unix time; 0 if there was none',

@@ -15,6 +15,7 @@ import {
   factsOf,
   gone,
   isArrival,
+  removed,
   successorOf,
   weightAndZone,
 } from '../protocol/membership/state.js'
@@ -106,6 +107,7 @@ function memberView(
   const isSelf = id === membership.self
   const nowMs = ports.clock.monotonicMs()
   const heardMs = isSelf ? nowMs : peers.heardMs(id)
+  const absence = peers.absenceOf(id)
   return {
     id,
     name,
@@ -118,7 +120,9 @@ function memberView(
     refill: refillProgress.of(id),
     liveness: isSelf ? 'self' : peers.stateOf(id),
     silentSeconds: heardMs === undefined ? undefined : Math.round((nowMs - heardMs) / 1_000),
+    ...(absence && { absence }),
     status,
+    ...(status === 'removed' && !removed(membership.state).includes(id) && { hasLeft: true }),
     replacedBy:
       successor === undefined ? undefined : (factsOf(membership.state, successor)?.name ?? successor),
     speaks: speaksOf(facts),
@@ -202,9 +206,10 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   return warnings
 }
 
-function expiryOf({ expiryBacklog, membership }: NodeParts): Condition['expiry'] {
+function expiryOf({ expiryBacklog, membership, tombstoneGc }: NodeParts): Condition['expiry'] {
   if (!expiryBacklog.isUsed) return undefined
-  const { keys, bytes, stoppedBy, leftOut, growthBytesPerSecond } = expiryBacklog
+  const { keys, bytes, stoppedBy, growthBytesPerSecond } = expiryBacklog
+  const leftOut = tombstoneGc.counts.expired > 0 ? expiryBacklog.leftOut : []
   const nameOf = (member: string) => factsOf(membership.state, member)?.name ?? member
   return {
     keys,
@@ -244,6 +249,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),
+      slowMs: running.slowDisk.commitMs,
       tablesDamaged: stats.tablesDamaged,
       rowsDamaged: stats.rowsDamaged,
       fences: stats.fences,
@@ -277,6 +283,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       heaviest: one.heaviest ?? undefined,
     })),
     unanswered: running.replicaAnswers.unanswered,
+    poorLinks: running.poorLinks.found,
     restarts: running.restarts.recent,
     losses: running.losses.open,
     unsyncedLoss: running.losses.unsynced,

@@ -20,6 +20,8 @@ export const LOG_EVENTS = {
   'compaction-ended':
     'the database holds no value that was deleted, replaced or expired before the compaction began',
   'compaction-incomplete': 'the compaction has ended, but old values may be left',
+  'condition-began': 'something fails or endangers calls',
+  'condition-ended': 'something that failed or endangered calls is over',
   configuration: 'a setting may be a mistake',
   'dial-failed': 'cannot connect to another node',
   draining: 'told to stop: still serving, so that balancers can turn away first',
@@ -62,10 +64,10 @@ export const LOG_EVENTS = {
   'peer-refused': 'a connection from another node was refused',
   'peer-suspected': 'a member is connected but does not answer',
   'peer-up': 'connected to a member',
-  placement: 'a restart has ignored --zone or --weight, or this zone has too few members for its share',
+  placement: 'a restart has ignored --zone or --weight, or this zone or the cluster has too few members',
   'place-given-up':
     'a place that was still kept for this machine is removed: it joined again as a new member',
-  ready: 'this node serves clients',
+  ready: 'this node has started, and listens for clients',
   reaped: 'tombstone GC, or version-vector pruning, is done for these keys',
   'reaping-stopped': 'tombstone GC waits for other members',
   'rebuild-begun': 'a refill runs: this replica fetches the rows that it lost from other replicas',
@@ -110,6 +112,7 @@ export const LOG_EVENTS = {
   'trees-kept': 'the hash trees for anti-entropy were loaded from disk',
   'trees-ready': 'the hash trees for anti-entropy are complete',
   uncaught: 'an unexpected error: the process ends',
+  'unclean-start': 'the last run ended without a clean stop: by a crash, a kill or a power cut',
   unsafe: 'something here is open to others',
   'unsynced-writes-lost':
     'owners of some partitions went down before they synced: their last writes may be missing',

@@ -43,7 +43,7 @@ const LOG_LINES = 400
 const OPERATOR_MS = 1_500
 /** The number of failed starts after which a node's directory is given up. */
 const PATIENT_STARTS = 6
-const ROUTINE_EVENTS = /exchange|reap|scrub/
+const ROUTINE_EVENTS = /exchange|reap|scrub|condition|unclean/
 const MILESTONE_KEYS = /^(h|s(?!commit|progress|reaped|scrub))/
 
 export class World {

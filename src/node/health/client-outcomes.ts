@@ -33,6 +33,7 @@ export class ClientOutcomes implements Service {
   readonly #shortages = new Map<ShortageJson['of'], Omit<ShortageJson, 'lastSeconds'> & { lastMs: number }>()
   /** Since the start. */
   readonly refusedForRoom = { connections: 0, watches: 0, subscriptions: 0 }
+  failed = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
@@ -43,7 +44,9 @@ export class ClientOutcomes implements Service {
     const counts = this.#counts[kind]
     const outcome = error === undefined ? 0 : CAUSES.indexOf(error) + 1
     counts[outcome]!++
-    if (outcome > 0) this.#lastFailure[kind] = { atMs: this.#clock.monotonicMs(), ok: counts[0]! }
+    if (outcome === 0) return
+    this.failed++
+    this.#lastFailure[kind] = { atMs: this.#clock.monotonicMs(), ok: counts[0]! }
   }
 
   flooded(caller: string, underWay: number): void {

@@ -89,12 +89,19 @@ export class PlacementWarnings implements Service {
     })
   }
 
-  /** A cluster that has never been larger is no surprise. The first member speaks for all. */
+  /** How many members fewer than N the cluster has. One that has never been larger is no surprise, and lacks none. */
+  get membersLacking(): number {
+    const { state, ring } = this.#membership
+    const { hosts, copies, gone } = ring.table
+    const hasShrunk = state.facts.some(({ id, name }) => gone.includes(id) && !isCoreName(name))
+    return hasShrunk ? Math.max(0, copies - hosts.length) : 0
+  }
+
+  /** The first member speaks for all. */
   #shrinking(): PlacementWarning[] {
-    const { state, ring, self } = this.#membership
-    const hasShrunk = state.facts.some(({ id, name }) => ring.table.gone.includes(id) && !isCoreName(name))
-    const warning = hasShrunk && ring.table.hosts[0] === self ? tooFewMembers(ring.table) : undefined
-    return warning === undefined ? [] : [warning]
+    const { ring, self } = this.#membership
+    if (this.membersLacking === 0 || ring.table.hosts[0] !== self) return []
+    return [{ ...tooFewMembers(ring.table)!, urgency: ring.table.hosts.length > 2 ? 'soon' : 'now' }]
   }
 
   #crowding(): PlacementWarning[] {

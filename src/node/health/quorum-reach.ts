@@ -25,6 +25,7 @@ export function partitionsWithoutMajority(
 ): WithoutMajorityJson | undefined {
   const counts = (id: string) => (id === self || peers.isUp(id)) && factsOf(state, id)?.incomplete !== true
   const missing = state.facts.filter(({ id }) => !counts(id))
+  if (ring.moving.size === 0 && ring.members.every(counts)) return undefined
   const isThere = (owner: string) => missing.every(({ id }) => id !== owner)
   const short = ring.owners.filter((owners) => owners.filter(isThere).length < quorum(owners.length))
   if (short.length === 0) return undefined

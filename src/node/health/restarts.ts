@@ -8,6 +8,7 @@
 import type { RestartsJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
+import type { Log } from '../../ports/log.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, type MemberFacts } from '../../protocol/membership/state.js'
 import { decodeRestarts, encodeRestarts, listIn, RECORDS, type Restart, readRecord } from '../records.js'
@@ -16,6 +17,7 @@ import type { OpenReport, StorageGuard } from '../storage/index.js'
 
 interface RestartsDeps {
   readonly clock: Pick<Clock, 'wallMs'>
+  readonly log: Pick<Log, 'warn'>
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
 }
@@ -34,7 +36,8 @@ export class Restarts implements Service {
   /** Adds this start to the node's record. A failed write is not repeated: the peers count too. */
   recordStart({ fresh, clean }: Pick<OpenReport, 'fresh' | 'clean'>): void {
     if (fresh) return
-    const { guard, membership } = this.#deps
+    const { guard, log, membership } = this.#deps
+    if (!clean) log.warn('unclean-start')
     readRecord(guard, RECORDS.restarts, (record) => {
       this.#restarts.set(membership.self, listIn(record, decodeRestarts))
       const value = encodeRestarts(this.#add(membership.self, !clean))

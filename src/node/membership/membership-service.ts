@@ -87,6 +87,7 @@ export class MembershipService implements Service {
   readonly seeds: SeedDialer
   readonly #cores: OwnCores
   #stopped = false
+  #changesLogged = 0
   #isLeaving = false
   #mayBeOldCopy = true
 
@@ -363,7 +364,7 @@ export class MembershipService implements Service {
   }
 
   #adopted(ringChanged: boolean): void {
-    const { membership, log, guard } = this.#deps
+    const { membership, guard } = this.#deps
     this.#connect()
     this.versions.adopted()
     this.#noteSavedLoss()
@@ -375,11 +376,25 @@ export class MembershipService implements Service {
     }
     if (membership.hasLeft) this.#beginLeaving()
     if (membership.ring.members.length > 1) guard.sharedWithOthers()
-    if (ringChanged)
-      log.info('ring-changed', { members: membership.ring.members.length, n: membership.ring.n })
+    if (ringChanged) this.#logRing()
     this.#run((out) => this.#sponsor.adopted(out))
     this.#deps.adopted(ringChanged)
     this.changes.adopted()
+  }
+
+  /** Each cutover changes the ring, but only the beginning and the end of a move are news. */
+  #logRing(): void {
+    const { state, ring } = this.#deps.membership
+    const last = state.changes.at(-1)
+    const isNews = state.changes.length !== this.#changesLogged || ring.moving.size === 0
+    this.#changesLogged = state.changes.length
+    this.#deps.log[isNews ? 'info' : 'debug']('ring-changed', {
+      change: last?.kind,
+      member: last && factsOf(state, last.member)?.name,
+      partitionsMoving: ring.moving.size,
+      members: ring.members.length,
+      n: ring.n,
+    })
   }
 
   /** Once a loss is saved in this node's facts, the guard stops reporting it. A later start then resumes the refill. */

@@ -3,6 +3,7 @@
  * Liveness is this node's own opinion and is never gossiped.
  */
 
+import type { Absence } from '../../common/cluster-json.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
@@ -44,8 +45,8 @@ interface Peer {
 export class Peers {
   readonly late = new LateMembers()
   readonly #connected = new Map<string, Peer>()
-  /** When each disconnected member was last heard. */
-  readonly #goneMs = new Map<string, number>()
+  /** When each disconnected member was last heard, and how it went. */
+  readonly #gone = new Map<string, { readonly heardMs: number; readonly absence: Absence }>()
   /** Computed lazily, because a node that starts in a large cluster connects to its peers one by one. */
   #listed: readonly string[] | undefined
 
@@ -63,7 +64,10 @@ export class Peers {
 
   gone(id: string): void {
     const peer = this.#connected.get(id)
-    if (peer !== undefined && !this.isStranger(id)) this.#goneMs.set(id, peer.lastHeardMs)
+    if (peer !== undefined && !this.isStranger(id)) {
+      const absence = this.isStopping(id) ? 'stopped' : (this.absenceOf(id) ?? 'broken')
+      this.#gone.set(id, { heardMs: peer.lastHeardMs, absence })
+    }
     this.#connected.delete(id)
     this.late.forget(id)
     this.#listed = undefined
@@ -76,7 +80,13 @@ export class Peers {
 
   /** When the peer was last heard, if ever. */
   heardMs(id: string): number | undefined {
-    return this.#connected.get(id)?.lastHeardMs ?? this.#goneMs.get(id)
+    return this.#connected.get(id)?.lastHeardMs ?? this.#gone.get(id)?.heardMs
+  }
+
+  /** Undefined if the peer is up, or has never been. */
+  absenceOf(id: string): Absence | undefined {
+    if (!this.isConnected(id)) return this.#gone.get(id)?.absence
+    return this.isUp(id) ? undefined : 'silent'
   }
 
   /** Notes an answer to a request or probe. True if that ends a suspicion. */

@@ -16,6 +16,9 @@ const EVERY_MS_PER_PEER = 50
 /** Up to this many peers, each answer counts at once. With more, the next tick takes them together. */
 const FEW_PEERS = 32
 
+/** Three times a round trip around the world. */
+const SLOW_MS = 1_000
+
 export interface ClockComparisonDeps {
   readonly clock: ClusterClock
   readonly membership: Pick<Membership, 'self' | 'state'>
@@ -40,6 +43,8 @@ export class ClockComparison implements Service {
   readonly #deps: ClockComparisonDeps
   /** The last one to each connected peer. */
   readonly #questions = new Map<string, Question>()
+  /** By peer: how many round trips in a row were slow. Probes cannot tell, since their answers all look alike. */
+  readonly #slowTrips = new Map<string, number>()
   /** The member of each process. */
   #memberOf = new Map<string, string>()
   /** The members whose builds tell their clocks. */
@@ -69,6 +74,10 @@ export class ClockComparison implements Service {
     return [...this.#questions].some(([peer, { isOpen }]) => isOpen && this.#deps.peers.isUp(peer))
   }
 
+  isSlow(peer: string): boolean {
+    return (this.#slowTrips.get(peer) ?? 0) > 1
+  }
+
   adopted(): void {
     const { state } = this.#deps.membership
     const present = presentMembers(state)
@@ -91,7 +100,8 @@ export class ClockComparison implements Service {
     this.#ask(peer)
   }
 
-  away({ to }: PeerUnavailable): void {
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind === 'lost') this.#slowTrips.delete(to)
     this.#forget(to)
   }
 
@@ -101,8 +111,14 @@ export class ClockComparison implements Service {
     const everyMs = Math.max(EVERY_MS, peers.ids.length * EVERY_MS_PER_PEER)
     for (const peer of peers.ids) {
       const last = this.#questions.get(peer)
-      if (last === undefined || nowMs - last.askedMs >= everyMs) this.#ask(peer)
+      if (last !== undefined && nowMs - last.askedMs < everyMs) continue
+      if (last?.isOpen && peers.isUp(peer)) this.#took(peer, everyMs)
+      this.#ask(peer)
     }
+  }
+
+  #took(peer: string, ms: number): void {
+    this.#slowTrips.set(peer, ms < SLOW_MS ? 0 : (this.#slowTrips.get(peer) ?? 0) + 1)
   }
 
   #update(): void {
@@ -146,6 +162,7 @@ export class ClockComparison implements Service {
     if (question?.id !== answer.id || !question.isOpen) return
     question.isOpen = false
     const nowMs = clock.monotonicMs()
+    this.#took(from, nowMs - question.askedMs)
     const isAhead = answer.basis !== 'unknown' && answer.clusterMs > clusterMs + limits.clockSkewMs
     const isNews = clock.time.isNews(from, answer, nowMs)
     const isMeasured = clock.time.measured(from, this.#memberOf.get(from)!, answer, question.askedMs, nowMs)

@@ -4,8 +4,10 @@ import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { ClientOutcomes } from '../health/client-outcomes.js'
+import { PoorLinks } from '../health/poor-links.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
+import { SlowDisk } from '../health/slow-disk.js'
 import type { HintReplay } from '../hints/hint-replay.js'
 import { SecondCopy } from '../identity/second-copy.js'
 import { LossRegister } from '../losses/loss-register.js'
@@ -27,7 +29,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const { lacksMembership } = base.hooks
   const clientOutcomes = new ClientOutcomes(clock)
   const diskStalls = new DiskStallMonitor(guard, log)
-  const restarts = new Restarts({ clock, membership, guard })
+  const restarts = new Restarts({ clock, log, membership, guard })
   const clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
   const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
   const outrunLostVersions = () =>
@@ -57,6 +59,8 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   return {
     clientOutcomes,
     diskStalls,
+    slowDisk: new SlowDisk(guard),
+    poorLinks: new PoorLinks(peers, clocks),
     restarts,
     clocks,
     atomicAvailability,

@@ -5,6 +5,7 @@
  * A group takes the earlier groups that it needs as arguments, so the compiler refuses a wrong order of creation.
  */
 
+import { ConditionLog } from '../health/condition-log.js'
 import { type Service, Services } from '../service.js'
 import { Trends } from '../trends.js'
 import { wireBackups } from './backups.js'
@@ -14,6 +15,7 @@ import { type Cluster, type Identity, wireIdentity, wireMembership } from './clu
 import { type Gc, wireGc } from './gc.js'
 import { type Health, wireHealth, wireSettling } from './health.js'
 import { type Handoff, type Repair, wireHandoff, wireRepair } from './repair.js'
+import { troublesOf } from './troubles.js'
 import { wireWatches } from './watches.js'
 
 export interface NodeParts
@@ -92,6 +94,8 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.peerMonitor,
     parts.clocks,
     parts.diskStalls,
+    parts.slowDisk,
+    parts.poorLinks,
     parts.scrub,
     parts.tableRepair,
     // Before those that write when the storage reopens, so that no row overtakes its record.
@@ -135,6 +139,11 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.tombstoneGc,
     parts.expiryBacklog,
     parts.settling,
+    new ConditionLog({
+      log: parts.ports.log,
+      troubles: () => troublesOf(parts),
+      failedCalls: () => parts.clientOutcomes.failed,
+    }),
     parts.backups,
     parts.spaceReports,
     parts.compaction,

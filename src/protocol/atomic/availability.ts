@@ -19,6 +19,7 @@ export interface Unserved {
 export function unservedPartitions(ring: Ring, votes: (id: string) => boolean): Unserved {
   const missing = new Set<string>()
   let partitions = 0
+  if (ring.moving.size === 0 && ring.members.every(votes)) return { partitions, missing }
   for (let partition = 0; partition < ring.partitions; partition++) {
     const short = ownerListsOf(ring, partition).filter(
       (list) => list.filter(votes).length < quorum(list.length),

@@ -24,7 +24,7 @@ import type {
   UnansweredJson,
   UnsyncedLossJson,
 } from '../../../common/cluster-json.js'
-import { JOBS, STALL_REASONS, type StallJson } from '../../../common/cluster-json.js'
+import { ABSENCES, JOBS, LINK_TROUBLES, STALL_REASONS, type StallJson } from '../../../common/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import {
@@ -68,6 +68,10 @@ const TABLES = {
 const STORAGE = object({
   state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
   stalledSeconds: described(COUNT, 'How long an overdue write has been in progress.'),
+  slowMs: described(
+    AMOUNT,
+    'How long a write takes; 0 unless the disk is slow. null: its build does not tell.',
+  ),
   tablesDamaged: COUNT,
   tables: TABLES,
   rowsDamaged: described(COUNT, 'Damaged rows found since the node started.'),
@@ -232,7 +236,7 @@ const CONDITION = new NamedSchema(
       'Directories that it has set aside with the writes that it took on a snapshot of a single node.',
     ),
     placement: listOrNull(
-      object({ problem: TEXT, remedy: TEXT }),
+      object({ problem: TEXT, remedy: TEXT }, { urgency: { enum: ['now', 'soon'] } }),
       'Flags that it ignores, and its zone if that has too few members.',
     ),
     storage: STORAGE,
@@ -293,6 +297,10 @@ const CONDITION = new NamedSchema(
       'What it had no room for in the last minute.',
     ),
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
+    poorLinks: listOrNull(
+      object({ id: TEXT, trouble: { enum: Object.keys(LINK_TROUBLES) } }),
+      'Members whose links to it keep breaking, or take over a second for a round trip.',
+    ),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
     unsyncedLoss: {
@@ -438,7 +446,7 @@ const REFILL = described(
 
 const MEMBER_SHOWN = new NamedSchema(
   'Member',
-  object<Exclude<keyof MemberJson, 'replacedBy' | 'refill'>>(
+  object<Exclude<keyof MemberJson, 'replacedBy' | 'refill' | 'hasLeft' | 'absence'>>(
     {
       id: TEXT,
       name: TEXT,
@@ -459,7 +467,15 @@ const MEMBER_SHOWN = new NamedSchema(
         description: 'The lowest and the highest version that its build speaks, as it said last.',
       },
     },
-    { replacedBy: { ...TEXT, description: 'The member that replaced it, if any.' }, refill: REFILL },
+    {
+      replacedBy: { ...TEXT, description: 'The member that replaced it, if any.' },
+      refill: REFILL,
+      hasLeft: described(FLAG, 'Its status is `removed` because it has finished leaving.'),
+      absence: described(
+        { enum: Object.keys(ABSENCES) },
+        'How this node lost it: by a clean stop, a broken connection, or silence.',
+      ),
+    },
   ),
 )
 

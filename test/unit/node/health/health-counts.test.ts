@@ -69,7 +69,12 @@ test('a new session is a restart, with a new incarnation a crash; a reopened sto
     ({ facts: [{ id: 'p', boot, session, incarnation }] }) as unknown as ClusterState
   const membership = { self: 'self', state: stateOf(0, '0', '0') }
   const guard = { write: () => {}, readSystem: () => {} }
-  const restarts = new Restarts({ clock: { wallMs: () => wallMs }, membership, guard })
+  const restarts = new Restarts({
+    clock: { wallMs: () => wallMs },
+    log: { warn: () => {} },
+    membership,
+    guard,
+  })
   for (const facts of [
     [1, 'a', 'x'],
     [1, 'a', 'y'],

@@ -1,0 +1,68 @@
+/** Logs each condition that fails or endangers calls: once when it begins, and once when it ends, with what it cost. */
+import type { Log } from '../../ports/log.js'
+import type { Service } from '../service.js'
+
+const LOOK_MS = 1_000
+/** Starts and joins pass through most conditions. A shorter one is logged only if calls fail meanwhile. */
+const GRACE_MS = 3_000
+
+/** A condition that holds now. It stays the same one while only its `detail` changes. */
+export interface Trouble {
+  readonly condition: string
+  /** The name of the member that it is about. */
+  readonly member: string
+  readonly detail?: string | undefined
+}
+
+interface ConditionLogDeps {
+  readonly log: Pick<Log, 'warn'>
+  troubles(): readonly Trouble[]
+  /** The clients' calls that have failed at this process since its start. */
+  failedCalls(): number
+}
+
+interface Episode extends Trouble {
+  readonly sinceMs: number
+  readonly failedBefore: number
+  isLogged: boolean
+}
+
+export class ConditionLog implements Service {
+  readonly #deps: ConditionLogDeps
+  #episodes = new Map<string, Episode>()
+  #lookedMs = Number.NEGATIVE_INFINITY
+  /** At the last look. A condition may have failed calls before it is seen. */
+  #failed = 0
+
+  constructor(deps: ConditionLogDeps) {
+    this.#deps = deps
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs - this.#lookedMs < LOOK_MS) return
+    const { log, troubles, failedCalls } = this.#deps
+    const [before, failed] = [this.#episodes, failedCalls()]
+    this.#episodes = new Map()
+    for (const trouble of troubles()) {
+      const key = `${trouble.condition} ${trouble.member}`
+      const episode = before.get(key) ?? {
+        ...trouble,
+        sinceMs: nowMs,
+        failedBefore: this.#failed,
+        isLogged: false,
+      }
+      this.#episodes.set(key, episode)
+      if (episode.isLogged || (nowMs - episode.sinceMs < GRACE_MS && failed === episode.failedBefore))
+        continue
+      episode.isLogged = true
+      log.warn('condition-began', { ...trouble })
+    }
+    for (const [key, { condition, member, sinceMs, failedBefore, isLogged }] of before) {
+      if (!isLogged || this.#episodes.has(key)) continue
+      const seconds = Math.round((nowMs - sinceMs) / 1_000)
+      log.warn('condition-ended', { condition, member, seconds, failedCalls: failed - failedBefore })
+    }
+    this.#lookedMs = nowMs
+    this.#failed = failed
+  }
+}

@@ -1,0 +1,68 @@
+import test from 'ava'
+import { ConditionLog, type Trouble } from '../../../../src/node/health/condition-log.js'
+import { PoorLinks } from '../../../../src/node/health/poor-links.js'
+import { SlowDisk } from '../../../../src/node/health/slow-disk.js'
+import type { GuardStats } from '../../../../src/node/storage/index.js'
+
+const FULL = { condition: 'disk-full', member: 'n1' }
+
+/** A letter for each second: the condition holds (`x`), holds while a call fails (`F`), or only a call fails (`f`). */
+function logged(seconds: string): object[] {
+  const lines: object[] = []
+  let [troubles, failed] = [[] as Trouble[], 0]
+  const log = new ConditionLog({
+    log: { warn: (event, fields) => void lines.push({ event, ...fields }) },
+    troubles: () => troubles,
+    failedCalls: () => failed,
+  })
+  for (const [at, letter] of [...seconds].entries()) {
+    troubles = 'xF'.includes(letter) ? [FULL] : []
+    failed += Number('fF'.includes(letter))
+    log.tick(1_000 * at)
+  }
+  return lines
+}
+
+test('ConditionLog logs a condition once, and its end with the calls that failed meanwhile', (t) => {
+  t.deepEqual(logged('f.FxxFxx.f'), [
+    { event: 'condition-began', ...FULL },
+    { event: 'condition-ended', ...FULL, seconds: 6, failedCalls: 2 },
+  ])
+})
+
+test('ConditionLog leaves out a short condition unless a call fails', (t) => {
+  t.deepEqual(
+    ['.xxx.xxx.', '.xxxx.', '.F.'].map((seconds) => logged(seconds).length),
+    [0, 2, 2],
+  )
+})
+
+test('SlowDisk goes by most of the recent commits, and forgets them after an idle minute', (t) => {
+  const guard = { batchMs: 0, stats: { commits: 0 } as GuardStats }
+  const disk = new SlowDisk(guard)
+  const after = (...commitsMs: number[]) => {
+    for (const ms of commitsMs) {
+      guard.batchMs = ms
+      guard.stats.commits++
+      disk.tick(0)
+    }
+    return disk.commitMs
+  }
+  t.deepEqual(
+    [after(900, 900, 900), after(900), after(1, 1, 1), after(1), after(300, 300, 300, 300)],
+    [0, 900, 900, 0, 300],
+  )
+  disk.tick(61_000)
+  t.is(disk.commitMs, 0)
+})
+
+test('PoorLinks counts new connections to one process, and not restarts', (t) => {
+  const links = new PoorLinks({ ids: [] }, { isSlow: () => false })
+  for (const boot of [1, 2, 3, 4]) {
+    links.peerUp('restarts', { boot, clusterId: 'c' })
+    links.peerUp('flaps', { boot: 1, clusterId: 'c' })
+  }
+  t.deepEqual(links.found, [{ id: 'flaps', trouble: 'breaks' }])
+  links.tick(16_000)
+  t.deepEqual(links.found, [])
+})
