@@ -547,7 +547,7 @@ const TABLE: readonly Command[] = [
     operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
     settings: ['stopZones', 'waitToStop', 'majorityOnly', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete, every bucket can meet its own r and w, and queries that work go on working. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
+      'Exit code 0 if every kind of call that works now would go on working through each other member, and every bucket could meet its own r and w. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
       'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
       '--wait gives up at once if waiting cannot help. Nodes of earlier releases can be asked too.',
     ],

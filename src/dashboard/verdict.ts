@@ -4,6 +4,7 @@ import type { ClusterJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { count } from '../diagnostics/amounts.js'
 import type { Finding } from '../diagnostics/finding.js'
+import { impairmentsOf, isMajority } from '../diagnostics/impairments.js'
 import { joinNames } from '../diagnostics/members.js'
 import { blockingDisks } from '../diagnostics/rebalance.js'
 import { failedRequests } from '../diagnostics/requests.js'
@@ -62,10 +63,11 @@ function inWords(number: number): string {
 
 /** The effect on clients. What they get, or would get, comes before the copies that this node can reach. */
 function meaningOf(
-  { n, r, w, members }: ClusterJson,
-  { members: owners, partitions }: RingJson,
+  { n, r, w, members, transfers }: ClusterJson,
+  ring: RingJson,
   survey: Survey | undefined,
 ): string {
+  const { members: owners, partitions } = ring
   if (n === 0) return 'It serves no clients until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)
@@ -89,6 +91,8 @@ function meaningOf(
     (indices) => indices.filter((index) => !refilling.has(owners[index]!.id)).length,
   )
   const least = Math.min(...copies)
+  const risks = survey && least >= r ? risksOf(survey, ring, refilling, transfers > 0) : []
+  if (risks.length > 0) return `Some calls may fail: ${risks.slice(0, NAMED_RISKS).join('; ')}.`
   if (least >= n)
     return n === 1 ? 'There is one copy of each key.' : `Each key has its ${n} copies within reach.`
   if (least >= r) return `Clients are served: each key has at least ${least} of its ${n} copies within reach.`
@@ -96,7 +100,31 @@ function meaningOf(
   if (waiting > 0)
     return `Keys in ${waiting} of ${count(copies.length, 'partition')} have fewer than ${r} complete copies within reach: a read may fail or miss a write until their owners are refilled.`
   const few = copies.filter((number) => number < r).length
-  return `Clients are served by fallbacks (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write until their owners are back.`
+  return `Listings fail, and fallbacks serve single keys (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write, and atomic keys fail, until their owners are back.`
+}
+
+const NAMED_RISKS = 3
+
+/** What leaves some member without a majority of useful owners. The ring does not show those that a move adds. */
+function risksOf(
+  { members }: Survey,
+  ring: RingJson,
+  refilling: ReadonlySet<string>,
+  isMoving: boolean,
+): string[] {
+  for (const coordinator of members.filter(({ report }) => report !== undefined)) {
+    const impaired = members.flatMap((member) =>
+      impairmentsOf(member, coordinator).map((one) => ({ ...one, id: member.id })),
+    )
+    if (impaired.length === 0) continue
+    const counts = ring.members.map(({ id }) => !refilling.has(id) && impaired.every((one) => one.id !== id))
+    const isShort = ring.partitions.some((owners) => !isMajority(owners, (index) => counts[index]!))
+    // Calls go around a member that refuses them, but some wait for one that is only slow.
+    const delays = impaired.some(({ kind }) => kind === 'slow-disk' || kind === 'poor-link')
+    const isUnready = Boolean(coordinator.report?.condition?.reasons.length)
+    if (isShort || isMoving || delays || isUnready) return impaired.map(({ text }) => text)
+  }
+  return []
 }
 
 /** What the members report that rules out good news for clients. */

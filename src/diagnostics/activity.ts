@@ -89,6 +89,8 @@ function keyLabel({ key = '', key64 }: Partial<KeyNameJson>): string {
 
 /** One finding for each caller or key that dominates busy members, and one for the slow members that have none. */
 export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
+  // Requests that wait for a slow disk make their members look busy, however few they are.
+  if (members.some(({ report }) => report?.condition?.storage.slowMs)) return []
   const spots = members.flatMap(
     ({ name, report }) => named.find(({ member }) => member === name) ?? report?.condition?.hotSpot ?? [],
   )

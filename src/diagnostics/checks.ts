@@ -29,6 +29,7 @@ import {
   missingMembers,
   network,
   pendingJoins,
+  poorLinks,
   unableToServe,
   unknown,
 } from './reachability.js'
@@ -42,6 +43,7 @@ import {
   memory,
   openFiles,
   processor,
+  slowDisk,
 } from './resources.js'
 import { restartLoops } from './restarts.js'
 import { deadJoiners, stalledJobs } from './stalls.js'
@@ -60,11 +62,12 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
     clusters,
     away,
     cutOff,
+    poorLinks,
     pendingJoins,
     unknown,
   ],
   restarts: [restartLoops],
-  disks: [freeSpace, disk, compaction, lateScrub],
+  disks: [freeSpace, disk, slowDisk, compaction, lateScrub],
   requests: [failingListings, unansweredRequests, floodingCallers, shortages, hotSpots, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, lostMajority, unmergedWrites, unsyncedWrites],

@@ -47,8 +47,10 @@ const wrongClocks: Check = ({ members }) => {
   })
 }
 
+/** A member that cannot serve has its own finding, and its clock is not the cause. */
 const unknownTime = perHost(
-  ({ name }, { time }) =>
+  ({ name }, { time, reasons }) =>
+    reasons.length === 0 &&
     time?.basis === 'unknown' &&
     time.isInDoubt && {
       urgency: 'now',
@@ -112,8 +114,8 @@ export const addresses: Check = ({ members }) =>
 
 export const placement: Check = ({ members }) =>
   members.flatMap(({ name, report }) =>
-    (report?.condition?.placement ?? []).map((warning) => ({
-      urgency: 'later',
+    (report?.condition?.placement ?? []).map(({ urgency, ...warning }) => ({
+      urgency: urgency ?? 'later',
       members: [name],
       ...warning,
     })),

@@ -34,7 +34,7 @@ export const expiry: Check = ({ members }) => {
   if (stopped !== undefined) return [stoppedFinding(stopped)]
   const behind = backlogs.find(({ keys }) => keys >= BEHIND_KEYS)
   if (behind !== undefined) return [behindFinding(behind)]
-  const partial = backlogs.find(({ leftOut }) => leftOut.length > 0)
+  const partial = backlogs.find(({ leftOut, tombstones }) => leftOut.length > 0 && tombstones > 0)
   return partial === undefined ? [] : [partialFinding(partial)]
 }
 
@@ -86,7 +86,7 @@ function behindFinding(backlog: Backlog): Finding {
 function partialFinding(backlog: Backlog): Finding {
   const { name, leftOut, tombstones } = backlog
   const least = tombstones >= limits.tombstones ? 'at least ' : ''
-  const held = tombstones === 0 ? '' : `: ${name} holds ${least}${count(tombstones, 'key')} without a value`
+  const held = `: ${name} holds ${least}${count(tombstones, 'key')} without a value`
   const [members, them] =
     new Set(leftOut.map((one) => one.name)).size > 1 ? ['members', 'them'] : ['member', 'it']
   const problem = `expired values are removed without ${namesOf(leftOut)}, but their keys wait for ${them}${held}`

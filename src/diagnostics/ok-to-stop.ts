@@ -1,7 +1,6 @@
 /**
- * Tells whether members may stop: without them, every partition must keep a majority of owners that are up and
- * complete, every bucket its own quorums, and every index that works a majority that has built it. Each member is asked
- * now, since gossip still calls one complete that has just come back empty.
+ * Tells whether members may stop: every kind of call that works now must go on working through each other member.
+ * Each member is asked now, since gossip still calls one complete that has just come back empty.
  *
  * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
  */
@@ -9,17 +8,30 @@ import type { ClusterJson, MemberJson, StopVerdictJson } from '../common/cluster
 import { hostName } from '../common/core-names.js'
 import { RotundaError } from '../common/errors.js'
 import { type BucketQuorums, type OwnerLists, Remaining } from './bucket-quorums.js'
+import { type Impairment, impairmentsOf, isMajority } from './impairments.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from './indexes.js'
-import { joinNames } from './members.js'
+import { isUp, joinNames } from './members.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from './survey.js'
 
 export interface StopRequest {
   /** Names or ids. */
   readonly members: readonly string[]
   readonly zones: readonly string[]
-  /** Queries may fail. */
+  /** Listings, queries and atomic keys may fail, and slow disks count. */
   readonly majorityOnly?: boolean
 }
+
+interface Stop {
+  readonly cluster: ClusterJson
+  readonly partitions: OwnerLists
+  readonly buckets: readonly BucketQuorums[]
+  /** "without n1 and n2" */
+  readonly without: string
+  readonly going: readonly SurveyedMember[]
+  readonly staying: readonly SurveyedMember[]
+}
+
+type Refusal = Pick<StopVerdictJson, 'reasons' | 'waitingHelps'> | undefined
 
 const ACCEPT_IT =
   'every partition keeps a majority: change these properties first, or let such requests fail with --majority-only'
@@ -38,64 +50,127 @@ export async function judgeStop(
     return { okToStop: false, members: [], reasons, waitingHelps: true }
   }
   const members = namesOf(request, cluster)
-  const going = new Set(
-    cluster.members.filter(({ name }) => members.includes(hostName(name))).map(({ id }) => id),
-  )
-  const survey = await surveyMembers(own, async (id) => (going.has(id!) ? undefined : ask(id)))
-  const staying = typeof survey === 'string' ? [] : survey.members.filter(({ id }) => !going.has(id))
+  const isGoing = ({ name }: MemberJson) => members.includes(hostName(name))
+  const survey = await surveyMembers(own, ask)
+  const all = typeof survey === 'string' ? [] : survey.members
+  const stop = {
+    cluster,
+    partitions,
+    buckets,
+    without: `without ${joinNames(members)}`,
+    going: all.filter(isGoing),
+    staying: all.filter((member) => !isGoing(member)),
+  }
+  const servesAtomicKeys = all
+    .flatMap(({ report }) => report?.condition?.atomic ?? [])
+    .some(({ unserved, of }) => unserved < of)
+  const accepted: Impairment['kind'][] = request.majorityOnly ? ['slow-disk'] : []
+  if (request.majorityOnly || !servesAtomicKeys) accepted.push('no-vote')
+  const refusal =
+    shortQuorums(stop, []) ??
+    impairedQuorums(stop, accepted) ??
+    unseenClients(stop) ??
+    (request.majorityOnly ? undefined : (hungListings(stop) ?? failingIndexes(stop)))
+  return { okToStop: refusal === undefined, members, reasons: [], waitingHelps: true, ...refusal }
+}
+
+/** Counts the owners that are up, complete, and not among the `impaired`. */
+function shortQuorums(stop: Stop, impaired: readonly (Impairment & { readonly id: string })[]): Refusal {
+  const { cluster, partitions, buckets, without, going, staying } = stop
+  const stays = (id: string) => going.every((member) => member.id !== id)
+  const able = staying.filter(({ id }) => impaired.every((one) => one.id !== id))
   const idsWithout = (problem: typeof whyNotUp) =>
-    new Set(staying.filter((member) => problem(member) === undefined).map(({ id }) => id))
+    new Set(able.filter((member) => problem(member) === undefined).map(({ id }) => id))
   const [up, complete] = [idsWithout(whyNotUp), idsWithout(whyNotComplete)]
   const short = partitions.filter((lists) =>
     lists.some((owners, index) => !isMajority(owners, (id) => (index === 0 ? complete : up).has(id))),
   )
   const causesAmong = (needed: ReadonlySet<string>) =>
     cluster.members
-      .filter(({ id }) => needed.has(id) && !going.has(id) && !complete.has(id))
+      .filter(({ id }) => needed.has(id) && stays(id) && !complete.has(id))
       .map(({ id, name }) => {
         const member = staying.find((one) => one.id === id)
-        return `${name} ${member === undefined ? 'is removed, and its partitions are still being copied' : whyNotComplete(member)}`
+        if (member === undefined) return `${name} is removed, and its partitions are still being copied`
+        return impaired.find((one) => one.id === id)?.text ?? `${name} ${whyNotComplete(member)}`
       })
       .sort()
   if (short.length === 0) {
     const unserved = new Remaining(cluster.members, up, complete).unserved(buckets, partitions)
-    if (unserved.length === 0) {
-      const failing = request.majorityOnly ? [] : await failingIndexes(own, partitions, staying, going, ask)
-      const reasons = failing.map((text) => `without ${joinNames(members)}, queries fail while ${text}`)
-      return { okToStop: reasons.length === 0, members, reasons, waitingHelps: true }
-    }
+    if (unserved.length === 0) return undefined
     const all = new Set(staying.map(({ id }) => id))
     const waitingHelps =
       partitions.some((lists) => lists.length > 1) ||
       new Remaining(cluster.members, all, all).unserved(buckets, partitions).length === 0
-    const lacks = unserved.map((text) => `without ${joinNames(members)}, ${text}`)
     const causes = waitingHelps ? causesAmong(new Set(partitions.flat(2))) : [ACCEPT_IT]
-    return { okToStop: false, members, reasons: [...lacks, ...causes], waitingHelps }
+    return { reasons: [...unserved.map((text) => `${without}, ${text}`), ...causes], waitingHelps }
   }
 
-  const lack = `without ${joinNames(members)}, ${short.length} of ${partitions.length} partitions have no majority of owners that are up and complete`
-  const causes = causesAmong(new Set(short.flat(2)))
+  const lack = `${without}, ${short.length} of ${partitions.length} partitions have no majority of owners that ${impaired.length > 0 ? 'can serve every call' : 'are up and complete'}`
+  const reasons = [lack, ...causesAmong(new Set(short.flat(2)))]
   // The owners of a moving partition will change.
-  const waitingHelps = short.every(
-    (lists) => lists.length > 1 || isMajority(lists[0]!, (id) => !going.has(id)),
-  )
-  if (!waitingHelps)
-    causes.push(
+  const canHaveMajority = (counts: (id: string) => boolean) =>
+    short.every((lists) => lists.length > 1 || isMajority(lists[0]!, counts))
+  const votes = (id: string) => !impaired.some((one) => one.id === id && one.kind === 'no-vote')
+  if (!canHaveMajority(stays))
+    reasons.push(
       cluster.n < 3
         ? `with N = ${cluster.n} a majority needs every owner`
         : 'they own too many copies of the same partitions: stop fewer at a time',
     )
-  return { okToStop: false, members, reasons: [lack, ...causes], waitingHelps }
+  return { reasons, waitingHelps: canHaveMajority((id) => stays(id) && votes(id)) }
 }
 
-/** A sentence for each index whose queries work now, and would not without the members that are `going`. */
-async function failingIndexes(
-  own: View,
-  partitions: OwnerLists,
-  staying: readonly SurveyedMember[],
-  going: ReadonlySet<string>,
-  ask: Ask,
-): Promise<string[]> {
+/**
+ * Counts again as each remaining member sees the others. An impairment that the stopping members have too is ignored,
+ * since no call works thanks to them that it would fail. So nodes whose disks are all full can be restarted.
+ */
+function impairedQuorums(stop: Stop, accepted: readonly Impairment['kind'][]): Refusal {
+  const up = stop.staying.filter((member) => whyNotUp(member) === undefined)
+  for (const coordinator of stop.staying.filter(({ report }) => report !== undefined)) {
+    const ofGoing = stop.going.map((member) => impairmentsOf(member, coordinator).map(({ kind }) => kind))
+    // A poor link carries some calls, and may be down only at this moment.
+    const wasOfUse = (kind: Impairment['kind']) =>
+      ofGoing.some(
+        (kinds) => kinds.includes('poor-link') || !(kinds.includes(kind) || kinds.includes('no-link')),
+      )
+    const impaired = up
+      .flatMap((member) => impairmentsOf(member, coordinator).map((one) => ({ ...one, id: member.id })))
+      .filter(({ kind }) => !accepted.includes(kind) && wasOfUse(kind))
+    const refusal = impaired.length === 0 ? undefined : shortQuorums(stop, impaired)
+    if (refusal !== undefined) return refusal
+  }
+  return undefined
+}
+
+/** A member beyond a network partition cannot be asked, and its clients may depend on those that stop. */
+function unseenClients({ going, staying }: Stop): Refusal {
+  const mayReach = (one: SurveyedMember, other: SurveyedMember) =>
+    one.report === undefined
+      ? one.absence !== 'stopped' && other.absence !== 'stopped' && !isUp(one)
+      : one.report.misses.every(({ id }) => id !== other.id)
+  const reasons = staying
+    .filter((member) => !isUp(member) && member.address !== '')
+    .flatMap((member) => {
+      const needed = going.find((one) => mayReach(one, member))
+      return needed
+        ? `${member.name} cannot be asked, and may serve clients with the help of ${needed.name}`
+        : []
+    })
+  return reasons.length === 0 ? undefined : { reasons, waitingHelps: true }
+}
+
+/** While a member is down, a listing waits for all others. */
+function hungListings({ without, going, staying }: Stop): Refusal {
+  const isHung = ({ report }: SurveyedMember) => Boolean(report?.condition?.storage.stalledSeconds)
+  if (going.every((member) => isHung(member) || !isUp(member))) return undefined
+  const reasons = staying
+    .filter(isHung)
+    .map(({ name }) => `${without}, listings wait for the hung disk of ${name}`)
+  return reasons.length === 0 ? undefined : { reasons, waitingHelps: true }
+}
+
+/** Names each index whose queries work now, and would not after the stop. */
+function failingIndexes({ cluster, partitions, without, going, staying }: Stop): Refusal {
   const worksWith = (members: readonly SurveyedMember[], index: string) => {
     const able = members.filter(
       (member) => whyNotComplete(member) === undefined && !unbuiltAt(member).some(({ id }) => id === index),
@@ -103,17 +178,12 @@ async function failingIndexes(
     const ids = new Set(able.map(({ id }) => id))
     return partitions.every(([owners]) => isMajority(owners!, (id) => ids.has(id)))
   }
-  const failing = buildsByIndex(staying).filter(([build]) => !worksWith(staying, build!.id))
-  if (failing.length === 0 || !own.cluster.features?.includes('indexes')) return []
-  const survey = await surveyMembers(own, async (id) => (going.has(id!) ? ask(id) : undefined))
-  const all = staying.concat(
-    typeof survey === 'string' ? [] : survey.members.filter(({ id }) => going.has(id)),
-  )
-  return failing.filter(([build]) => worksWith(all, build!.id)).map(unbuiltText)
-}
-
-function isMajority(owners: readonly string[], counts: (id: string) => boolean): boolean {
-  return owners.filter(counts).length > owners.length / 2
+  const reasons = buildsByIndex(staying)
+    .filter(([build]) => !worksWith(staying, build!.id) && worksWith([...staying, ...going], build!.id))
+    .map((builds) => `${without}, queries fail while ${unbuiltText(builds)}`)
+  return reasons.length > 0 && cluster.features?.includes('indexes')
+    ? { reasons, waitingHelps: true }
+    : undefined
 }
 
 /** Sorted. The processes of a member stop together. */

@@ -1,6 +1,6 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
-import type { MemberJson } from '../common/cluster-json.js'
+import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
@@ -16,13 +16,17 @@ export const unableToServe: Check = (survey) =>
     if (reasons.length === 0 || storage?.state !== 'open' || storage.stalledSeconds > 0) return []
     const missing = missingMembers(survey)
     const isOfSecrets = missing.length > 0 && missing.every((member) => isRefused(survey, member))
+    const areStopped =
+      missing.length > 0 && missing.every((member) => absenceOf(survey, member) === 'stopped')
     return {
       urgency: 'now',
       members: [name],
       problem: `${name} cannot serve requests: ${reasons.join('; ')}`,
       remedy: isOfSecrets
         ? 'It serves again when the secrets are the same'
-        : 'Check the network between the peer ports (--peer-listen), and start members that do not run',
+        : areStopped
+          ? 'It serves again when the stopped members are back'
+          : 'Check the network between the peer ports (--peer-listen), and start members that do not run',
     }
   })
 
@@ -64,7 +68,9 @@ function isRefused({ members }: Survey, { id }: MemberJson): boolean {
 }
 
 export const network: Check = (survey) => {
-  const missing = missingMembers(survey).filter((member) => !isRefused(survey, member))
+  const missing = missingMembers(survey).filter(
+    (member) => !isRefused(survey, member) && absenceOf(survey, member) !== 'stopped',
+  )
   const [first] = missing
   if (first === undefined || !mayBeSplit(survey)) return []
   const names = missing.map(({ name }) => name)
@@ -96,10 +102,12 @@ export const away: Check = (survey) => {
           remedy:
             'Look at its machine: the process or the machine is frozen, or the network lets nothing through',
         }
+      const absence = absenceOf(survey, member)
+      const problem = `${name} has been unreachable ${since}${absence ? `: ${ABSENCES[absence]}` : ''}`
       if (isSplit && !isCoreName(name))
         return {
           ...found,
-          problem: `${name} has been unreachable ${since}`,
+          problem,
           remedy: 'Does its process run? If not, start it again by the same command, on the same directory',
         }
       if (survey.members.some((other) => other.name === name && isReached(survey, other)))
@@ -108,12 +116,15 @@ export const away: Check = (survey) => {
           problem: `${name} is a member twice, and as one of them it has been unreachable ${since}`,
           remedy: `Are both the same machine, or is the other one gone for good? Only then: rotunda remove ${member.id}`,
         }
-      if (isCoreName(name))
-        return { ...found, problem: `${name} has been unreachable ${since}`, remedy: startedBy(name) }
+      if (isCoreName(name)) return { ...found, problem, remedy: startedBy(name) }
+      const first =
+        absence === 'silent'
+          ? 'See whether its machine is on, its process is frozen, or the network is broken'
+          : 'Start it again by the same command; if it runs, check the network'
       return {
         ...found,
-        problem: `${name} has been unreachable ${since}`,
-        remedy: `Start it again by the same command; if it runs, check the network. Is its machine gone for good? Only then: rotunda replace ${name} NEW, or rotunda remove ${name}`,
+        problem,
+        remedy: `${first}. Is its machine gone for good? Only then: rotunda replace ${name} NEW, or rotunda remove ${name}`,
       }
     })
 }
@@ -139,14 +150,35 @@ export const cutOff: Check = (survey) => {
   for (const { name, report } of survey.members)
     for (const missed of report?.misses ?? []) {
       const other = survey.members.find(({ id }) => id === missed.id)
+      // It has answered this survey, and sees nothing wrong: it was late for a moment.
+      const isOneSided = other?.report?.misses.every((one) => one.name !== name)
       const isNew = (missed.silentSeconds ?? NOTICED_SECONDS) < NOTICED_SECONDS
-      if (other === undefined || isNew || !isReached(survey, other)) continue
+      if (other === undefined || (isNew && isOneSided) || !isReached(survey, other)) continue
       const [one, two] = [name, other.name].sort() as [string, string]
       pairs.set(`${one} ${two}`, {
         urgency: 'now',
         members: [one, two],
-        problem: `${one} and ${two} do not reach each other, and others reach both`,
-        remedy: 'Repair the network between their peer ports (--peer-listen)',
+        problem: `${one} and ${two} ${isNew ? 'have just lost each other' : 'do not reach each other, and others reach both'}`,
+        remedy: isNew
+          ? 'Ask again in a few seconds, when the others have noticed what happened'
+          : 'Repair the network between their peer ports (--peer-listen)',
+      })
+    }
+  return [...pairs.values()]
+}
+
+/** Reports each pair once. */
+export const poorLinks: Check = ({ members }) => {
+  const pairs = new Map<string, Finding>()
+  for (const { name, report } of members)
+    for (const { id, trouble } of report?.condition?.poorLinks ?? []) {
+      const ends = [name, members.find((member) => member.id === id)?.name ?? id].sort()
+      pairs.set(ends.join(), {
+        urgency: 'now',
+        members: ends,
+        problem: `The link between ${joinNames(ends)} ${LINK_TROUBLES[trouble]}`,
+        remedy:
+          'Look at the network between their peer ports, at their load, and in their logs for peer-down',
       })
     }
   return [...pairs.values()]
@@ -227,6 +259,13 @@ function isReached({ members }: Survey, member: MemberJson): boolean {
   return members.some(({ id: other, report }) => {
     return other !== id && report !== undefined && report.misses.every((missed) => missed.id !== id)
   })
+}
+
+/** As the member that heard from it last has seen it go. */
+function absenceOf({ members }: Survey, { id }: MemberJson): Absence | undefined {
+  return members
+    .flatMap(({ report }) => report?.misses.find((one) => one.id === id && one.absence !== undefined) ?? [])
+    .sort((one, other) => one.silentSeconds! - other.silentSeconds!)[0]?.absence
 }
 
 /** Seconds since any member last heard from it. */

@@ -206,6 +206,16 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
   )
 })
 
+export const slowDisk = perHost(
+  ({ name }, { storage: { slowMs } }) =>
+    Boolean(slowMs) && {
+      urgency: 'now',
+      problem: `${name}'s disk is slow: a write takes ${slowMs} ms`,
+      remedy:
+        'Look at the disk and at what else uses it, and with "rotunda top" for a heavy writer. Stop no other member meanwhile',
+    },
+)
+
 const DAY_MS = 24 * 3_600_000
 
 /** Judged by the member's clock, although clients use their own. */

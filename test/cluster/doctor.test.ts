@@ -51,7 +51,7 @@ test('one member is gone; then one has no room, and one a wrong clock', async (t
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n3.kill()
   await says(t, n1, [
-    /^now {4}n3 has been unreachable for \d+ s$/,
+    /^now {4}n3 has been unreachable for \d+ s: .*crash or kill$/,
     /^ {7}Start it again .* rotunda replace n3 NEW/,
   ])
 

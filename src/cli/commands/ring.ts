@@ -147,6 +147,8 @@ function planText(plan: PlanJson, member: string): string {
       `Copies of each key: now ${zoneCopiesText(plan.zones.before)}; then ${zoneCopiesText(plan.zones.after)}.`,
     moves.length > 0 && `\n${moved}`,
     `\n${shares}`,
+    moves.length > 0 &&
+      'BYTES is what is sent. RECEIVES is the disk space that it takes, with keys and after compression.',
     balance(plan),
   ]
   return lines.filter((line) => line !== false).join('\n')

@@ -15,8 +15,10 @@ import {
   withReason,
 } from '../../diagnostics/members.js'
 import { paceText } from '../../diagnostics/pace.js'
+import { away } from '../../diagnostics/reachability.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { refillOf, refillText } from '../../diagnostics/refill.js'
+import { disk, freeSpace, slowDisk } from '../../diagnostics/resources.js'
 import { stalledJobs } from '../../diagnostics/stalls.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
@@ -96,7 +98,7 @@ async function measureMove(
   return arrivals.arrived
 }
 
-/** What only the members themselves know: disks that hold up a change, lost data, wrong clocks and expired values that wait. */
+/** What only the members themselves know: how others went, bad disks, lost data, wrong clocks and expired values that wait. */
 async function warningLines(url: URL, { condition, move, members }: ClusterJson): Promise<string[]> {
   if (condition == null) return []
   const look = await surveyCluster(url, CLOCK_MS)
@@ -105,6 +107,9 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   // The line on the move says it already.
   const stalls = stalledJobs({ ...look, stalls: look.stalls?.filter(({ job }) => job !== 'move') })
   const problems = [
+    ...[away, freeSpace, disk, slowDisk]
+      .flatMap((check) => check(look))
+      .filter(({ urgency }) => urgency === 'now'),
     ...stalls,
     ...lostData(look),
     ...lostMajority(look),
@@ -216,6 +221,7 @@ function upgradeBlockers({ members, versions }: ClusterJson): string[] {
 
 /** A member is joining or leaving if any of its processes is. */
 function statusOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
+  if (cores[0].hasLeft) return 'left'
   return (cores.find(({ status }) => status !== 'member') ?? cores[0]).status
 }
 

@@ -219,6 +219,7 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
       'NAME         PARTITIONS NOW  TARGET NOW  THEN  TARGET THEN  RECEIVES  ROOM',
       'longer-name              64          64    42         42.7  0 B       9.00 GB',
       'n3                        0           0    43         42.7  unknown   unknown',
+      'BYTES is what is sent. RECEIVES is the disk space that it takes, with keys and after compression.',
       '',
       'The fullest member holds 1.000 of its target now, 1.008 then.',
       '',

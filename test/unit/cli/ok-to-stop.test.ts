@@ -18,7 +18,8 @@ interface Told {
 }
 
 const FIVE: OwnerLists = [[['a', 'b', 'c']], [['b', 'c', 'd']], [['c', 'd', 'e']]]
-const SETTLED = { reasons: [], unsettled: [], storage: { tablesDamaged: 0 } }
+const STORAGE = { state: 'open', tablesDamaged: 0, freeBytes: null }
+const SETTLED = { reasons: [], unsettled: [], storage: STORAGE }
 
 function judge(
   names: readonly string[],
@@ -95,6 +96,31 @@ for (const [what, [told, reason]] of Object.entries(UNCOUNTED))
       waitingHelps: true,
     })
   })
+
+const FULL = { condition: { storage: { ...STORAGE, isFull: true } } }
+const IMPAIRED: Record<string, NonNullable<Told['own']>> = {
+  'the disk of b is full': { b: FULL },
+  'the disk of b takes 900 ms for a write': { b: { condition: { storage: { ...STORAGE, slowMs: 900 } } } },
+  'the link from e to b keeps breaking': {
+    e: { condition: { poorLinks: [{ id: 'b', trouble: 'breaks' }] } },
+  },
+  'b runs with durability os, and never votes on atomic keys': {
+    b: { condition: { atomic: { unserved: 0, of: 3, blockers: [{ name: 'b', reason: 'os' }] } } },
+  },
+}
+
+for (const [reason, own] of Object.entries(IMPAIRED))
+  test(`only b may stop if ${reason}`, async (t) => {
+    t.deepEqual((await judge(['a'], { own })).reasons, [
+      'without a, 1 of 3 partitions have no majority of owners that can serve every call',
+      reason,
+    ])
+    t.true((await judge(['b'], { own })).okToStop)
+  })
+
+test('a member may stop if all disks are full', async (t) => {
+  t.true((await judge(['a'], { own: { a: FULL, b: FULL, c: FULL, d: FULL, e: FULL } })).okToStop)
+})
 
 /** Each partition is on the first two members of each zone. */
 function inSites(sites: readonly string[], properties: BucketQuorums['properties'], copies = 2): Told {

@@ -25,11 +25,14 @@ export const showOkToStop = defineRoute({
   needs: 'status',
   summary: 'May these members stop now?',
   description:
-    'They may if every partition keeps a majority of owners that are up and complete, every bucket can meet its own `r` and `w`, and queries that work go on working. It reserves nothing: two callers may both be told yes.',
+    'They may if every kind of call that works now would go on working through each other member, and every bucket could meet its own `r` and `w`. It reserves nothing: two callers may both be told yes.',
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
-    majorityOnly: word('Ignore the quorums of buckets, and indexes.', ['true', 'false']),
+    majorityOnly: word('Ignore the quorums of buckets, indexes, slow disks and durability `os`.', [
+      'true',
+      'false',
+    ]),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(VERDICT) } },
