@@ -1,0 +1,10 @@
+/** The tools' verdicts against the truth, in a few simulated states. `npm run verdicts` draws fresh ones. */
+import test from 'ava'
+import { sized } from '../../full-run.js'
+import { judge } from '../../verdicts/judge.js'
+
+for (let seed = 1; seed <= sized(12, 100); seed++)
+  test.serial(`ok-to-stop, the doctor and the dashboard are right about state ${seed}`, async (t) => {
+    const { story, errors } = await judge(seed)
+    t.deepEqual(errors, [], story.join('; '))
+  })

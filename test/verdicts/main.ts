@@ -1,0 +1,48 @@
+/**
+ * Tests the tools' verdicts against the truth, and prints each state in which one is wrong.
+ *
+ *   npm run verdicts -- --states 2000     fresh states; --from N names the first seed
+ *   npm run verdicts -- SEED…             these states again
+ */
+
+import { spawnSync } from 'node:child_process'
+import { parseArgs } from 'node:util'
+import { YOUNG } from '../sim/pool.js'
+import { judge } from './judge.js'
+
+if (!process.execArgv.includes(YOUNG[0]!))
+  process.exit(
+    spawnSync(process.execPath, [...YOUNG, ...process.argv.slice(1)], { stdio: 'inherit' }).status ?? 2,
+  )
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { states: { type: 'string', default: '200' }, from: { type: 'string' } },
+})
+const from = Number(values.from ?? Date.now())
+const seeds =
+  positionals.length > 0
+    ? positionals.map(Number)
+    : Array.from({ length: Number(values.states) }, (_, at) => from + at)
+if (seeds.length === 0 || seeds.some(Number.isNaN)) throw new Error('seeds, --states and --from are numbers')
+
+const counts = new Map<string, number>()
+let wrong = 0
+for (const [at, seed] of seeds.entries()) {
+  if (at % 100 === 0 && at > 0) console.error(`${at} states so far`)
+  const { story, tested, errors } = await judge(seed).catch((error: Error) => ({
+    story: [],
+    tested: [],
+    errors: [error.stack],
+  }))
+  for (const claim of tested) counts.set(claim, (counts.get(claim) ?? 0) + 1)
+  if (errors.length === 0) continue
+  wrong++
+  console.log([`seed ${seed}: ${story.join('; ')}`, ...errors].join('\n  '))
+}
+const claims = [...counts].map(([claim, count]) => `${count} "${claim}"`).join(', ')
+const seconds = Math.round(process.cpuUsage().user / 1e6)
+console.log(
+  `${seeds.length} states from seed ${seeds[0]} (${claims}), ${wrong} wrong, in ${seconds} s of processor time`,
+)
+process.exitCode = wrong === 0 ? 0 : 1
