@@ -380,6 +380,8 @@ export interface FloodJson {
   /** Since the flood began: its refused requests, and the most that it had under way. */
   readonly refused: number
   readonly underWay: number
+  /** At each refusal, no other caller had a request under way. */
+  readonly isAlone?: boolean
   readonly lastRefusedSeconds: number
 }
 

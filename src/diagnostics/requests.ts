@@ -104,20 +104,30 @@ export const floodingCallers: Check = ({ members }) => {
       (report?.condition?.floods ?? []).map((one) => ({ ...one, at: hostName(name) })),
     )
     .sort((one, other) => other.refused - one.refused)
-  return [...new Set(floods.map(({ caller }) => caller))].map((caller) => {
+  return [...new Set(floods.map(({ caller }) => caller))].flatMap((caller): Finding | [] => {
     const own = floods.filter((one) => one.caller === caller)
     const names = [...new Set(own.map(({ at }) => at))].sort()
     const refused = own.reduce((total, one) => total + one.refused, 0)
     const underWay = Math.max(...own.map((one) => one.underWay))
     const lastSeconds = Math.min(...own.map((one) => one.lastRefusedSeconds))
     const isOver = lastSeconds >= OVER_SECONDS
+    const figures = `up to ${underWay} requests at a time, ${refused} refused`
+    const isAlone = own.every((one) => one.isAlone)
+    if (isAlone && isOver) return []
+    if (isAlone)
+      return {
+        urgency: 'later',
+        members: names,
+        problem: `${caller} sends more than ${joinNames(names)} can take, and holds up no other caller: ${figures}`,
+        remedy: 'The client library slows down and repeats them. If its calls fail, make fewer at a time',
+      }
     const verb = isOver
       ? `flooded ${joinNames(names)} until ${duration(lastSeconds)} ago`
       : `floods ${joinNames(names)}`
     return {
       urgency: isOver ? 'later' : 'now',
       members: names,
-      problem: `${caller} ${verb}: up to ${underWay} requests at a time, ${refused} refused`,
+      problem: `${caller} ${verb}: ${figures}`,
       remedy:
         'It is refused first. Make it send fewer requests at a time, or add a node: docs/load.md#overload',
     }

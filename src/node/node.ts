@@ -8,6 +8,7 @@ import { keyHash, splitRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.js'
+import { bucketProperties } from '../protocol/buckets/buckets.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import { placesByGroup, rowKeyIn } from '../protocol/groups/layout.js'
 import type { IndexDefinition } from '../protocol/indexes/definitions.js'
@@ -255,8 +256,8 @@ export class RotundaNode implements Database {
     this.#running?.parts.clientOutcomes.crowded(of, isRefused, heaviest)
   }
 
-  flooded(caller: string, underWay: number): void {
-    this.#running?.parts.clientOutcomes.flooded(caller, underWay)
+  flooded(caller: string, underWay: number, isAlone: boolean): void {
+    this.#running?.parts.clientOutcomes.flooded(caller, underWay, isAlone)
   }
 
   retryAfterSeconds(): number {
@@ -485,8 +486,9 @@ export class RotundaNode implements Database {
     else running.parts.backups.record(request, done)
   }
 
+  /** With those that a failing disk has kept this node from saving. They are in effect at the other members. */
   savedBuckets(): readonly SavedBucket[] | undefined {
-    return this.#running && savedBuckets(this.#running.parts.membership.buckets)
+    return this.#running && savedBuckets(bucketProperties(this.#running.parts.membership.latest.buckets))
   }
 
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void {

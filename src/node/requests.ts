@@ -258,8 +258,8 @@ export interface DataRequests {
    * other work. The limit is multiplied by `headroom`.
    */
   admits(inProgress: number, headroom: number): boolean
-  /** Notes that a caller with many requests under way was refused. */
-  flooded(caller: string, underWay: number): void
+  /** Notes that a caller with many requests under way was refused. `isAlone`: no other caller has any. */
+  flooded(caller: string, underWay: number, isAlone: boolean): void
   /** Notes that a connection or watch was refused for lack of room, or else closed for another. */
   crowded(of: ShortageJson['of'], isRefused: boolean, heaviest?: ShortageJson['heaviest']): void
   /** The Retry-After for a refused client. It varies, so that clients do not return together. */

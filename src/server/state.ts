@@ -252,7 +252,7 @@ export class ServerState {
     const flooder = this.#shares.flooder(id, subject)
     if (flooder === undefined) return undefined
     flooder.name ??= this.#nameOf(caller, flooder)
-    database.flooded(flooder.name, flooder.underWay)
+    database.flooded(flooder.name, flooder.underWay, flooder.underWay === this.inFlight)
     return undefined
   }
 

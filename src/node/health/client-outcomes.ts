@@ -28,7 +28,10 @@ export class ClientOutcomes implements Service {
   /** Earlier counts, oldest first. The first one is where the window begins. */
   readonly #samples: { readonly atMs: number; readonly read: number[]; readonly write: number[] }[] = []
   /** By caller. An entry ends `limits.clientOutcomesMs` after its last refusal. */
-  readonly #floods = new Map<string, { refused: number; underWay: number; lastMs: number }>()
+  readonly #floods = new Map<
+    string,
+    { refused: number; underWay: number; isAlone: boolean; lastMs: number }
+  >()
   /** An entry ends in the same way. */
   readonly #shortages = new Map<ShortageJson['of'], Omit<ShortageJson, 'lastSeconds'> & { lastMs: number }>()
   /** Since the start. */
@@ -49,9 +52,9 @@ export class ClientOutcomes implements Service {
     this.#lastFailure[kind] = { atMs: this.#clock.monotonicMs(), ok: counts[0]! }
   }
 
-  flooded(caller: string, underWay: number): void {
+  flooded(caller: string, underWay: number, isAlone = false): void {
     const floods = this.#floods
-    const flood = floods.get(caller) ?? { refused: 0, underWay, lastMs: 0 }
+    const flood = floods.get(caller) ?? { refused: 0, underWay, isAlone, lastMs: 0 }
     if (flood.refused++ === 0) {
       // The caller that was refused longest ago makes room. One that floods now is refused all the time.
       if (floods.size >= limits.floodsNamed)
@@ -59,6 +62,7 @@ export class ClientOutcomes implements Service {
       floods.set(caller, flood)
     }
     flood.underWay = Math.max(flood.underWay, underWay)
+    flood.isAlone &&= isAlone
     flood.lastMs = this.#clock.monotonicMs()
   }
 
@@ -92,12 +96,11 @@ export class ClientOutcomes implements Service {
     )
   }
 
-  get floods(): readonly FloodJson[] {
+  get floods(): readonly Required<FloodJson>[] {
     const nowMs = this.#clock.monotonicMs()
-    return [...this.#floods].map(([caller, { refused, underWay, lastMs }]) => ({
+    return [...this.#floods].map(([caller, { lastMs, ...flood }]) => ({
       caller,
-      refused,
-      underWay,
+      ...flood,
       lastRefusedSeconds: Math.round((nowMs - lastMs) / 1_000),
     }))
   }

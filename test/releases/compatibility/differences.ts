@@ -51,5 +51,15 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       corrected:
         'A computed field whose stored value the schema reads looks like a fallback, and the guess destroyed originals.',
     })),
+    {
+      file: 'unit/cli/cli',
+      title: 'a plan in words, and the request that it is; changes of the cluster',
+      corrected: 'The plan showed two sizes for one move. A further line says how they differ.',
+    },
+    {
+      file: 'cluster/doctor',
+      title: 'one member is gone; then one has no room, and one a wrong clock',
+      corrected: 'A stop, a kill and a freeze all read alike. The sentence now goes on to say which it was.',
+    },
   ],
 }

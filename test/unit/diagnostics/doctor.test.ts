@@ -249,6 +249,13 @@ test('a caller that floods is named once, with its members', (t) => {
   ])
 })
 
+test('a refused caller that is alone is no flood', (t) => {
+  const flood = { caller: 'token job', refused: 90, underWay: 900, isAlone: true }
+  const after = (lastRefusedSeconds: number) =>
+    urgencies(survey(well('n1', { floods: [{ ...flood, lastRefusedSeconds }] })))
+  t.deepEqual([after(0), after(10)], [['later n1'], []])
+})
+
 test('a member that answers only probes is urgent, unless the asked node passes nothing on', (t) => {
   const unanswered = [{ id: 'id-n3', requests: 10, unanswered: 9 }]
   t.deepEqual(

@@ -280,7 +280,7 @@ const CONDITION = new NamedSchema(
       oneOf: [{ type: 'null' }, HOT_SPOT],
     },
     floods: listOrNull(
-      object({ caller: TEXT, refused: COUNT, underWay: COUNT, lastRefusedSeconds: COUNT }),
+      object({ caller: TEXT, refused: COUNT, underWay: COUNT, lastRefusedSeconds: COUNT }, { isAlone: FLAG }),
       'Callers that were refused here in the last minute while they had the most requests under way.',
     ),
     shortages: listOrNull(
