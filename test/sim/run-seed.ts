@@ -11,7 +11,7 @@ Buffer.poolSize = 64 * 1024
 export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepTranscript = false): Verdict {
   const config = configure(seed, overrides)
   const lift = ban()
-  // An update that finds no trace of its document goes by how long tombstones stay (documents/stale-reads.ts).
+  // An update that finds no trace of its document goes by how long tombstones stay (documents/updates/stale-reads.ts).
   const gcAfterMs = config.gcEveryMs > 0 ? config.gcAfterMs : limits.gcAfterMs
   const restore = imposeLimits({ ...config.limits, gcAfterMs })
   try {

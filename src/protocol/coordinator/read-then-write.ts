@@ -38,9 +38,9 @@ export interface FirstRead {
   readonly zone?: string | undefined
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
-  /** All members read what a tombstone carries for a document (documents/tombstone.ts). */
+  /** All members read what a tombstone carries for a document (documents/deletes/tombstone.ts). */
   readonly keepsRemains?: boolean
-  /** All members keep the record of a delete in a document (documents/deletes.ts). */
+  /** All members keep the record of a delete in a document (documents/deletes/deletes.ts). */
   readonly deleteWins?: boolean
   /** As in `ReadRequest`. */
   readonly skipped?: readonly string[]
