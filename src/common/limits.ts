@@ -284,7 +284,7 @@ export const limits = {
   /** Requests of one connection that wait for the answer to one before them. */
   pipelinedRequests: 100,
   /**
-   * Client connections per node; fewer under a low open-file limit (diagnostics/file-budget.ts) or with little memory.
+   * Client connections per node; fewer under a low open-file limit (diagnostics/load/file-budget.ts) or with little memory.
    * Each may hold a 64 KiB request head.
    */
   clientConnections: 10_000,

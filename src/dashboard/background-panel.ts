@@ -1,6 +1,6 @@
 /** The state of background work: hints, rebalancing, anti-entropy, tombstones, expired values, backups and free space. */
 import { bytesText, duration } from '../diagnostics/amounts.js'
-import { lastBackupIn } from '../diagnostics/backups.js'
+import { lastBackupIn } from '../diagnostics/storage/backups.js'
 import type { Report, Survey } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { html } from './dom.js'

@@ -6,8 +6,8 @@
 import type { ClusterJson, PlanJson, ShareJson } from '../common/cluster-json.js'
 import { zoneCopiesText } from '../common/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
+import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
 import { button, type Child, columnHead, html } from './dom.js'
 

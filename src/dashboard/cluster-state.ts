@@ -3,7 +3,7 @@
 import type { ClusterEventJson, ClusterJson, RingJson } from '../common/cluster-json.js'
 import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
 import type { Finding } from '../diagnostics/finding.js'
-import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/rebalance.js'
+import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/jobs/rebalance.js'
 import { aged, type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
 import { ApiError, NoStreamError } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'

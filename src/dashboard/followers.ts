@@ -7,7 +7,7 @@
  */
 import { RotundaError } from '../client/errors.js'
 import type { IndexJson } from '../common/cluster-json.js'
-import { type Explained, lettered } from '../diagnostics/replicas.js'
+import { type Explained, lettered } from '../diagnostics/storage/replicas.js'
 import {
   type Bucket,
   callNode,

@@ -2,8 +2,8 @@
 
 import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
+import { refillOf } from '../diagnostics/jobs/refill.js'
 import { isUp, processesByHost } from '../diagnostics/members.js'
-import { refillOf } from '../diagnostics/refill.js'
 
 /** Its `refill` is that of all its processes together. */
 export interface Host extends MemberJson {

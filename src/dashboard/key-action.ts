@@ -3,7 +3,7 @@
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
  */
 import { isJson, withoutSpaces } from '../common/json-scan.js'
-import { timeText } from '../diagnostics/replicas.js'
+import { timeText } from '../diagnostics/storage/replicas.js'
 import { button, type Child, html } from './dom.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
 import { readable, reindented, textIn } from './value-text.js'

@@ -2,7 +2,7 @@
 
 import type { IndexJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { fieldLabel, indexStateText } from '../diagnostics/indexes.js'
+import { fieldLabel, indexStateText } from '../diagnostics/storage/indexes.js'
 import { button, html } from './dom.js'
 import { type Bucket, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
 import { textIn } from './value-text.js'

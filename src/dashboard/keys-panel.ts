@@ -10,7 +10,7 @@ import {
   timeText as utcText,
   verdict,
   versionText,
-} from '../diagnostics/replicas.js'
+} from '../diagnostics/storage/replicas.js'
 import { button, type Child, columnHead, html, timeText } from './dom.js'
 import { KeyFollower, ListFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'

@@ -1,7 +1,7 @@
 /** Reads, watches and writes keys with their content type, encoding and meta. */
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/transport/target.js'
-import type { Explained } from '../diagnostics/replicas.js'
+import type { Explained } from '../diagnostics/storage/replicas.js'
 import { ask, askText, NoAnswerError, token } from './api.js'
 
 export interface Version {

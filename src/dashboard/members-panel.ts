@@ -2,8 +2,8 @@
 
 import type { MemberJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
+import { refillText } from '../diagnostics/jobs/refill.js'
 import { copiesByZone, currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
-import { refillText } from '../diagnostics/refill.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, columnHead, html } from './dom.js'

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterJson } from '../common/cluster-json.js'
-import { barText, blockingDisks, shareMoved } from '../diagnostics/rebalance.js'
+import { barText, blockingDisks, shareMoved } from '../diagnostics/jobs/rebalance.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
 

@@ -2,7 +2,7 @@
 
 import type { UsageJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { bucketLabel, indexLabel, sizeText, usageNotes } from '../diagnostics/usage.js'
+import { bucketLabel, indexLabel, sizeText, usageNotes } from '../diagnostics/load/usage.js'
 import { ask } from './api.js'
 import { button, type Child, html } from './dom.js'
 

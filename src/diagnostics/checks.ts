@@ -1,9 +1,5 @@
 /** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table, effects last. */
 
-import { hotSpots } from './activity.js'
-import { atomicKeys } from './atomic-keys.js'
-import { antiEntropy, hints, tombstoneGc } from './background.js'
-import { overdueBackup } from './backups.js'
 import {
   addresses,
   builds,
@@ -14,14 +10,8 @@ import {
   placement,
   refusedNodes,
   secrets,
-} from './configuration.js'
-import { expiry } from './expiry.js'
-import { type Check, type Finding, foldAlike, URGENCIES } from './finding.js'
-import { largeGroups, ungroupedBuckets } from './groups.js'
-import { clones, splitCluster, unmergedWrites } from './identity.js'
-import { unbuiltIndexes } from './indexes.js'
-import { lostData, lostMajority, unsyncedWrites } from './losses.js'
-import { joinNames } from './members.js'
+} from './cluster/configuration.js'
+import { clones, splitCluster, unmergedWrites } from './cluster/identity.js'
 import {
   away,
   cutOff,
@@ -32,8 +22,13 @@ import {
   poorLinks,
   unableToServe,
   unknown,
-} from './reachability.js'
-import { failingClients, floodingCallers, shortages, unansweredRequests } from './requests.js'
+} from './cluster/reachability.js'
+import { restartLoops } from './cluster/restarts.js'
+import { type Check, type Finding, foldAlike, URGENCIES } from './finding.js'
+import { antiEntropy, hints, tombstoneGc } from './jobs/background.js'
+import { deadJoiners, stalledJobs } from './jobs/stalls.js'
+import { hotSpots } from './load/activity.js'
+import { failingClients, floodingCallers, shortages, unansweredRequests } from './load/requests.js'
 import {
   certificates,
   clientAuthorities,
@@ -44,11 +39,16 @@ import {
   openFiles,
   processor,
   slowDisk,
-} from './resources.js'
-import { restartLoops } from './restarts.js'
-import { deadJoiners, stalledJobs } from './stalls.js'
+} from './load/resources.js'
+import { joinNames } from './members.js'
+import { atomicKeys } from './quorums/atomic-keys.js'
+import { overdueBackup } from './storage/backups.js'
+import { expiry } from './storage/expiry.js'
+import { largeGroups, ungroupedBuckets } from './storage/groups.js'
+import { unbuiltIndexes } from './storage/indexes.js'
+import { lostData, lostMajority, unsyncedWrites } from './storage/losses.js'
+import { compaction, lateScrub } from './storage/tables.js'
 import type { Survey } from './survey.js'
-import { compaction, lateScrub } from './tables.js'
 
 /** Keyed by topic, as the "All is well" line prints it. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {

@@ -1,7 +1,7 @@
 /** More clients than the open-file limit allows. The excess is refused and reported, and the database keeps its files. */
 import { connect, type Socket } from 'node:net'
 import test from 'ava'
-import { fileBudget } from '../../src/diagnostics/file-budget.js'
+import { fileBudget } from '../../src/diagnostics/load/file-budget.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'

@@ -9,7 +9,7 @@
 import { readdir, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../config/errors.js'
-import { lossKey } from '../../diagnostics/losses.js'
+import { lossKey } from '../../diagnostics/storage/losses.js'
 import { PARTIAL } from '../../io/durable-file.js'
 import { syncDirectory } from '../../io/files.js'
 import type { Warn } from '../output.js'

@@ -3,7 +3,7 @@
 import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { Fault } from '../../config/errors.js'
-import { share } from '../../diagnostics/losses.js'
+import { share } from '../../diagnostics/storage/losses.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { type CopiedRow, decodeRows } from '../../wire/backup-rows.js'

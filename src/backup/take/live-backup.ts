@@ -1,7 +1,7 @@
 /** The steps that every backup of a running cluster takes, whether it is plain or a point of a series. */
 
 import { forEachConcurrently } from '../../common/concurrency.js'
-import { openLosses } from '../../diagnostics/losses.js'
+import { openLosses } from '../../diagnostics/storage/losses.js'
 import { propertiesIn } from '../bucket-properties.js'
 import * as manifests from '../files/manifest.js'
 import { RANGES } from '../files/range-file.js'

@@ -2,7 +2,13 @@
 
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
-import { answerText, type Explained, lettered, verdict, versionText } from '../../diagnostics/replicas.js'
+import {
+  answerText,
+  type Explained,
+  lettered,
+  verdict,
+  versionText,
+} from '../../diagnostics/storage/replicas.js'
 import { shownKey } from '../../io/plain-json.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { ask, json } from '../remote/http.js'

@@ -9,8 +9,13 @@ import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { forecastText, lossText, majorityLossForecast, wayBackText } from '../../diagnostics/losses.js'
 import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
+import {
+  forecastText,
+  lossText,
+  majorityLossForecast,
+  wayBackText,
+} from '../../diagnostics/storage/losses.js'
 import { ask, errorBody, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'

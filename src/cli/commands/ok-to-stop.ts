@@ -6,7 +6,7 @@ import { isPlainNotFound, lacksParameter, reasonOf } from '../../common/older-an
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames, urlOf } from '../../diagnostics/members.js'
-import { judgeStop, type StopRequest } from '../../diagnostics/ok-to-stop.js'
+import { judgeStop, type StopRequest } from '../../diagnostics/quorums/ok-to-stop.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, errorBody, type HttpResponse, json, refusal, withAdvice } from '../remote/http.js'
 import { view } from '../remote/member-routes.js'

@@ -3,9 +3,18 @@ import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-jso
 import { isCoreName } from '../../common/core-names.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { clocks, placement } from '../../diagnostics/configuration.js'
-import { expiry } from '../../diagnostics/expiry.js'
-import { lostData, lostMajority } from '../../diagnostics/losses.js'
+import { clocks, placement } from '../../diagnostics/cluster/configuration.js'
+import { away } from '../../diagnostics/cluster/reachability.js'
+import { paceText } from '../../diagnostics/jobs/pace.js'
+import {
+  diskLines,
+  moveLines,
+  TransferMeter,
+  type TransferProgress,
+} from '../../diagnostics/jobs/rebalance.js'
+import { refillOf, refillText } from '../../diagnostics/jobs/refill.js'
+import { stalledJobs } from '../../diagnostics/jobs/stalls.js'
+import { disk, freeSpace, slowDisk } from '../../diagnostics/load/resources.js'
 import {
   copiesByZone,
   joinNames,
@@ -14,12 +23,8 @@ import {
   sharedAddresses,
   withReason,
 } from '../../diagnostics/members.js'
-import { paceText } from '../../diagnostics/pace.js'
-import { away } from '../../diagnostics/reachability.js'
-import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
-import { refillOf, refillText } from '../../diagnostics/refill.js'
-import { disk, freeSpace, slowDisk } from '../../diagnostics/resources.js'
-import { stalledJobs } from '../../diagnostics/stalls.js'
+import { expiry } from '../../diagnostics/storage/expiry.js'
+import { lostData, lostMajority } from '../../diagnostics/storage/losses.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'

@@ -1,6 +1,6 @@
 /** `rotunda top`: the heaviest callers and keys of the last minute, and the slowest requests. */
 import type { Invocation } from '../../config/settings.js'
-import { type ActivityTable, activityNotes, activityTables } from '../../diagnostics/activity.js'
+import { type ActivityTable, activityNotes, activityTables } from '../../diagnostics/load/activity.js'
 import { askAboutActivity } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
 

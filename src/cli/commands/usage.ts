@@ -1,7 +1,7 @@
 /** `rotunda usage`: the size of each bucket and index, and of each member's database. */
 import type { UsageJson } from '../../common/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
-import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/usage.js'
+import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/load/usage.js'
 import { askAboutSpace } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine, table, wrapped } from '../terminal.js'
 

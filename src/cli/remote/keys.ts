@@ -3,7 +3,7 @@
 import { lacksParameter, reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
-import { timeText } from '../../diagnostics/replicas.js'
+import { timeText } from '../../diagnostics/storage/replicas.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 import { errorBody, type HttpResponse, isFromNode, refusal } from './http.js'
 

@@ -10,7 +10,7 @@ import {
   shareMoved,
   TransferMeter,
   type TransferProgress,
-} from '../../diagnostics/rebalance.js'
+} from '../../diagnostics/jobs/rebalance.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
 import { ask, type HttpResponse, json } from './http.js'
 import { ignoreFault, isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'

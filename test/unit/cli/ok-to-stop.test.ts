@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../../src/common/cluster-json.js'
-import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/bucket-quorums.js'
-import { judgeStop } from '../../../src/diagnostics/ok-to-stop.js'
+import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
+import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
 import { rotunda } from '../../cluster/run.js'
 import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 

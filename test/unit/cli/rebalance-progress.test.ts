@@ -3,7 +3,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { MoveJson } from '../../../src/common/cluster-json.js'
-import { barText, TransferMeter } from '../../../src/diagnostics/rebalance.js'
+import { barText, TransferMeter } from '../../../src/diagnostics/jobs/rebalance.js'
 import { rotunda } from '../../cluster/run.js'
 
 const MOVE: MoveJson = {

@@ -2,8 +2,8 @@
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../../src/common/cluster-json.js'
 import { verdictOf } from '../../../src/dashboard/verdict.js'
-import { lastBackupIn } from '../../../src/diagnostics/backups.js'
 import type { Finding } from '../../../src/diagnostics/finding.js'
+import { lastBackupIn } from '../../../src/diagnostics/storage/backups.js'
 import { aged, type Survey, surveyMembers } from '../../../src/diagnostics/survey.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */

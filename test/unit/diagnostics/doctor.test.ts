@@ -8,7 +8,6 @@ import type {
   MemberJson,
 } from '../../../src/common/cluster-json.js'
 import { exposure } from '../../../src/config/node-config.js'
-import { antiEntropy, hints, tombstoneGc } from '../../../src/diagnostics/background.js'
 import { findingsOf } from '../../../src/diagnostics/checks.js'
 import {
   addresses,
@@ -18,11 +17,16 @@ import {
   duplicateNames,
   links,
   refusedNodes,
-} from '../../../src/diagnostics/configuration.js'
-import { expiry } from '../../../src/diagnostics/expiry.js'
-import { unsyncedWrites } from '../../../src/diagnostics/losses.js'
-import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../../src/diagnostics/reachability.js'
-import { diskLines } from '../../../src/diagnostics/rebalance.js'
+} from '../../../src/diagnostics/cluster/configuration.js'
+import {
+  away,
+  cutOff,
+  pendingJoins,
+  unableToServe,
+  unknown,
+} from '../../../src/diagnostics/cluster/reachability.js'
+import { antiEntropy, hints, tombstoneGc } from '../../../src/diagnostics/jobs/background.js'
+import { diskLines } from '../../../src/diagnostics/jobs/rebalance.js'
 import {
   certificates,
   clientAuthorities,
@@ -32,9 +36,11 @@ import {
   memory,
   openFiles,
   processor,
-} from '../../../src/diagnostics/resources.js'
+} from '../../../src/diagnostics/load/resources.js'
+import { expiry } from '../../../src/diagnostics/storage/expiry.js'
+import { unsyncedWrites } from '../../../src/diagnostics/storage/losses.js'
+import { scrubAgeSeconds } from '../../../src/diagnostics/storage/tables.js'
 import type { Report, Survey, SurveyedMember } from '../../../src/diagnostics/survey.js'
-import { scrubAgeSeconds } from '../../../src/diagnostics/tables.js'
 import { anchorsOf } from '../../house/rules/documents.js'
 
 const MB = 1_000_000
@@ -698,7 +704,9 @@ test('a node that two clusters know says which, and what to do', (t) => {
 test('the pages that it names have what it says', (t) => {
   const root = new URL('../../../../', import.meta.url)
   const folder = new URL('src/diagnostics/', root)
-  const code = readdirSync(folder).map((file) => readFileSync(new URL(file, folder), 'utf8'))
+  const code = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts'))
+    .map((file) => readFileSync(new URL(file, folder), 'utf8'))
   const named = code.flatMap((text) => [...text.matchAll(/(docs\/[a-z-]+\.md)#([a-z-]+)/g)])
   t.true(named.length > 3)
   for (const [place, page, anchor] of named)

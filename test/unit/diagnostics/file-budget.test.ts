@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { fileBudget } from '../../../src/diagnostics/file-budget.js'
+import { fileBudget } from '../../../src/diagnostics/load/file-budget.js'
 
 test('clients have what tables, peers and the node itself leave', (t) => {
   t.deepEqual(fileBudget(256), { tables: 64, clients: 96 })

@@ -1,7 +1,7 @@
 /** The figures of `rotunda top`, from a request to the doctor's finding. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { activityTables, hotSpots } from '../../../src/diagnostics/activity.js'
+import { activityTables, hotSpots } from '../../../src/diagnostics/load/activity.js'
 import type { Survey } from '../../../src/diagnostics/survey.js'
 import { activityOf } from '../../../src/node/activity/cluster-activity.js'
 import { heavyKeys } from '../../../src/node/activity/heavy-hitters.js'

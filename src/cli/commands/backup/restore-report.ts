@@ -4,7 +4,7 @@ import { damageText, lossWarnings, type StoredBackup } from '../../../backup/fil
 import type { RestoreOutcome } from '../../../backup/restore/restore.js'
 import { COUNTS, type Counts } from '../../../backup/restore/tally.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
-import { indexLabel } from '../../../diagnostics/usage.js'
+import { indexLabel } from '../../../diagnostics/load/usage.js'
 import type { RestoreEffect } from '../../../server/restore-effects.js'
 import { commandText } from '../../remote/bucket-setup.js'
 import { oneLine, printError, printJson, printLine } from '../../terminal.js'

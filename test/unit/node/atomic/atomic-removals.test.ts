@@ -1,6 +1,6 @@
 /** Removals that would take the majority of the owners of atomic keys. */
 import test from 'ava'
-import { majorityLossForecast } from '../../../../src/diagnostics/losses.js'
+import { majorityLossForecast } from '../../../../src/diagnostics/storage/losses.js'
 import type { ChangeRequest } from '../../../../src/node/administration.js'
 import { MembershipChanges } from '../../../../src/node/membership/changes.js'
 import { ANNOUNCED, withFloor } from '../../../../src/protocol/atomic/floor.js'

@@ -1,6 +1,6 @@
 /** The first use of groups, and the buckets that earlier releases have stored under a grouped name. */
 import test from 'ava'
-import { ungroupedBuckets } from '../../../../src/diagnostics/groups.js'
+import { ungroupedBuckets } from '../../../../src/diagnostics/storage/groups.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import type { Explained, Restored } from '../../../../src/node/administration.js'
 import { SPEAKS, WIRE_OF_GROUPS } from '../../../../src/wire/versions.js'

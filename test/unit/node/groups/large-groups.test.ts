@@ -1,6 +1,6 @@
 /** What operators are told about a large group. */
 import test from 'ava'
-import { largeGroups } from '../../../../src/diagnostics/groups.js'
+import { largeGroups } from '../../../../src/diagnostics/storage/groups.js'
 import type { Planned } from '../../../../src/node/administration.js'
 import { imposeLimits } from '../../../sim/drawn-limits.js'
 import { ScriptedCluster } from '../scripted-cluster.js'

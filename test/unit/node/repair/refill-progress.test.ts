@@ -1,6 +1,6 @@
 /** The progress of a refill: its estimate, and what the other members see of it. */
 import test from 'ava'
-import { refillOf, refillText } from '../../../../src/diagnostics/refill.js'
+import { refillOf, refillText } from '../../../../src/diagnostics/jobs/refill.js'
 import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
 import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'

@@ -1,9 +1,9 @@
 /** Measures the progress of a rebalance, and formats it for `rotunda status` and progress bars. */
-import type { MoveJson } from '../common/cluster-json.js'
-import { bytesText, count, duration } from './amounts.js'
-import { processesByHost } from './members.js'
-import { diskTrouble } from './resources.js'
-import type { Survey } from './survey.js'
+import type { MoveJson } from '../../common/cluster-json.js'
+import { bytesText, count, duration } from '../amounts.js'
+import { diskTrouble } from '../load/resources.js'
+import { processesByHost } from '../members.js'
+import type { Survey } from '../survey.js'
 
 /** The rate is averaged over this window, once the samples span `MIN_WINDOW_MS`. */
 const WINDOW_MS = 10_000

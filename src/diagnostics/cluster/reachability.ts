@@ -1,13 +1,13 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
-import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../common/cluster-json.js'
-import { hostName, isCoreName } from '../common/core-names.js'
-import { duration } from './amounts.js'
-import type { Check, Finding } from './finding.js'
-import { largestOf, share } from './losses.js'
-import { isUp, joinNames, urlOf } from './members.js'
-import { PROBES_ONLY_REMEDY } from './requests.js'
-import { type Survey, type SurveyedMember, supportsMemberProxy } from './survey.js'
+import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../../common/cluster-json.js'
+import { hostName, isCoreName } from '../../common/core-names.js'
+import { duration } from '../amounts.js'
+import type { Check, Finding } from '../finding.js'
+import { PROBES_ONLY_REMEDY } from '../load/requests.js'
+import { isUp, joinNames, urlOf } from '../members.js'
+import { largestOf, share } from '../storage/losses.js'
+import { type Survey, type SurveyedMember, supportsMemberProxy } from '../survey.js'
 
 /** A member cannot serve because others are missing. Other checks report its storage problems. */
 export const unableToServe: Check = (survey) =>

@@ -1,9 +1,9 @@
 /** Checks of RocksDB's background work: compaction, and the scrub. */
 
-import { limits } from '../common/limits.js'
-import { count, duration } from './amounts.js'
-import { perHost } from './finding.js'
-import type { Survey } from './survey.js'
+import { limits } from '../../common/limits.js'
+import { count, duration } from '../amounts.js'
+import { perHost } from '../finding.js'
+import type { Survey } from '../survey.js'
 
 export const compaction = perHost(({ name }, { storage: { tables, tablesDamaged } }) => {
   if (tables == null) return false

@@ -1,9 +1,9 @@
 /** Groups that are too large, and buckets that are not grouped despite their names. */
-import type { BucketNameJson } from '../common/cluster-json.js'
-import { GROUPED_SUFFIX } from '../common/groups.js'
-import { bytesText, count } from './amounts.js'
-import type { Check } from './finding.js'
-import { joinNames } from './members.js'
+import type { BucketNameJson } from '../../common/cluster-json.js'
+import { GROUPED_SUFFIX } from '../../common/groups.js'
+import { bytesText, count } from '../amounts.js'
+import type { Check } from '../finding.js'
+import { joinNames } from '../members.js'
 
 const SHOWN = 5
 const UNNAMED = ' ("rotunda doctor" names it if its token may read the bucket)'

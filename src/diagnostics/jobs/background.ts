@@ -2,9 +2,9 @@
  * Checks of hint replay, anti-entropy and tombstone GC. Stalls caused by a down member are not reported: the member
  * is.
  */
-import { bytesText, duration } from './amounts.js'
-import { allMembersHealthy, type Check, perMember } from './finding.js'
-import { withReason } from './members.js'
+import { bytesText, duration } from '../amounts.js'
+import { allMembersHealthy, type Check, perMember } from '../finding.js'
+import { withReason } from '../members.js'
 
 const HINTS_STALLED_SECONDS = 5 * 60
 /** An anti-entropy round takes minutes in a large cluster, and may first wait ten minutes for hint replay. */

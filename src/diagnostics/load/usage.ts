@@ -5,10 +5,10 @@ import type {
   IndexDefinitionJson,
   MemberUsageJson,
   UsageJson,
-} from '../common/cluster-json.js'
-import { bytesText } from './amounts.js'
-import { fieldLabel } from './indexes.js'
-import { joinNames } from './members.js'
+} from '../../common/cluster-json.js'
+import { bytesText } from '../amounts.js'
+import { joinNames } from '../members.js'
+import { fieldLabel } from '../storage/indexes.js'
 
 export function bucketLabel({ bucket, bucket64, atomic }: BucketNameJson): string {
   return `${bucket64 === undefined ? bucket : `base64url:${bucket64}`}${atomic ? ' (atomic)' : ''}`

@@ -1,5 +1,5 @@
 /** Formats the response of `GET /v1/explain/BUCKET/KEY`: what each replica of a key holds. */
-import { bytesText } from './amounts.js'
+import { bytesText } from '../amounts.js'
 
 export interface Version {
   readonly dot: { readonly actor: string; readonly counter: number }

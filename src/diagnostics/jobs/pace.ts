@@ -1,10 +1,10 @@
 /** Says how fast data may move, and why. */
-import type { Pace, PaceInEffectJson, PaceJson } from '../common/cluster-json.js'
-import { WIRE_OF_REGISTER } from '../wire/versions.js'
-import { bytesText } from './amounts.js'
-import { isUp, processesByHost } from './members.js'
-import { timeText } from './replicas.js'
-import type { Survey, SurveyedMember } from './survey.js'
+import type { Pace, PaceInEffectJson, PaceJson } from '../../common/cluster-json.js'
+import { WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { bytesText } from '../amounts.js'
+import { isUp, processesByHost } from '../members.js'
+import { timeText } from '../storage/replicas.js'
+import type { Survey, SurveyedMember } from '../survey.js'
 
 export const PACE_MEANINGS: Readonly<Record<Pace, string>> = {
   gentle: 'Refills, moves and hinted handoff slow down whenever clients do.',

@@ -2,7 +2,7 @@
  * Divides the open-file limit among database tables, peers and clients. If descriptors ran out, the database could not
  * open its log, and the failed write would fence storage.
  */
-import { limits } from '../common/limits.js'
+import { limits } from '../../common/limits.js'
 
 export interface FileBudget {
   /** Tables that the database may keep open. */

@@ -1,7 +1,7 @@
 /** Why a member that is up may still be of no use to a quorum. `ok-to-stop` and the dashboard count by this one rule. */
-import { LINK_TROUBLES } from '../common/cluster-json.js'
-import { diskTrouble } from './resources.js'
-import type { SurveyedMember } from './survey.js'
+import { LINK_TROUBLES } from '../../common/cluster-json.js'
+import { diskTrouble } from '../load/resources.js'
+import type { SurveyedMember } from '../survey.js'
 
 export interface Impairment {
   readonly kind: 'disk' | 'lost-rows' | 'slow-disk' | 'no-vote' | 'unknown' | 'no-link' | 'poor-link'

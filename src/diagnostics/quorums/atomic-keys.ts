@@ -1,9 +1,9 @@
 /** Checks that atomic keys have a majority of owners that vote. */
-import type { AtomicBlocker, AtomicKeysJson } from '../common/cluster-json.js'
-import { hostName } from '../common/core-names.js'
-import type { Check, Finding } from './finding.js'
-import { share } from './losses.js'
-import { joinNames } from './members.js'
+import type { AtomicBlocker, AtomicKeysJson } from '../../common/cluster-json.js'
+import { hostName } from '../../common/core-names.js'
+import type { Check, Finding } from '../finding.js'
+import { joinNames } from '../members.js'
+import { share } from '../storage/losses.js'
 
 interface Words {
   /** What is so with one member, and with several. */

@@ -1,9 +1,14 @@
 /** Describes the builds of indexes, for `rotunda index`, the doctor, `ok-to-stop` and the dashboard. */
-import type { IndexBuildJson, IndexFieldJson, IndexJson, UnbuiltIndexJson } from '../common/cluster-json.js'
-import { duration } from './amounts.js'
-import type { Check } from './finding.js'
-import { joinNames } from './members.js'
-import type { SurveyedMember } from './survey.js'
+import type {
+  IndexBuildJson,
+  IndexFieldJson,
+  IndexJson,
+  UnbuiltIndexJson,
+} from '../../common/cluster-json.js'
+import { duration } from '../amounts.js'
+import type { Check } from '../finding.js'
+import { joinNames } from '../members.js'
+import type { SurveyedMember } from '../survey.js'
 
 type Build = IndexBuildJson & { readonly member: string }
 

@@ -1,10 +1,10 @@
 /** Who uses the cluster: the tables that `rotunda top` and the dashboard share, and the doctor's check. */
-import { type ActivityJson, CALLER_FIGURES, KEY_FIGURES } from '../common/activity-json.js'
-import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/cluster-json.js'
-import { hostName } from '../common/core-names.js'
-import { bytesText } from './amounts.js'
-import type { Check } from './finding.js'
-import { joinNames } from './members.js'
+import { type ActivityJson, CALLER_FIGURES, KEY_FIGURES } from '../../common/activity-json.js'
+import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../../common/cluster-json.js'
+import { hostName } from '../../common/core-names.js'
+import { bytesText } from '../amounts.js'
+import type { Check } from '../finding.js'
+import { joinNames } from '../members.js'
 import { bucketLabel } from './usage.js'
 
 const FIRST_ROWS = 10

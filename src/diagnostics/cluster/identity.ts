@@ -1,8 +1,8 @@
 /** Checks for clones of members, and for a second cluster. */
 
-import { hostName } from '../common/core-names.js'
-import { type Check, perMember } from './finding.js'
-import type { Survey } from './survey.js'
+import { hostName } from '../../common/core-names.js'
+import { type Check, perMember } from '../finding.js'
+import type { Survey } from '../survey.js'
 
 function refusals({ members }: Survey, wanted: 'clone' | 'split') {
   return members.flatMap(({ name, report }) =>

@@ -1,8 +1,8 @@
 /** Finds members that keep starting. */
-import type { RestartsJson } from '../common/cluster-json.js'
-import { duration } from './amounts.js'
-import type { Check, Finding } from './finding.js'
-import { processesByHost } from './members.js'
+import type { RestartsJson } from '../../common/cluster-json.js'
+import { duration } from '../amounts.js'
+import type { Check, Finding } from '../finding.js'
+import { processesByHost } from '../members.js'
 
 /** Starts within an hour that follow no clean stop. */
 const CRASHES = 3

@@ -1,10 +1,10 @@
 /** Checks that members agree on clocks, builds, encryption and secrets, and have unique names and addresses. */
 
-import { hostName } from '../common/core-names.js'
-import { limits } from '../common/limits.js'
-import { duration } from './amounts.js'
-import { type Check, perHost, perMember } from './finding.js'
-import { isUp, joinNames, processesByHost, sharedAddresses } from './members.js'
+import { hostName } from '../../common/core-names.js'
+import { limits } from '../../common/limits.js'
+import { duration } from '../amounts.js'
+import { type Check, perHost, perMember } from '../finding.js'
+import { isUp, joinNames, processesByHost, sharedAddresses } from '../members.js'
 
 /** Beyond a default lease, a second wrong clock would give locks a second holder. */
 const FAR_MS = 30_000

@@ -1,9 +1,9 @@
 /** Notices that backups have stopped, in a cluster that has had one, was restored from one, or has a job for them. */
-import type { LastBackupJson } from '../common/cluster-json.js'
-import { duration } from './amounts.js'
-import type { Check } from './finding.js'
+import type { LastBackupJson } from '../../common/cluster-json.js'
+import { duration } from '../amounts.js'
+import type { Check } from '../finding.js'
+import type { Survey } from '../survey.js'
 import { timeText } from './replicas.js'
-import type { Survey } from './survey.js'
 
 /** The latest that any member knows of, with its age by that member's clock. */
 export function lastBackupIn({

@@ -1,10 +1,10 @@
 /** The check of expired values that stay on the disks, and of the keys that they leave while a member is away. */
-import type { ConditionJson, ExpiryJson } from '../common/cluster-json.js'
-import { limits } from '../common/limits.js'
-import { bytesText, count, duration } from './amounts.js'
-import type { Check, Finding } from './finding.js'
-import { joinNames, processesByHost, withReason } from './members.js'
-import type { SurveyedMember } from './survey.js'
+import type { ConditionJson, ExpiryJson } from '../../common/cluster-json.js'
+import { limits } from '../../common/limits.js'
+import { bytesText, count, duration } from '../amounts.js'
+import type { Check, Finding } from '../finding.js'
+import { joinNames, processesByHost, withReason } from '../members.js'
+import type { SurveyedMember } from '../survey.js'
 
 const HOUR_SECONDS = 3_600
 const DAY_SECONDS = 24 * HOUR_SECONDS

@@ -1,12 +1,12 @@
 /** Describes the jobs that stand still, for `rotunda status`, the doctor and the dashboard. */
 
-import type { StallJson } from '../common/cluster-json.js'
-import { hostName, isCoreName } from '../common/core-names.js'
-import { stallCauses } from '../common/stall-causes.js'
-import type { Check } from './finding.js'
-import { joinNames } from './members.js'
-import { missingMembers } from './reachability.js'
-import type { Survey } from './survey.js'
+import type { StallJson } from '../../common/cluster-json.js'
+import { hostName, isCoreName } from '../../common/core-names.js'
+import { stallCauses } from '../../common/stall-causes.js'
+import { missingMembers } from '../cluster/reachability.js'
+import type { Check } from '../finding.js'
+import { joinNames } from '../members.js'
+import type { Survey } from '../survey.js'
 
 const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
   'no-room': 'Free disk space there, delete keys, or add a node (docs/full-disks.md)',

@@ -1,10 +1,10 @@
 /** Checks of what requests get, which probes do not show: failures at clients, and members that do not answer peers. */
-import type { ClientsJson } from '../common/cluster-json.js'
-import { hostName } from '../common/core-names.js'
-import { count, duration } from './amounts.js'
-import { type Check, type Finding, perHost } from './finding.js'
-import { joinNames, processesByHost } from './members.js'
-import type { Survey } from './survey.js'
+import type { ClientsJson } from '../../common/cluster-json.js'
+import { hostName } from '../../common/core-names.js'
+import { count, duration } from '../amounts.js'
+import { type Check, type Finding, perHost } from '../finding.js'
+import { joinNames, processesByHost } from '../members.js'
+import type { Survey } from '../survey.js'
 
 /** Fewer failures, or a smaller share, are normal: a member that stops takes some requests with it. */
 const MIN_FAILURES = 3

@@ -5,12 +5,12 @@ import type {
   LossJson,
   MajorityLossJson,
   PartitionShareJson,
-} from '../common/cluster-json.js'
-import { count } from './amounts.js'
-import type { Check } from './finding.js'
-import { joinNames } from './members.js'
+} from '../../common/cluster-json.js'
+import { count } from '../amounts.js'
+import type { Check } from '../finding.js'
+import { joinNames } from '../members.js'
+import type { Survey } from '../survey.js'
 import { timeText } from './replicas.js'
-import type { Survey } from './survey.js'
 
 /** Hashing spreads keys evenly, so the share of partitions is the share of keys. */
 export function share(partitions: number, of: number): string {

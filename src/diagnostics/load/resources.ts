@@ -1,13 +1,13 @@
 /** Checks of each host: open files, network exposure, memory, CPU, disk and certificates. */
 
-import type { ConditionJson } from '../common/cluster-json.js'
-import { hostName } from '../common/core-names.js'
-import { limits } from '../common/limits.js'
-import { bytesText, duration } from './amounts.js'
+import type { ConditionJson } from '../../common/cluster-json.js'
+import { hostName } from '../../common/core-names.js'
+import { limits } from '../../common/limits.js'
+import { bytesText, duration } from '../amounts.js'
+import { type Check, type Finding, perHost } from '../finding.js'
+import { refillOf, refillText } from '../jobs/refill.js'
+import { joinNames, processesByHost } from '../members.js'
 import { fileBudget } from './file-budget.js'
-import { type Check, type Finding, perHost } from './finding.js'
-import { joinNames, processesByHost } from './members.js'
-import { refillOf, refillText } from './refill.js'
 
 /** Above this share of its limit, the process may be killed at any moment. */
 const MEMORY_FULL = 0.9
