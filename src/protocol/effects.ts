@@ -56,8 +56,6 @@ export type Input =
       readonly object: Uint8Array | undefined
       readonly known: boolean
       readonly counts: boolean
-      /** The digest of the leaves that stand for this very row, if it was asked for and the row was not in memory. */
-      readonly leaves?: Uint8Array | undefined
     }
   | { readonly kind: 'answer'; readonly from: string; readonly message: Message }
   /** The message was not sent: the peer is disconnected, silent or congested. */
@@ -106,12 +104,7 @@ export type DurableBy = 'self' | 'another' | 'nobody'
 /** `Outcome`: what the state machine answers with. */
 export type Effect<Outcome = unknown> =
   | { readonly kind: 'send'; readonly conversation: number; readonly to: string; readonly message: Message }
-  | {
-      readonly kind: 'read'
-      readonly conversation: number
-      readonly rowKey: Uint8Array
-      readonly withLeaves?: boolean
-    }
+  | { readonly kind: 'read'; readonly conversation: number; readonly rowKey: Uint8Array }
   | {
       readonly kind: 'write'
       readonly conversation: number

@@ -232,7 +232,7 @@ export interface ReplicaRead {
   readonly rowKey: Uint8Array
   /** 16 bytes: digest of the asker's own object; all zero = it has none; empty = send the object in any case. */
   readonly digest: Uint8Array
-  /** Only beside a digest, from wire version 17 on: 16 bytes over the asker's leaves of the key's range. */
+  /** 16 bytes that release 0.7.0 may send beside a digest. They are ignored: every answer comes from the row. */
   readonly leaves?: Uint8Array | undefined
 }
 export interface ReplicaRow {
@@ -243,8 +243,6 @@ export interface ReplicaRow {
   readonly incomplete: boolean
   /** With the status `unknown`, from wire version 13 on: the row is corrupt, and asking again will not help. */
   readonly damaged?: true
-  /** With the status `same`: the replica has the asker's `leaves`, and has not read its row. */
-  readonly byLeaves?: true
   readonly object: Uint8Array
   readonly state: Uint8Array
 }
@@ -554,14 +552,14 @@ function encodeReplicaRead(writer: ByteWriter, message: ReplicaRead): void {
 
 function encodeReplicaRow(writer: ByteWriter, message: ReplicaRow): void {
   writer.u8(message.status)
-  writer.u8((message.incomplete ? 1 : 0) | (message.damaged ? 2 : 0) | (message.byLeaves ? 4 : 0))
+  writer.u8((message.incomplete ? 1 : 0) | (message.damaged ? 2 : 0))
   writer.raw(message.state.length > 0 ? message.state : message.object)
 }
 
 function decodeReplicaRow(id: number, body: ByteReader): ReplicaRow {
   const code = readStatus(body)
   const flags = body.u8()
-  if (flags > 4) throw new WireError('an unknown flag is set')
+  if (flags > 3) throw new WireError('an unknown flag is set')
   const bytes = readRest(body)
   return {
     type: 'replicaRow',
@@ -569,7 +567,6 @@ function decodeReplicaRow(id: number, body: ByteReader): ReplicaRow {
     status: code,
     incomplete: (flags & 1) !== 0,
     ...((flags & 2) !== 0 && { damaged: true }),
-    ...(flags === 4 && { byLeaves: true }),
     object: code === 4 ? NOTHING : bytes,
     state: code === 4 ? bytes : NOTHING,
   }

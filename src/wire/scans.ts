@@ -72,7 +72,7 @@ export interface ListKeys extends Timed {
   /** Empty = from the start. */
   readonly after: Uint8Array
   readonly limit: number
-  /** Within a group, and only beside `leftMs`: 16 bytes over the asker's leaves of its range. From wire version 17 on. */
+  /** 16 bytes that release 0.7.0 may send beside `leftMs`. They are ignored: every answer comes from the rows. */
   readonly leaves?: Uint8Array | undefined
 }
 /** Like `ListKeys`, and answered like it. Wire version 13. */
@@ -118,8 +118,6 @@ export interface KeyPage {
   readonly done: boolean
   /** Why the member cannot list an index. The page is then empty and incomplete. */
   readonly index?: 'unknown' | 'building'
-  /** The member has the asker's `leaves`, and so its objects. It sends only the keys of its index, without their states. */
-  readonly byLeaves?: true
 }
 /** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
 export interface BucketRange {
@@ -170,8 +168,6 @@ const NOTHING = new Uint8Array(0)
 /** A key after a term, each of whose bytes may be escaped. A grouped index has one more tag. */
 const POSITION_BYTES = 3 + 2 * limits.indexTermBytes + limits.keyBytes
 const INDEX_STATES = [undefined, 'unknown', 'building'] as const
-/** A flag of a page of keys, above the bits of its index state. */
-const BY_LEAVES = 16
 
 const position = bytes(POSITION_BYTES)
 const keyBytes = bytes(limits.keyBytes)
@@ -238,8 +234,7 @@ function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(
     (message.incomplete ? 1 : 0) |
       (message.done ? 2 : 0) |
-      (INDEX_STATES.indexOf(message.index) << 2) |
-      (message.byLeaves ? BY_LEAVES : 0),
+      (INDEX_STATES.indexOf(message.index) << 2),
   )
   writer.bytes(message.state)
   keyStates.write(writer, message.keys)
@@ -249,12 +244,10 @@ function decodeKeyPage(body: ByteReader): Body<KeyPage> {
   const code = readStatus(body)
   const flags = body.u8()
   const index = INDEX_STATES[flags >> 2]
-  const byLeaves = (flags & ~3) === BY_LEAVES
-  if (flags > 3 && index === undefined && !byLeaves) throw new WireError('an unknown flag is set')
+  if (flags > 3 && index === undefined) throw new WireError('an unknown flag is set')
   const state = body.bytes()
   const keys = keyStates.read(body)
   const page = { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
-  if (byLeaves) return { byLeaves, ...page }
   return index === undefined ? page : { ...page, index }
 }
 

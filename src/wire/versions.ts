@@ -66,14 +66,11 @@ export interface SupportedVersions {
  *   A leave can be cancelled. Cluster-wide.
  *   Changes of documents can be conditional, and concurrent replaces stay whole. Cluster-wide.
  * - 16: that of release 0.6.0. The constants below name its features.
- * - 17: that of release 0.7.0. The leaves of hash trees confirm reads and pages. Pairwise.
+ * - 17: that of release 0.7.0. Reads and listings may carry `leaves`, which later releases ignore.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 17 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
-
-/** Pairwise. From this wire version on reads and listings can have `leaves`. */
-export const WIRE_OF_LEAVES = 17
 
 /** From this wire version on members can place keys by their group (messages 226 to 228). */
 export const WIRE_OF_GROUPS = 16

@@ -21,7 +21,6 @@ import {
   WIRE_OF_DOCUMENTS,
   WIRE_OF_GROUPED_INDEXES,
   WIRE_OF_INDEXES,
-  WIRE_OF_LEAVES,
   WIRE_OF_LOCKS,
   WIRE_OF_REGISTER,
 } from '../../src/wire/versions.js'
@@ -51,7 +50,6 @@ const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DEFAULTS)
 const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_GROUPED_INDEXES)!
 const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_LIVES)!
 const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
-const BEFORE_LEAVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LEAVES)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
@@ -237,37 +235,6 @@ async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: strin
     })
   return keys
 }
-
-testWith(BEFORE_LEAVES, 'leaves confirm gets and pages between upgraded nodes only', async (t) => {
-  const cluster = await TestCluster.prepare(t, { flags: ['--cache-bytes', '0'] })
-  const mixed = new MixedCluster(t, cluster)
-  mixed.nodes[2] = as(mixed.nodes[2]!, BEFORE_LEAVES)
-  await mixed.start()
-  const keys = ['ann/1', 'ann/2', 'ann/3']
-  const urlOf = (index: number, key: string) => kv(mixed.nodes[index]!.url, 'orders@grouped', key)
-  const write = (value: string) =>
-    Promise.all(keys.map((key) => http('PUT', `${urlOf(2, key)}?replace=true`, { body: value })))
-  await until('groups are in use', async () => (await write('0')).every(({ status }) => status === 204))
-  const get = async (index: number) => [String((await http('GET', urlOf(index, keys[0]!))).body)]
-  const list = async (index: number) => {
-    const path = '/v1/kv/orders@grouped?prefix=ann/&values=true'
-    const { entries } = await mixed.nodes[index]!.json<{ entries: { versions: { value: string }[] }[] }>(path)
-    t.is(entries.length, keys.length)
-    return entries.flatMap(({ versions }) => versions.map(({ value }) => atob(value)))
-  }
-  let round = 0
-  for (const read of [get, list]) {
-    const confirmed = () => mixed.nodes[1]!.metric('reads_confirmed_total')
-    const before = await confirmed()
-    await until('n2 has confirmed reads', async () => {
-      await write(String(++round))
-      for (const index of [0, 0, 0, 1, 2]) t.deepEqual(new Set(await read(index)), new Set([String(round)]))
-      await thinkTime()
-      return (await confirmed()) > before + 3
-    })
-  }
-  t.deepEqual(mixed.faults, [])
-})
 
 for (const release of MIXED)
   testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {

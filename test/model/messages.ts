@@ -161,13 +161,6 @@ export const message = fc.oneof(
     state: bytes(200),
   }),
   of('replicaRead', { leftMs: u32, ring, rowKey, digest: bytes(16, 16), leaves: bytes(16, 16) }),
-  of('replicaRow', {
-    status: fc.constant(ReplicaStatus.same),
-    incomplete: fc.constant(false),
-    byLeaves: fc.constant(true as const),
-    object: fc.constant(NOTHING),
-    state: fc.constant(NOTHING),
-  }),
   of('forwardRead', { leftMs: u32, r: fc.nat(255), strict: fc.boolean(), rowKey }),
   of('forwardReadDone', { outcome: fc.oneof(failure, read) }),
   of('forwardWrite', {
@@ -220,11 +213,6 @@ export const message = fc.oneof(
   ...timesAndLeaves.map((last) =>
     of('listKeys', { ...last, ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
   ),
-  of('keyPage', {
-    ...{ status, incomplete: fc.boolean(), done: fc.boolean(), state: bytes(40) },
-    keys: fc.array(keyState, { maxLength: 5 }),
-    byLeaves: fc.constant(true as const),
-  }),
   of('listBuckets', { limit: u32, from: bytes(100), to: bytes(100) }),
   of('bucketPage', { incomplete: fc.boolean(), names: fc.array(bytes(60, 1), { maxLength: 5 }) }),
   of('keyPage', {

@@ -9,7 +9,6 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'claims checked: refilled rows': 'a row was looked for on a refilled node',
   'claims checked: hints for successors': "a hint was looked for on the owner that takes its target's place",
   'hints beyond half of their capacity': 'hints that fill most of their capacity were held against it',
-  'claims checked: confirmed reads': 'a read that leaves confirmed was held against the rows',
   'copies interrupted': 'a connection was reset in the middle of the copy of a partition',
   'change leave': 'a member was asked to leave',
   'siblings seen': 'a read showed several versions',

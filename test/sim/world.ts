@@ -14,7 +14,6 @@ import { isExpiring } from './check/expiry-check.js'
 import { HintCheck } from './check/hint-check.js'
 import { isIndexed } from './check/index-check.js'
 import { JoinCheck } from './check/join-check.js'
-import { LeafCheck } from './check/leaf-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
 import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
@@ -79,7 +78,6 @@ export class World {
   readonly copies = new Copies(this)
   readonly copyCheck: CopyCheck
   readonly gcCheck: TombstoneGcCheck
-  readonly leafCheck: LeafCheck
   readonly time: TimeCheck
   readonly removals: Removals
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
@@ -146,11 +144,7 @@ export class World {
     this.coldKeys = drawColdKeys(prng.split('cold keys'), BUCKET, config.coldKeys)
     this.rows = new RowHistory(book)
     this.copyCheck = new CopyCheck(this, violations, counters)
-    this.leafCheck = new LeafCheck(this, violations, counters)
-    this.fabric.onSent = (...sent) => {
-      this.#acks.sent(...sent)
-      this.leafCheck.sent(...sent)
-    }
+    this.fabric.onSent = (frame, sender, from, to) => this.#acks.sent(frame, sender, from, to)
     this.fabric.onRepeated = (frame, sender, from, to) => this.#acks.repeated(frame, sender, from, to)
     const watcher = this.#watcher(book)
     const hosts: SimHost[] = []
@@ -564,7 +558,6 @@ function watchDisk(
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
         rows.written(host.name, change.key, row, change.value)
-        world.leafCheck.written(host, change.key, row, change.value)
         if (change.key === 'sidentity' && change.value) world.copies.identitySaved(host, change.value)
         if (change.key === 'smembership' && change.value) world.copyCheck.membershipSaved(host, change.value)
         const name = rowNameOf(change.key)

@@ -12,7 +12,6 @@ import { isGroupedPosition, keyAt } from '../../protocol/indexes/terms.js'
 import { cutoverReport, mayScan } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
-import { rowKeyOfGroup } from '../../protocol/membership/scope.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import {
   type BucketRange,
@@ -103,31 +102,7 @@ export class KeyLister implements Service {
       if (!time.isAwaited()) return
       // The sweep of a dropped build may have overtaken the scan.
       if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
-      else if (this.#confirms(asker, question, page, scan)) this.#sendKeys(asker, id, page, scan)
       else this.#readRows(asker, question, page, build !== undefined, scan)
-    })
-  }
-
-  #confirms(asker: string, question: Question, { damaged }: IndexPage, { ticket }: Scan): boolean {
-    const { membership, replica } = this.#deps
-    if (question.leaves === undefined || damaged || this.#isStale(asker, question.ring)) return false
-    const rowKey = rowKeyOfGroup(membership, question)
-    if (rowKey === undefined || !membership.gate.counts(ticket, rowKey)) return false
-    return replica.leaves.confirm(rowKey, question.leaves)
-  }
-
-  /** Leaves know nothing of the key index. With these keys, a gap in the asker's index hides none. */
-  #sendKeys(asker: string, id: number, page: IndexPage, { ring: began }: Scan): void {
-    const { membership, reply } = this.#deps
-    reply(asker, {
-      type: 'keyPage',
-      id,
-      status: ReplicaStatus.ok,
-      incomplete: false,
-      state: cutoverReport(membership.self, began, membership.ring),
-      keys: page.keys.map(unknownState),
-      done: page.next === undefined,
-      byLeaves: true,
     })
   }
 

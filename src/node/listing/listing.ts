@@ -23,19 +23,12 @@ import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
 import { isGroupedPosition, isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
 import { type Count, countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import {
-  isMoving,
-  rowKeyOfGroup,
-  type Scope,
-  scanQuorumOf,
-  scopeOf,
-} from '../../protocol/membership/scope.js'
-import type { ListIndex, ListKeys, ListRange, Message } from '../../wire/messages.js'
+import { isMoving, type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
+import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
 import {
   WIRE_OF_CONFLICT_MARKS,
   WIRE_OF_GROUPED_INDEXES,
   WIRE_OF_INDEXES,
-  WIRE_OF_LEAVES,
   WIRE_OF_RANGES,
   WIRE_OF_SCANS_IN_MOVES,
   WIRE_OF_SITES,
@@ -45,7 +38,6 @@ import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
 import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
-import type { Leaves, TakenLeaves } from '../replica/leaves.js'
 import { timed } from '../replica/page-time.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
@@ -60,7 +52,6 @@ export interface ListingDeps {
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
   readonly spareMembers: Pick<SpareMembers, 'leaveOut'>
-  readonly leaves: Pick<Leaves, 'take'>
   wireInUse(): number
   wireWith(peer: string): number
   perform(effect: IoEffect): void
@@ -102,8 +93,6 @@ interface Round {
   readonly begunMs: number
   /** How long the slowest answer so far has taken. */
   tookMs: number | undefined
-  /** The digest of this node's leaves, if they may confirm the page. */
-  readonly leaves: Uint8Array | undefined
 }
 
 /** The members that a listing asks. At `local` these are the zone's, and all owners of the partitions that it lacks. */
@@ -123,11 +112,6 @@ const ROUND_GROWTH = 4
 /** A member is late once it has taken this many times as long as the others, and at least this long. */
 const LATE_TIMES = 4
 const LEAST_LATE_MS = 100
-/**
- * Every 17th page of a group goes without leaves, so that the second owner reads its rows and finds damaged ones. The
- * owners are asked in turn, so the number is a prime: otherwise it could always be the same owner.
- */
-const WHOLE_PAGE_EVERY = 17
 
 const NO_ATOMIC_R: Failure = {
   status: 'error',
@@ -148,7 +132,6 @@ export class Listing implements Service {
   /** Pages whose round failed because members had different rings. They are retried after a pause. */
   #again: Page[] = []
   readonly #local = new WeakMap<Scope, Asked>()
-  #pagesOfGroups = 0
 
   constructor(deps: ListingDeps) {
     this.#deps = deps
@@ -276,7 +259,6 @@ export class Listing implements Service {
     const question = this.#question(id, page, members, asked)
     // Export and other callers that name no R must go on while every partition has a majority.
     const needsHalf = page.borrows && page.request.r === 'local'
-    const leaves = page.spares && members.includes(membership.self) ? this.#leavesOf(page.request) : undefined
     const machine = new ListMachine({
       id,
       members,
@@ -297,7 +279,6 @@ export class Listing implements Service {
       visible: needsValues(page.request)
         ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
         : undefined,
-      leaves: leaves && { self: membership.self, stillHolds: leaves.stillHolds },
       deadlineMs,
       partitionOf: (key) =>
         scope.partition === undefined ? ring.partitionOf(rowKeyIn(membership, bucket, key)) : 0,
@@ -314,18 +295,9 @@ export class Listing implements Service {
       asked,
       begunMs,
       tookMs: undefined,
-      leaves: leaves?.digest,
     })
     this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))
-  }
-
-  /** If they no longer hold when this node has read its page, the round lacks owners, and is repeated with all. */
-  #leavesOf(request: ListRequest): TakenLeaves | undefined {
-    if (request.query !== undefined) return undefined
-    const rowKey = rowKeyOfGroup(this.#deps.membership, request)
-    if (rowKey === undefined || ++this.#pagesOfGroups % WHOLE_PAGE_EVERY === 0) return undefined
-    return this.#deps.leaves.take(rowKey)
   }
 
   #asked(scope: Scope, r: QuorumChoice): Asked {
@@ -402,16 +374,12 @@ export class Listing implements Service {
       else if (effect.kind === 'send' && !this.#understands(effect))
         this.step(id, { kind: 'unsent', to: effect.to })
       else if (effect.kind === 'send')
-        this.#deps.perform({ ...effect, message: this.#questionFor(effect, round) })
+        this.#deps.perform({
+          ...effect,
+          message: timed(this.#deps, effect.to, effect.message, machine.deadlineMs),
+        })
       else if (effect.kind !== 'close') this.#deps.perform(effect)
     }
-  }
-
-  #questionFor({ to, message }: ListEffect & { kind: 'send' }, { machine, leaves }: Round): Message {
-    const { membership, wireWith } = this.#deps
-    const question = timed(this.#deps, to, message, machine.deadlineMs)
-    const mayConfirm = leaves !== undefined && to !== membership.self && wireWith(to) >= WIRE_OF_LEAVES
-    return mayConfirm ? ({ leaves, ...question } as Message) : question
   }
 
   /** A member that has just gone back to an earlier build would hang up on a newer question. */

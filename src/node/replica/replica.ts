@@ -36,7 +36,6 @@ import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { Hints } from './hints.js'
 import { IndexBuilds } from './index-builds.js'
-import { Leaves } from './leaves.js'
 import { localFault } from './local-fault.js'
 import { Tombstones, type UnseenRanges } from './tombstones.js'
 
@@ -86,7 +85,6 @@ export class Replica {
   readonly expiryIndex: ExpiryIndex
   readonly bucketCounts: BucketCounts
   readonly indexBuilds: IndexBuilds
-  readonly leaves: Leaves
   /** Called, after the trees are updated, when a row was or may have been written with new values. */
   onWritten: (rowKey: Uint8Array) => void = () => {}
   /** Called with the commits that reads can see now, before they are acknowledged. */
@@ -120,7 +118,6 @@ export class Replica {
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.bucketCounts = deps.bucketCounts ?? new BucketCounts()
     this.indexBuilds = deps.indexBuilds ?? new IndexBuilds()
-    this.leaves = new Leaves(guard, trees)
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
@@ -277,7 +274,6 @@ export class Replica {
 
   #write(commits: readonly KeyCommit[]): void {
     this.#hasRows = true
-    for (const { rowKey } of commits) this.leaves.writeBegun(rowKey)
     if (this.indexBuilds.all.length > 0)
       for (const commit of commits)
         Object.assign(commit, { entries: this.indexBuilds.entriesOf(commit, this.isBuffered) })
@@ -299,7 +295,6 @@ export class Replica {
         this.tombstones.forget(rowKey)
         this.bucketCounts.doubt()
       }
-    for (const { rowKey } of commits) this.leaves.writeEnded(rowKey)
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (mayAddValues(commit)) this.onWritten(commit.rowKey)
     for (const { expiryMs, expiryBeforeMs } of commits)

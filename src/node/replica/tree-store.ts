@@ -13,7 +13,6 @@ import type { Log } from '../../ports/log.js'
 import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
-import { record, repeated, u16, u53 } from '../../wire/layout.js'
 import { readVersioned } from '../../wire/records.js'
 import { INDEX_HAS_GAPS, RECORDS, validStamp } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
@@ -28,8 +27,6 @@ const PAGES_AT_ONCE = 64
 /** Limits of one batch of pages. */
 const BATCH_BYTES = 1024 * 1024
 const BATCH_PAGES = 512
-/** In the place of a page, which no segment has: `Trees.doubtful`. Releases before 0.7.0 neither write nor read it. */
-const DOUBTFUL_KEY = pageKey(2 ** 32 - 1)
 const RETRY_MS = 1_000
 /** This many failed scans in a row indicate lasting damage. */
 const FAILURES = 3
@@ -50,8 +47,6 @@ interface Mark {
   readonly pages: number
 }
 
-const DOUBTFUL = record({ commit: u53, partitions: repeated(u16) })
-
 /**
  * Loads the trees of the last clean stop. If there are no valid ones, gives stale trees, or empty ones for an empty
  * database. `record` is the system record `trees`.
@@ -71,15 +66,11 @@ export function loadTrees(
   }
   // The ring may have been split after the trees were saved.
   const trees = new Trees(mark.partitions, !report.hasRows)
-  guard.readRecord('tree', DOUBTFUL_KEY, (value) => {
-    const saved = isBytes(value) ? readVersioned(value, VERSION, DOUBTFUL.read) : undefined
-    const doubtful = saved?.commit === mark.commit ? saved.partitions : undefined
-    readPages(guard, trees.pageStarts, mark, (pages) => {
-      const kept = pages.length === mark.pages && trees.restore(pages, doubtful)
-      if (kept) log.info('trees-kept', { pages: pages.length })
-      trees.split(partitions)
-      done(trees)
-    })
+  readPages(guard, trees.pageStarts, mark, (pages) => {
+    const kept = pages.length === mark.pages && trees.restore(pages)
+    if (kept) log.info('trees-kept', { pages: pages.length })
+    trees.split(partitions)
+    done(trees)
   })
 }
 
@@ -237,7 +228,6 @@ export class TreeStore {
     const mark = encodeMark({ base, commit, partitions: trees.shape.partitions, pages })
     const records = [
       { type: 'system', name: RECORDS.trees, value: mark },
-      { type: 'record', space: 'tree', key: DOUBTFUL_KEY, value: encodeDoubtful(commit, trees.doubtful) },
       { type: 'system', name: RECORDS.tombstones, value: tombstones.record(commit) },
       { type: 'system', name: RECORDS.bucketCounts, value: bucketCounts.record(commit) },
     ] as const
@@ -285,14 +275,14 @@ export class TreeStore {
     const count = bucketCounts.expect(request)
     const { fences } = guard.stats
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
-    guard.scan(to === undefined ? range : { ...range, to }, ({ rows, next, failed, damaged }) => {
+    guard.scan(to === undefined ? range : { ...range, to }, ({ rows, next, failed }) => {
       this.#scanning = false
       // A page read while storage was fenced may lack a row that exists afterwards.
       const good = !failed && guard.stats.fences === fences && guard.state === 'open'
       guard.slices.run('trees', () => {
         count?.(good ? { rows, next } : undefined)
         if (forTrees === undefined) return
-        const scanned = trees.scanned(good ? { rows, next, damaged } : undefined)
+        const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.observeScan(scanned, trees.shape.partitions)
         expiryIndex.repair(scanned.rows, clock.wallMs())
       })
@@ -323,13 +313,6 @@ function encodeMark({ base, commit, partitions, pages }: Mark): Uint8Array {
 
 function decodeMark(reader: ByteReader): Mark {
   return { base: reader.u53(), commit: reader.u53(), partitions: reader.u32(), pages: reader.u32() }
-}
-
-function encodeDoubtful(commit: number, partitions: readonly number[]): Uint8Array {
-  const writer = new ByteWriter(16 + 2 * partitions.length)
-  writer.u8(VERSION)
-  DOUBTFUL.write(writer, { commit, partitions })
-  return writer.take()
 }
 
 function encodePage({ packed }: TreePage, base: number): Uint8Array {

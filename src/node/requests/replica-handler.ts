@@ -201,15 +201,13 @@ export class ReplicaHandler {
 
   #process(
     from: string,
-    { id, ring, rowKey, digest, leaves }: ReplicaRead,
+    { id, ring, rowKey, digest }: ReplicaRead,
     untilMs: number,
     reply: (answer: ReplicaRow) => void,
   ): void {
     const { clock, membership, reads, replica } = this.#deps
-    const ticket = membership.gate.ticket()
-    const mayConfirm = leaves && membership.gate.counts(ticket, rowKey) && !replica.hints.mayHold(rowKey)
-    if (mayConfirm && replica.leaves.confirm(rowKey, leaves)) return reply(confirmation(id))
     const begun = reads.enter()
+    const ticket = membership.gate.ticket()
     const isWanted = () => clock.monotonicMs() < untilMs
     const tell = (row: LocalRow): void => {
       const counts = membership.gate.counts(ticket, rowKey)
@@ -276,19 +274,6 @@ export class ReplicaHandler {
     if (asked.length !== 16) return ReplicaStatus.ok
     objectDigest(object, this.#digest)
     return Buffer.compare(asked, this.#digest) === 0 ? ReplicaStatus.same : ReplicaStatus.ok
-  }
-}
-
-function confirmation(id: number): ReplicaRow {
-  const status = ReplicaStatus.same
-  return {
-    type: 'replicaRow',
-    id,
-    status,
-    incomplete: false,
-    object: NOTHING,
-    state: NOTHING,
-    byLeaves: true,
   }
 }
 

@@ -24,7 +24,7 @@ import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
-import { WIRE_OF_LEAVES, WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
+import { WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
 import { InFlightTracker } from '../in-flight-tracker.js'
 import type { StartupMembers } from '../joining/startup-members.js'
@@ -36,7 +36,6 @@ import { PartJoiner } from '../peers/large-messages.js'
 import { Outbox } from '../peers/outbox.js'
 import type { PeerMonitor, Peers } from '../peers/peers.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
-import type { TakenLeaves } from '../replica/leaves.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { type LocalRow, needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services } from '../service.js'
@@ -503,14 +502,8 @@ export class RequestPath {
     if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
     else {
       if (conversation !== 0 && isForReplica(message)) this.#node.replicaAnswers.sent(to)
-      this.post(to, this.#inWireOf(to, message), conversation)
+      this.post(to, message, conversation)
     }
-  }
-
-  #inWireOf(peer: string, message: Message): Message {
-    if (message.type !== 'replicaRead' || message.leaves === undefined) return message
-    const { versions } = this.#node.membershipService
-    return versions.wireWith(peer) >= WIRE_OF_LEAVES ? message : { ...message, leaves: undefined }
   }
 
   /** A read that is put off keeps its ticket, since its conversation keeps its owners. */
@@ -522,22 +515,14 @@ export class RequestPath {
 
   #readNow(effect: Effect & { kind: 'read' }, ticket: Ticket): void {
     const { conversation, rowKey } = effect
-    let isTold = false
-    let taken: TakenLeaves | undefined
     const tell = ({ object, known, incomplete }: LocalRow): void => {
-      isTold = true
       const bytes = object?.length ?? 0
       if (!this.conversations.mayHold(conversation, 'requests', bytes, () => this.#read(effect, ticket)))
         return
       const counts = !incomplete && this.#node.membership.gate.counts(ticket, rowKey)
-      // That a key is missing is cheap to look up, and should not rest on one disk.
-      const leaves = object !== undefined && taken?.stillHolds() ? taken.digest : undefined
-      this.#route(conversation, { kind: 'row', object, known, counts, leaves })
+      this.#route(conversation, { kind: 'row', object, known, counts })
     }
     this.replica.read(rowKey, tell, () => this.#isOpen(conversation))
-    // Where rows are in memory, they are cheaper to compare than leaves.
-    if (effect.withLeaves && !isTold && !this.replica.hints.mayHold(rowKey))
-      taken = this.replica.leaves.take(rowKey)
   }
 
   #isOpen(conversation: number): boolean {

@@ -109,7 +109,6 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
       peers,
       coordinator,
       spareMembers: new SpareMembers({ membership, peers, steadyMs, holdsHintsFor }),
-      leaves: replica.leaves,
       atomicKeys,
       conversations,
       perform,

@@ -28,7 +28,6 @@
 
 import { limits } from '../../common/limits.js'
 import {
-  DIGEST_BYTES,
   digestOf,
   KernelError,
   type MerkleShape,
@@ -45,10 +44,7 @@ import {
   merkleSegment,
   merkleSplit,
   merkleUnpack,
-  objectDigest,
   packedRanges,
-  ROW_FLAGS,
-  rowFlags,
 } from '../../kernel/index.js'
 
 const READY = 0
@@ -88,9 +84,6 @@ export class Trees {
   /** Partitions with unreadable rows, each with a serial number; 0 once the rows are given up. */
   #unreadableMarks = new Map<number, number>()
   #lastMark = 0
-  /** Partitions whose leaves confirm no read until they are rebuilt: they may lack rows, or hold an incomplete one. */
-  #doubtful = new Set<number>()
-  readonly #leavesOfRange = Buffer.alloc(SEGMENTS_PER_RANGE * NODE_BYTES)
   #scan: TreeScan | undefined
   /** Commits not yet in their trees: [row key, before, after] … */
   #rows: Uint8Array[] = []
@@ -133,7 +126,6 @@ export class Trees {
       numbers(partition * parts, parts).map((part) => [part, mark] as const),
     )
     this.#unreadableMarks = new Map(marks)
-    this.#doubtful = new Set(this.doubtful.flatMap((partition) => numbers(partition * parts, parts)))
     this.#scan?.split(parts)
   }
 
@@ -164,24 +156,6 @@ export class Trees {
   /** Call if no other node has anything of the unreadable rows. The tree counts as complete until its next rebuild. */
   clearUnreadableMark(partition: number, mark: number): void {
     if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.set(partition, 0)
-  }
-
-  /** The partitions for which `digestOfRange` gives nothing although they are ready. */
-  get doubtful(): number[] {
-    return [...this.#doubtful]
-  }
-
-  /** 16 bytes over the leaves of a row key's range. Undefined unless they stand for all its rows, each of them complete. */
-  digestOfRange(rowKey: Uint8Array): Uint8Array | undefined {
-    this.flush()
-    const { shape } = this
-    const partition = shape.partitionOf(rowKey)
-    if (!this.isReady(partition) || this.#doubtful.has(partition)) return undefined
-    const first = (((rowKey[0]! << 8) | rowKey[1]!) % shape.rangesPerPartition) * SEGMENTS_PER_RANGE
-    merkleLevel(this.#tree(partition), shape.depth, first, SEGMENTS_PER_RANGE, this.#leavesOfRange)
-    const digest = Buffer.allocUnsafe(DIGEST_BYTES)
-    objectDigest(this.#leavesOfRange, digest)
-    return digest
   }
 
   /** A row was committed; `after` undefined: dropped. Bytes must stay as they are until the end of the turn. */
@@ -308,9 +282,6 @@ export class Trees {
     if (scan === undefined) return NOTHING_SCANNED
     this.flush()
     const { rows, unreadable } = scan.take(page)
-    // A damaged key may stand for any row of the page.
-    if (page?.damaged)
-      for (let at = scan.first; at < scan.end && at <= this.#partitionAt(scan); at++) this.#doubtful.add(at)
     for (const rowKey of unreadable)
       this.#unreadableMarks.set(this.shape.partitionOf(rowKey), ++this.#lastMark)
     // Skip partitions invalidated meanwhile: their commits are not tracked, and they will be scanned again.
@@ -345,14 +316,8 @@ export class Trees {
     return numbers(0, total / step).map((index) => index * step)
   }
 
-  /**
-   * Loads saved pages, before the first commit. If they are malformed it returns false and all trees stay stale.
-   * `doubtful` is as it was at the save. If that is not known, all partitions are.
-   */
-  restore(
-    pages: readonly TreePage[],
-    doubtful: readonly number[] = numbers(0, this.shape.partitions),
-  ): boolean {
+  /** Loads saved pages, before the first commit. If they are malformed it returns false and all trees stay stale. */
+  restore(pages: readonly TreePage[]): boolean {
     try {
       for (const { first, packed } of pages) {
         const partition = this.shape.partitionOfSegment(first)
@@ -365,13 +330,11 @@ export class Trees {
     }
     this.#states.fill(READY)
     this.#stale = 0
-    this.#doubtful = new Set(doubtful)
     return true
   }
 
   #update(partition: number, rowKey: Uint8Array, before: Uint8Array, after: Uint8Array): void {
     if (this.#waiting === limits.treeUpdates) this.flush()
-    if ((rowFlags(after) & ROW_FLAGS.INCOMPLETE) !== 0) this.#doubtful.add(partition)
     this.#places[this.#waiting++] = this.#tree(partition)
     this.#rows.push(rowKey, before, after)
   }
@@ -397,7 +360,6 @@ export class Trees {
     let end = first
     while (this.#states[end] === STALE) {
       this.#unreadableMarks.delete(end)
-      this.#doubtful.delete(end)
       this.#states[end++] = BUILDING
     }
     this.#scan = new TreeScan(first, end, this.shape.startOf(first)!, this.shape.startOf(end))
@@ -406,7 +368,8 @@ export class Trees {
   /** Marks the trees that the cursor has passed as ready, and returns their partitions. */
   #finish(scan: TreeScan): number[] {
     const ready: number[] = []
-    for (const end = this.#partitionAt(scan); scan.first < end; scan.first++) {
+    const end = scan.cursor === undefined ? scan.end : this.shape.partitionOf(scan.cursor)
+    for (; scan.first < end; scan.first++) {
       if (this.#states[scan.first] !== BUILDING) continue
       this.#states[scan.first] = READY
       this.#stale--
@@ -414,10 +377,6 @@ export class Trees {
     }
     if (scan.cursor === undefined) this.#scan = undefined
     return ready
-  }
-
-  #partitionAt({ cursor, end }: TreeScan): number {
-    return cursor === undefined ? end : this.shape.partitionOf(cursor)
   }
 }
 
@@ -454,8 +413,6 @@ export interface ScannedPage {
   readonly rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array | 'unreadable' }[]
   /** Where to go on; undefined = the range is finished. */
   readonly next: Uint8Array | undefined
-  /** Some of its rows are unreadable, or out of order. */
-  readonly damaged?: boolean
 }
 
 /** A readable row. */

@@ -9,8 +9,6 @@
  * If R owners hold the same versions of a key, they decide whether it is live. If they differ, a quorum read does. A
  * value comes with the answer of one owner, and the digests of the others vouch for it.
  *
- * Within a group, a member whose hash tree has the asker's leaves sends bare keys. Their states are the asker's own.
- *
  * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
  *
  * In a query the members send positions in an index instead of keys. These only name candidates: each key is decided
@@ -72,8 +70,6 @@ export interface ListTask {
   readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
   /** Given for a query, which needs `visible` too. `after` is where the page before has ended. */
   readonly query?: { readonly place: Placer; readonly after: Uint8Array | undefined } | undefined
-  /** Given if members get the asker's leaves. `stillHolds` says whether these are the leaves of its rows now. */
-  readonly leaves?: { readonly self: string; stillHolds(): boolean } | undefined
   readonly deadlineMs: number
   partitionOf(key: Uint8Array): number
 }
@@ -145,8 +141,6 @@ export class ListMachine {
   readonly #unread: Uint8Array[] = []
   /** The last position that was examined, unless the range has no more. */
   #next: Uint8Array | undefined
-  /** The asker's own page, if it shows the rows that its leaves stand for. */
-  #confirmable: KeyPage | undefined
   #closed = false
   #isStale = false
 
@@ -224,21 +218,7 @@ export class ListMachine {
     // A page that goes on but shows no key (its records are damaged) does not tell how far it reaches.
     const isUsable = (page.done || page.keys.length > 0) && (!page.incomplete || this.#isSorted(page))
     if (page.status === ReplicaStatus.ok && isUsable) this.#pages.set(from, page)
-    const { leaves } = this.#task
-    if (from === leaves?.self && leaves.stillHolds()) this.#confirmable = this.#pages.get(from)
     this.#awaited.delete(from)
-  }
-
-  /** Gives bare keys the asker's states. A key that the asker lacks stays unknown, and is read. */
-  #fillConfirmed(): void {
-    const own = this.#confirmable?.keys
-    for (const [member, page] of this.#pages) {
-      if (!page.byLeaves) continue
-      const filled = (bare: KeyState, at: number) =>
-        own?.[at] && compareShort(own[at].key, bare.key) === 0 ? own[at] : bare
-      if (own === undefined) this.#pages.delete(member)
-      else this.#pages.set(member, { ...page, keys: page.keys.map(filled) })
-    }
   }
 
   /** A damaged table may give keys out of order. */
@@ -256,7 +236,6 @@ export class ListMachine {
 
   #gather(out: ListEffect[]): void {
     const { members, voters: asked, r, limit, conflicts, query } = this.#task
-    this.#fillConfirmed()
     const recounted = this.#recount()
     if (recounted !== undefined) this.#task = { ...this.#task, ...recounted }
     const failure = recounted === undefined && members.every(this.#counts) ? undefined : this.#failure()

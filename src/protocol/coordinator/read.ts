@@ -9,9 +9,6 @@
  * metadata first. The values are fetched only if they are new, and from only one of several equal replicas (see
  * PendingObjects).
  *
- * If that row came from the disk, a read that skips owners also sends the digest of its leaves in the hash tree. A replica
- * with the same leaves then agrees without reading (node/replica/leaves.ts).
- *
  * If the local disk is slow, the others are asked without waiting for it. A large object still comes from only one of
  * them.
  *
@@ -149,8 +146,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   }
 
   start(nowMs: number, out: Effects): void {
-    const withLeaves = this.#skipped.length > 0 && this.#tally.needed > 1
-    out.push({ kind: 'read', conversation: this.id, rowKey: this.rowKey, withLeaves })
+    out.push({ kind: 'read', conversation: this.id, rowKey: this.rowKey })
     if (this.#skipped.includes(this.#self)) this.#askWithoutOwnRow(nowMs, out)
     else this.#lateMs = nowMs + OWN_ROW_LATE_MS
   }
@@ -226,7 +222,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     const first = !this.#asked
     this.#asked = true
     if (!row.known) this.#unavailable(this.#self, nowMs, out)
-    if (first) this.#askOthers(nowMs, out, row.leaves)
+    if (first) this.#askOthers(nowMs, out)
   }
 
   #askWithoutOwnRow(nowMs: number, out: Effects): void {
@@ -236,10 +232,10 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   }
 
   /** Asks the other owners, except the skipped ones. */
-  #askOthers(nowMs: number, out: Effects, leaves?: Uint8Array): void {
+  #askOthers(nowMs: number, out: Effects): void {
     if (this.#skipped.length > 0) this.#lateMs = nowMs + this.#lateAfterMs
     for (const owner of this.#placement.owners)
-      if (owner !== this.#self && !this.#skipped.includes(owner)) this.#askOwner(owner, nowMs, out, leaves)
+      if (owner !== this.#self && !this.#skipped.includes(owner)) this.#askOwner(owner, nowMs, out)
   }
 
   #askSkipped(nowMs: number, out: Effects): void {
@@ -249,13 +245,13 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     for (const owner of skipped) this.#askOwner(owner, nowMs, out)
   }
 
-  #askOwner(owner: string, nowMs: number, out: Effects, leaves?: Uint8Array): void {
-    if (this.#tally.isOpen(owner)) this.#ask(owner, this.#digest, nowMs, out, leaves)
+  #askOwner(owner: string, nowMs: number, out: Effects): void {
+    if (this.#tally.isOpen(owner)) this.#ask(owner, this.#digest, nowMs, out)
     else this.#askFallback(owner, nowMs, out)
   }
 
   /** An empty digest asks for the whole object, whatever its size. */
-  #ask(owner: string, digest: Uint8Array, nowMs: number, out: Effects, leaves?: Uint8Array): void {
+  #ask(owner: string, digest: Uint8Array, nowMs: number, out: Effects): void {
     const message = {
       type: 'replicaRead',
       id: this.id,
@@ -263,7 +259,6 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       ring: this.#placement.ring,
       rowKey: this.rowKey,
       digest,
-      leaves,
     } as const
     out.push({ kind: 'send', conversation: this.id, to: owner, message })
   }

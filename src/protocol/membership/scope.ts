@@ -19,19 +19,14 @@ export interface Scope {
 
 const scopes = new WeakMap<Ring, Map<number | undefined, Scope>>()
 
-type Range = KeyBounds & { readonly bucket: Uint8Array }
-
-/** A row key that lies where all keys of the range do. Undefined unless they are of one group. */
-export function rowKeyOfGroup(membership: LayoutSource, range: Range): Uint8Array | undefined {
-  const group = placesByGroup(membership, range.bucket) ? groupOfRange(range) : undefined
-  return group && makeRowKey(range.bucket, group)
-}
-
 /** Ranges of one ring and partition get the same object, so it can be the key of a cache. */
-export function scopeOf(membership: LayoutSource & { readonly ring: Ring }, range: Range): Scope {
+export function scopeOf(
+  membership: LayoutSource & { readonly ring: Ring },
+  range: KeyBounds & { readonly bucket: Uint8Array },
+): Scope {
   const { ring } = membership
-  const rowKey = rowKeyOfGroup(membership, range)
-  const partition = rowKey && ring.partitionOf(rowKey)
+  const group = placesByGroup(membership, range.bucket) ? groupOfRange(range) : undefined
+  const partition = group && ring.partitionOf(makeRowKey(range.bucket, group))
   const known = scopes.get(ring) ?? new Map<number | undefined, Scope>()
   if (!known.has(partition)) {
     const { members, owners } =

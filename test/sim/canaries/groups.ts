@@ -42,8 +42,9 @@ export const GROUP_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: SCOPE,
-        find: 'ring.partitionOf(rowKey)',
-        replace: 'ring.partitionOf(rowKey) >> Math.log2(ring.partitions / membership.state.birth.partitions)',
+        find: 'ring.partitionOf(makeRowKey(range.bucket, group))',
+        replace:
+          'ring.partitionOf(makeRowKey(range.bucket, group)) >> Math.log2(ring.partitions / membership.state.birth.partitions)',
       },
     ],
     breaks: ['listing'],

@@ -17,7 +17,6 @@ import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
 import { INDEX_CANARIES } from './indexes.js'
-import { LEAF_CANARIES } from './leaves.js'
 import { LISTING_CANARIES } from './listings.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { RARE_CANARIES } from './rare.js'
@@ -57,7 +56,6 @@ export const CANARIES: readonly Canary[] = [
   ...DOCUMENT_CANARIES,
   ...LISTING_CANARIES,
   ...GROUP_CANARIES,
-  ...LEAF_CANARIES,
   ...INDEX_CANARIES,
   ...TENANT_CANARIES,
   ...SITE_CANARIES,

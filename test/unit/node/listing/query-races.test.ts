@@ -157,37 +157,3 @@ test('a page does not count if its scan began during a refill', (t) => {
   const { listKeys } = new KeyLister(deps as unknown as KeyListerDeps).handlers
   listKeys!('n1', { type: 'listKeys', id: 1, ring, bucket, prefix: none, after: none, limit: 1 })
 })
-
-test('leaves confirm a page only if the replica was whole and its key index is intact', (t) => {
-  const [ring, none] = [{ high: 1, low: 1 }, Buffer.alloc(0)]
-  const isConfirmed = (wasWhole: boolean, damaged: boolean) => {
-    const membership = {
-      gate: openGate(wasWhole),
-      ring: { digest: ring, moving: new Map() },
-      state: { buckets: [], facts: [] },
-      own: { speaks: SPEAKS },
-      buckets: new Map(),
-    }
-    const scanIndex = (_: unknown, done: (page: IndexPage) => void) => {
-      membership.gate.setWhole(true)
-      done({ keys: [], next: undefined, damaged, failed: false })
-    }
-    const pages: object[] = []
-    const deps = {
-      clock: { wallMs: () => 0, monotonicMs: () => 0 },
-      guard: { scanIndex },
-      replica: { leaves: { confirm: () => true } },
-      membership,
-      reply: (_: string, page: object) => pages.push(page),
-      wireWith: () => 0,
-    }
-    const group = { bucket: Buffer.from('b@grouped'), prefix: Buffer.from('ann/'), leaves: Buffer.alloc(16) }
-    const { listKeys } = new KeyLister(deps as unknown as KeyListerDeps).handlers
-    listKeys!('n1', { type: 'listKeys', id: 1, ring, after: none, limit: 1, ...group })
-    return 'byLeaves' in pages[0]!
-  }
-  t.deepEqual(
-    [isConfirmed(true, false), isConfirmed(false, false), isConfirmed(true, true)],
-    [true, false, false],
-  )
-})

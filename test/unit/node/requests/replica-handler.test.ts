@@ -106,20 +106,6 @@ test('ReplicaHandler delays only small spare writes, and answers no read before 
   t.is(node.submitted.length, 2)
 })
 
-test('ReplicaHandler confirms by leaves only if it is whole and holds no hint of the key', (t) => {
-  const hinted: Twist = ({ replica }) => void Object.assign(replica.hints, { mayHold: () => true })
-  const confirmed = [AS_IS, INCOMPLETE, hinted, NEW_RING].map((twist) => {
-    const { node, handler } = handling(({ replica }) => {
-      Object.assign(replica, { leaves: { confirm: () => true } })
-      Object.assign(replica.hints, { mayHold: () => false })
-    })
-    twist(node)
-    handler.read(B, { ...READ, digest: digestOf(VALUE), leaves: new Uint8Array(16) })
-    return 'byLeaves' in node.messages[0]!
-  })
-  t.deepEqual(confirmed, [true, false, false, false])
-})
-
 test('ReplicaHandler passes a write on only to the named owners that can take it', (t) => {
   const told = (twist: Twist) => {
     const { node, handler } = handling(twist)
