@@ -1,14 +1,24 @@
 /** Checks our readers of RocksDB's formats against files that RocksDB wrote. */
 
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { loadRocksdb, RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
-import { walHasGap } from '../../src/io/engines/rocksdb/repair/log.js'
+import { examineFiles } from '../../src/io/engines/rocksdb/repair/examine.js'
+import { logNames, walHasGap } from '../../src/io/engines/rocksdb/repair/log.js'
 import { RocksdbManifest } from '../../src/io/engines/rocksdb/repair/manifest.js'
 import { verifyTable } from '../../src/io/engines/rocksdb/repair/table.js'
 import type { Completion } from '../../src/ports/engine.js'
@@ -24,6 +34,35 @@ test.before(async () => {
 })
 
 test.after.always(() => rmSync(directory, { recursive: true, force: true }))
+
+test('a MANIFEST without its last edits is refused, unless a crash before them explains it', async (t) => {
+  const path = join(directory, 'edits')
+  const copyOf = (...sources: string[]) => {
+    const copy = mkdtempSync(join(directory, 'image-'))
+    for (const source of sources) cpSync(source, copy, { recursive: true })
+    return copy
+  }
+  // The first open creates the database, and the second replays a log.
+  for (let opens = 0; opens < 2; opens++) {
+    const raw = loadRocksdb()(path) as unknown as Record<string, (...args: unknown[]) => void>
+    const call = (method: string, ...args: unknown[]) => new Promise((done) => raw[method]!(...args, done))
+    await call('open', { createIfMissing: true })
+    for (const flushes of [1, 2, 3]) {
+      await call('put', 'key', `value ${flushes}`)
+      const before = copyOf(path)
+      await call('compactRange', 'a', 'z')
+      if (flushes === 2) await call('put', 'later', 'in the new log')
+      t.false(await examineFiles(path))
+      const crashed = copyOf(path, before)
+      t.false(await examineFiles(crashed))
+      const reverted = copyOf(path)
+      for (const name of readdirSync(before).filter((one) => /^(MANIFEST|CURRENT)/.test(one)))
+        cpSync(join(before, name), join(reverted, name))
+      await t.throwsAsync(examineFiles(reverted), { message: /MANIFEST is older .* does not list \d+\.sst/ })
+    }
+    await call('close')
+  }
+})
 
 test('a sound table is sound', async (t) => {
   t.is(await verifyTable(file('.sst'), 'ends'), undefined)
@@ -222,7 +261,7 @@ function count(engine: RocksdbEngine): Promise<number> {
 async function holes(...logs: readonly Buffer[]): Promise<boolean> {
   const folder = mkdtempSync(join(directory, 'logs-'))
   for (const [index, log] of logs.entries()) writeFileSync(join(folder, `00000${index + 1}.log`), log)
-  return await walHasGap(folder)
+  return await walHasGap(folder, await logNames(folder), undefined)
 }
 
 function saved(name: string, bytes: Buffer): string {

@@ -34,7 +34,7 @@ import { rewriteOf } from '../rewrite.js'
 import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
 import { loadDeadBytes, saveDeadBytes } from './dead-bytes.js'
 import { type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
-import { walHasGap } from './repair/log.js'
+import { examineFiles } from './repair/examine.js'
 import { repairTables } from './repair/repair.js'
 import { RocksdbTables, type VerificationBounds } from './repair/tables.js'
 import { rewriteTables } from './rewrite.js'
@@ -176,7 +176,7 @@ export class RocksdbEngine implements Engine {
   }
 
   examine(done: Completion<boolean>): void {
-    toCompletion(walHasGap(this.#directory), done)
+    toCompletion(examineFiles(this.#directory), done)
   }
 
   open(done: Completion<void>): void {
@@ -201,7 +201,7 @@ export class RocksdbEngine implements Engine {
   }
 
   openReadOnly(done: Completion<void>): void {
-    this.#openChecked(false, true, done)
+    this.examine((error) => (error ? done(error) : this.#openChecked(false, true, done)))
   }
 
   #openChecked(createIfMissing: boolean, readOnly: boolean, done: Completion<void>): void {

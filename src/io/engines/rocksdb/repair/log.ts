@@ -13,12 +13,13 @@ import { join } from 'node:path'
 import { encodeVarint } from '../../../../common/varint.js'
 import { crc32c } from '../../../../kernel/index.js'
 import type { BatchOperation } from '../../../../ports/engine.js'
-import { fileError, withFile } from '../../../files.js'
+import { withFile } from '../../../files.js'
 
 export const LOG_BLOCK_BYTES = 32 * 1024
 export const RECORD_HEAD_BYTES = 7
 export const RECORD_KIND = { full: 1, first: 2, middle: 3, last: 4 } as const
 
+const BATCH_HEAD_BYTES = 12
 const CRC_MASK = 0xa282ead8
 
 /** RocksDB rotates and offsets its crc32c, so that checksums over data that contains checksums stay strong. */
@@ -77,7 +78,7 @@ function recordOf(part: Buffer, kind: number): Buffer {
  * operation its type, key and value.
  */
 export function encodeBatch(operations: readonly BatchOperation[], sequence: number): Buffer {
-  const head = Buffer.alloc(12)
+  const head = Buffer.alloc(BATCH_HEAD_BYTES)
   head.writeBigUInt64LE(BigInt(sequence))
   head.writeUInt32LE(operations.length, 8)
   const sized = (bytes: Uint8Array) => [Buffer.from(encodeVarint(bytes.length)), bytes]
@@ -99,20 +100,17 @@ const READ_BLOCKS = 32
  * A batch is one or more records. The end of the newest log may be torn by a crash. But if a batch begins after the
  * damage, the damaged part was complete and acknowledged.
  *
- * Rejects with an EngineError if a log cannot be read.
+ * Whole batches or logs may be missing too. So each batch must continue the sequence numbers of the one before it, and
+ * the first one those of the tables, which end at `lastSequence` or earlier.
  */
-export async function walHasGap(directory: string): Promise<boolean> {
-  try {
-    const reader = new LogReader()
-    for (const name of await logNames(directory)) {
-      await reader.read(join(directory, name))
-      if (reader.hasLogGap) return true
-    }
-    return false
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
-    throw fileError(error as NodeJS.ErrnoException)
-  }
+export async function walHasGap(
+  directory: string,
+  logs: readonly string[],
+  lastSequence: number | undefined,
+): Promise<boolean> {
+  const reader = new LogReader((lastSequence ?? Number.POSITIVE_INFINITY) + 1)
+  for (const name of logs) await reader.read(join(directory, name))
+  return reader.hasLogGap
 }
 
 /** Oldest first. */
@@ -126,7 +124,12 @@ export async function logNames(directory: string): Promise<string[]> {
 /** Goes through all logs, one after the other. */
 class LogReader {
   #damaged = false
+  #nextSequence: number
   hasLogGap = false
+
+  constructor(nextSequence: number) {
+    this.#nextSequence = nextSequence
+  }
 
   async read(path: string): Promise<void> {
     await withFile(open(path, 'r'), async (file) => {
@@ -141,12 +144,19 @@ class LogReader {
     })
   }
 
+  /** A head that is split between two blocks is not checked, and neither is the next one. */
+  #batch(begun: Buffer): void {
+    const sequence = begun.length < BATCH_HEAD_BYTES ? undefined : Number(begun.readBigUInt64LE(0))
+    if (this.#damaged || (sequence ?? 0) > this.#nextSequence) this.hasLogGap = true
+    this.#nextSequence = sequence === undefined ? Number.POSITIVE_INFINITY : sequence + begun.readUInt32LE(8)
+  }
+
   #block(block: Buffer): void {
     for (let at = 0; at + RECORD_HEAD_BYTES <= block.length; ) {
       const end = endOfRecord(block, at)
       const kind = block[at + 6]
       const begins = kind === RECORD_KIND.full || kind === RECORD_KIND.first
-      if (end !== undefined && this.#damaged && begins) this.hasLogGap = true
+      if (end !== undefined && begins) this.#batch(block.subarray(at + RECORD_HEAD_BYTES, end))
       if (end === undefined) this.#damaged = true
       // The length field itself may be damaged, so try every byte for the next valid record.
       at = end ?? at + 1

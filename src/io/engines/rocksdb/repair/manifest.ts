@@ -20,9 +20,13 @@ const READ_BLOCKS = 8
 /** RocksDB may replace the MANIFEST just after we have read CURRENT. */
 const ATTEMPTS = 3
 
+const ANY_LOG = { from: 0, to: Number.POSITIVE_INFINITY }
+
 export class RocksdbManifest {
   /** The sequence number of the last write that is in a table, as of the last call of `tables`. */
   lastSequence: number | undefined
+  /** The numbers that the oldest log with writes beyond the tables may have. */
+  firstLog = ANY_LOG
   readonly #directory: string
   #name = ''
   /** The offset of the first record that has not been fully read. */
@@ -35,8 +39,7 @@ export class RocksdbManifest {
 
   /**
    * Maps the live table numbers to their levels. Undefined if there is no database or the format is unknown. Records
-   * after a damaged one are not read. RocksDB refuses to open with such a MANIFEST in either case. Rejects if a file
-   * cannot be read.
+   * after a damaged one are not read. Rejects if a file cannot be read.
    */
   async tables(): Promise<ReadonlyMap<number, number> | undefined> {
     for (let attempt = 1; ; attempt++) {
@@ -81,11 +84,19 @@ export class RocksdbManifest {
     this.#name = name
     this.#at = 0
     this.lastSequence = undefined
+    this.firstLog = ANY_LOG
     this.#tables = new Map()
   }
 
   #apply(edit: Buffer): void {
-    this.lastSequence = applyEdit(edit, this.#tables) ?? this.lastSequence
+    const { lastSequence, log, nextFile } = applyEdit(edit, this.#tables)
+    this.lastSequence = lastSequence ?? this.lastSequence
+    if (log !== undefined) this.firstLog = { ...ANY_LOG, from: log }
+    const { from, to } = this.firstLog
+    if (nextFile === undefined || to !== ANY_LOG.to) return
+    // A flush names the log that is in use. An open begins a MANIFEST, and creates its log after this edit.
+    const isOfOpen = from <= Number(this.#name.slice('MANIFEST-'.length))
+    this.firstLog = { from, to: isOfOpen ? nextFile + 1 : from }
   }
 
   async #readOn(file: FileHandle): Promise<void> {
@@ -134,8 +145,6 @@ export class RocksdbManifest {
  */
 const FIELDS: ReadonlyMap<number, string> = new Map([
   [1, 's'], // comparator
-  [2, 'v'], // number of the oldest log
-  [3, 'v'], // next file number
   [5, 'vs'], // compaction pointer: level, key
   [9, 'v'], // number of the log before
   [10, 'v'], // oldest log with prepared transactions
@@ -145,7 +154,8 @@ const FIELDS: ReadonlyMap<number, string> = new Map([
   [203, 'v'], // the highest one
   [300, 'v'], // part of an atomic group
 ])
-const LAST_SEQUENCE = 4
+type Counter = 'log' | 'nextFile' | 'lastSequence'
+const COUNTERS: Readonly<Record<number, Counter>> = { 2: 'log', 3: 'nextFile', 4: 'lastSequence' }
 /** level, number */
 const DELETED = 6
 /** Tags that add a table, with the fields that follow its level and number. */
@@ -163,21 +173,21 @@ const MAY_BE_IGNORED = 1 << 13
 export class ManifestFormatError extends Error {}
 
 /**
- * Applies an edit to a map from table numbers to levels, and returns its last sequence number, if it has one. May throw
+ * Applies an edit to a map from table numbers to levels, and returns the counters that it sets. May throw
  * `ManifestFormatError` after applying a part.
  */
-export function applyEdit(edit: Uint8Array, tables: Map<number, number>): number | undefined {
+export function applyEdit(edit: Uint8Array, tables: Map<number, number>): { [Name in Counter]?: number } {
   const reader = new Fields(edit)
-  let lastSequence: number | undefined
+  const counters: { [Name in Counter]?: number } = {}
   while (!reader.atEnd) {
     const tag = reader.varint()
     const added = ADDED.get(tag)
     if (tag === DELETED) tables.delete(reader.levelAndNumber().number)
     else if (added !== undefined) add(tag, added, reader, tables)
-    else if (tag === LAST_SEQUENCE) lastSequence = reader.varint()
+    else if (tag in COUNTERS) counters[COUNTERS[tag]!] = reader.varint()
     else reader.skip(FIELDS.get(tag) ?? ignorable(tag))
   }
-  return lastSequence
+  return counters
 }
 
 function ignorable(tag: number): string {
