@@ -3,15 +3,17 @@
  * the two sides cannot find each other again (paper 4.8.2). One member that answers at a seed address reunites them.
  * The handshake refuses nodes of other clusters.
  *
- * A node that may not know its members dials them at once (protocol/life-cycle.ts).
+ * A node that may not know its members dials them at once (protocol/life-cycle.ts). A sole member may be a snapshot
+ * from before its cluster grew, so it goes on dialling until each address has answered.
  *
  * A listed address that is no member's is also probed now and then, so that a second cluster there is reported.
  */
 
+import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import type { Network } from '../../ports/network.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { presentMembers } from '../../protocol/membership/state.js'
+import { isSoleMember, presentMembers } from '../../protocol/membership/state.js'
 
 /** Less than the time for which a split is reported. */
 const PROBE_MS = 12_000
@@ -56,7 +58,8 @@ export class SeedDialer {
     const { state, self, own } = membership
     this.#probe(nowMs)
     const others = presentMembers(state).filter(({ id }) => id !== self)
-    if (!lacksMembership()) {
+    const mayHaveGrown = !isCoreName(own.name) && isSoleMember(state, self) && !this.haveAllAnswered
+    if (!lacksMembership() && !mayHaveGrown) {
       if (others.every(({ id }) => peers.isConnected(id))) return this.#undialAll()
       this.#missingSinceMs ??= nowMs
       if (nowMs - this.#missingSinceMs < this.#afterMs) return

@@ -13,10 +13,10 @@ function world(addresses: readonly string[], afterMs = AFTER_MS) {
   const ids = ['a', 'b', 'c']
   const membership = {
     self: 'a',
-    own: { peerAddress: 'own:1' },
+    own: { name: 'a', peerAddress: 'own:1' },
     state: {
       changes: ids.map((member) => ({ kind: 'join', member })),
-      facts: ids.map((id) => ({ id })),
+      facts: ids.map((id) => ({ id, name: id })),
     },
   } as unknown as Membership
   const seeds = new SeedDialer({
