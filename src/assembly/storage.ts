@@ -170,7 +170,11 @@ export async function setAside(config: NodeConfig, wallMs: number, unmerged?: Un
 }
 
 /** The empty file that marks such a directory. */
-const MARKS: Record<Unmerged, string> = { 'second-cluster': 'unmerged', snapshot: 'unmerged-snapshot' }
+const MARKS: Record<Unmerged, string> = {
+  'second-cluster': 'unmerged',
+  snapshot: 'unmerged-snapshot',
+  'old-copy': 'unmerged-copy',
+}
 
 /** Lists the directories that were set aside with such writes, until the operator has removed them. */
 export function unmergedDirectories(dataDirectory: string): (kind: Unmerged) => string[] {

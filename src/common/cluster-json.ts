@@ -203,6 +203,8 @@ export interface ConditionJson {
   readonly unmerged?: readonly string[] | null
   /** Likewise, with the writes that it took while it ran on a snapshot of a single node. */
   readonly unmergedSnapshots?: readonly string[] | null
+  /** Those that it has set aside as old copies. They may hold writes that no other member has. */
+  readonly unmergedCopies?: readonly string[] | null
   /** Flags that it ignores, and its zone if that is too small. */
   readonly placement?: readonly PlacementWarning[] | null
   readonly storage: {

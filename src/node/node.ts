@@ -66,7 +66,7 @@ import { mayHaveTooManyTerms, withinTermLimit } from './indexes/term-limit.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
-import { encodeStandalone, RECORDS } from './records.js'
+import { encodeStandalone, outlasts, RECORDS } from './records.js'
 import { NO_EXPIRY, NO_SITES } from './refusals.js'
 import type {
   AtomicDone,
@@ -86,18 +86,24 @@ import type {
 } from './requests.js'
 import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
-import { type OpenReport, StorageGuard } from './storage/index.js'
+import {
+  type GuardListener,
+  type GuardStats,
+  type OpenReport,
+  type ReopenReport,
+  StorageGuard,
+} from './storage/index.js'
 import { ClusterClock } from './time/cluster-clock.js'
 import { NO_CLUSTER } from './view-codec.js'
 import { clusterView, conditionOf, explainPlacement, reasonsNotReady, ringView, warningsOf } from './views.js'
-import type { InnerPorts } from './wiring/base.js'
+import { type InnerPorts, type Lasting, lastingParts } from './wiring/base.js'
 
 /** How long `stop` lets requests in flight finish. */
 const DRAIN_MS = 5000
 const DRAIN_STEP_MS = 10
 const JOIN_TICK_MS = 50
 
-const NO_TOKENS = new TokenSet()
+const LOST_AT_START = 'The disk failed while the node was starting. Start the node again.'
 
 const NOT_READY: Failure = {
   status: 'error',
@@ -140,14 +146,21 @@ export class RotundaNode implements Database {
   readonly clock: ClusterClock
   readonly #ports: InnerPorts
   readonly #options: NodeOptions
-  readonly #guard: StorageGuard
+  readonly #storagePorts: NodePorts
+  #guard: StorageGuard
   #running: RunningNode | undefined
   #activitySource: ActivitySource | undefined
   #joiner: Joiner | undefined
   /** This node's handshake; used as it is until the node has a cluster. */
   #hello: Hello
-  readonly #life = new LifeCycle()
+  #life = new LifeCycle()
+  readonly #lasting: Lasting
+  /** While a run is being closed: what comes next. A stop takes the place of a start. */
+  #afterClose: (() => void) | undefined
+  /** Clients stay connected while the node starts again, and must not be told that their tokens are invalid. */
+  #earlierTokens = new TokenSet()
   #isDraining = false
+  #hasFailed = false
   #networkUp = false
   #started: Started | undefined
   /** The id of the cluster that this node is switching to. */
@@ -163,18 +176,10 @@ export class RotundaNode implements Database {
     this.#options = options
     this.locks = new LockWaiters({ ...this.#ports, database: this })
     this.#foreignCluster = new ForeignClusterCheck(ports)
-    const { durability, minFreeBytes, cacheBytes, name, peerAddress } = options
-    this.#guard = new StorageGuard(
-      ports,
-      { durability, minFreeBytes, cacheBytes },
-      {
-        fenced: () => this.#running?.fenced(),
-        reopened: (report) => this.#running?.reopened(report),
-        stuck: (message) => this.#fatal({ kind: 'stuck', message }),
-        unreadable: (rowKey) => this.#running?.parts.rebuilder.unreadable(rowKey),
-        incomplete: (rowKey) => this.#running?.parts.rebuilder.suspect(rowKey),
-      },
-    )
+    this.#lasting = lastingParts(this.clock)
+    this.#storagePorts = ports
+    this.#guard = this.#newGuard()
+    const { name, peerAddress } = options
     this.#hello = {
       nodeId: '',
       clusterId: '',
@@ -185,6 +190,24 @@ export class RotundaNode implements Database {
       ...announced(options.speaks ?? SPEAKS),
       build: options.build ?? '',
     }
+  }
+
+  #newGuard(stats?: GuardStats): StorageGuard {
+    const { durability, minFreeBytes, cacheBytes } = this.#options
+    const listener: GuardListener = {
+      fenced: () => this.#running?.fenced(),
+      reopened: (report) => this.#running?.reopened(report),
+      lostRows: (report) => this.#startAgain(report),
+      stuck: (message) => this.#fatal({ kind: 'stuck', message }),
+      unreadable: (rowKey) => this.#running?.parts.rebuilder.unreadable(rowKey),
+      incomplete: (rowKey) => this.#running?.parts.rebuilder.suspect(rowKey),
+    }
+    return new StorageGuard(
+      this.#storagePorts,
+      { durability, minFreeBytes, cacheBytes, outlasts },
+      listener,
+      stats,
+    )
   }
 
   /**
@@ -211,6 +234,27 @@ export class RotundaNode implements Database {
     return startup
   }
 
+  /**
+   * The one way back after a loss of rows: a stop and a start within the process. Trees, hints, counts and indexes are
+   * then derived from the disk as at any start, and no service has to know what the loss has voided.
+   */
+  #startAgain(report: ReopenReport): void {
+    const running = this.#running
+    if (this.#life.isOver) return
+    if (running === undefined || this.#life.phase === 'switching')
+      return this.#fatal({ kind: 'fault', message: LOST_AT_START })
+    this.#earlierTokens = this.tokenBook
+    this.stop(() => {
+      if (this.#hasFailed) return
+      running.leave()
+      this.#running = undefined
+      this.#life = new LifeCycle()
+      this.#guard = this.#newGuard(this.#guard.stats)
+      this.#newStartup(this.#options.join).begin()
+    })
+    running.parts.tableRepair.ended(report)
+  }
+
   /** The node will stop soon. It still serves, but other members must not count on it. */
   drain(): void {
     this.#isDraining = true
@@ -218,6 +262,9 @@ export class RotundaNode implements Database {
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
   stop(done: () => void): void {
+    const isClosing = this.#afterClose !== undefined
+    this.#afterClose = done
+    if (isClosing) return
     // First, so that the waiters can still leave their queues.
     this.locks.interrupt()
     this.#on('stop')
@@ -234,7 +281,7 @@ export class RotundaNode implements Database {
         running === undefined || (running.isIdle && (hasEnded || running.parts.requests.forwards.pollStop()))
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
-      else this.#close(done)
+      else this.#close()
     }
     drain()
   }
@@ -410,7 +457,8 @@ export class RotundaNode implements Database {
   }
 
   get tokenBook(): TokenSet {
-    return this.#running?.parts.tokens.book ?? NO_TOKENS
+    const tokens = this.#running?.parts.tokens
+    return tokens?.isLoaded ? tokens.book : this.#earlierTokens
   }
 
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void {
@@ -426,10 +474,21 @@ export class RotundaNode implements Database {
     else running.parts.backups.view(request, done)
   }
 
+  /** A repair ends with a start of its member. The answer waits for that, since a restore is likely to follow. */
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void {
     const running = this.#serving()
-    if (running === undefined) done(this.#notReady)
-    else running.parts.backups.repair(request, done)
+    if (running === undefined) return done(this.#notReady)
+    const member = request.member ?? this.nodeId
+    const incarnation = () =>
+      this.#serving()?.parts.membership.state.facts.find(({ id }) => id === member)?.incarnation
+    const before = incarnation()
+    const answer = (outcome: Repaired | Failure): void => {
+      const isBehind = outcome.status === 'ok' && outcome.tables > 0 && incarnation() === before
+      if ((isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
+        this.#ports.scheduler.after(DRAIN_STEP_MS, () => answer(outcome))
+      else done(outcome)
+    }
+    running.parts.backups.repair(request, answer)
   }
 
   reportActivityOf(source: ActivitySource): void {
@@ -685,7 +744,14 @@ export class RotundaNode implements Database {
     const view = () => clusterView(running.parts, () => this.#condition(running))
     const activitySource = () => this.#activitySource
     const founders = this.#joiner?.founders ?? 1
-    const inputs = { ports: this.#ports, guard: this.#guard, started, options: this.#options, founders }
+    const inputs = {
+      ports: this.#ports,
+      guard: this.#guard,
+      started,
+      options: this.#options,
+      founders,
+      ...this.#lasting,
+    }
     const running: RunningNode = new RunningNode(inputs, this.#life, {
       fatal,
       coresChanged,
@@ -842,16 +908,23 @@ export class RotundaNode implements Database {
 
   #fatal(failure: StartFailure): void {
     if (this.#life.phase === 'ended') return
+    this.#hasFailed = true
     this.#on('end')
     this.#running?.stop()
     this.#ports.log[failure.kind === 'left' ? 'info' : 'error']('must-stop', { reason: failure.message })
     this.onFatal(failure)
   }
 
-  #close(done: () => void): void {
+  #close(): void {
     this.#on('end')
     this.#running?.stop()
-    const close = () => this.#guard.close(done)
+    const close = () =>
+      this.#guard.close(() => {
+        const next = this.#afterClose!
+        this.#afterClose = undefined
+        this.#networkUp = false
+        next()
+      })
     const save = () => {
       const running = this.#running
       if (running === undefined) close()

@@ -153,7 +153,7 @@ export interface StartFailure {
   /** One sentence or two for the operator. */
   readonly message: string
   readonly join?: readonly string[]
-  /** With `superseded`: the directory holds acknowledged writes that no member has. */
+  /** With `superseded`: the directory may hold acknowledged writes that no member has. */
   readonly unmerged?: Unmerged
   /** With `superseded`: so are the directories of the member's other processes. */
   readonly withWorkers?: boolean
@@ -161,6 +161,6 @@ export interface StartFailure {
 
 /**
  * Where such writes were made. A cluster that began by mistake holds nothing else, so all of it can be merged. A
- * snapshot of a single node also holds old values and atomic keys, which must not come back.
+ * snapshot of a single node, or another old copy, also holds old values and atomic keys, which must not come back.
  */
-export type Unmerged = 'second-cluster' | 'snapshot'
+export type Unmerged = 'second-cluster' | 'snapshot' | 'old-copy'

@@ -3,7 +3,7 @@
 import { UNKNOWN_PROGRESS } from '../protocol/identity/rollback.js'
 import type { Start } from '../protocol/membership/state.js'
 import { asFlag, ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
-import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
+import type { Lost, OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
 
 export interface OwnRecord {
   /** On the disk. A release ignores the names that it does not know, so no two records are ever merged. */
@@ -15,8 +15,11 @@ export interface OwnRecord {
    * record. Otherwise these are the bytes of the worst that it may have said, or the start is refused.
    */
   readonly damaged: 'refuse' | 'missing' | Uint8Array
-  /** Before a table repair it is written anew, or replaced by its `damaged` bytes. Or it may go with the table. */
-  readonly repair: 'rewrite' | 'doubt' | 'may go'
+  /**
+   * When a running node loses rows, it writes the record again from memory, and also before a table repair. One that
+   * `goes back` is written too, unless the database went back in time: it must then show that.
+   */
+  readonly loss: 'rewrite' | 'goes back' | 'may go'
   /** When the node gives up its cluster for another. */
   readonly switch: 'drop' | 'keep'
   /** It describes the rows, so it counts only at the next start, and not after a loss. See `validStamp`. */
@@ -27,16 +30,14 @@ export interface OwnRecord {
 export const SET = Uint8Array.of(1)
 /** In place of the trees' mark: index rows may be missing. The scan that rebuilds the trees writes them again. */
 export const INDEX_HAS_GAPS = Uint8Array.of(0)
-/** In place of the hints' mark: fallback records may lack the hints that point to them. */
-export const HINTS_HAVE_GAPS = Uint8Array.of(2)
 /** The database may hold entries of indexes, and no build is known. */
 const UNKNOWN_BUILDS = new Uint8Array(0)
 
-const VITAL = { read: 'start', damaged: 'refuse', repair: 'rewrite', switch: 'keep' } as const
+const VITAL = { read: 'start', damaged: 'refuse', loss: 'rewrite', switch: 'keep' } as const
 /** Without it, some work is done again. */
-const SAVES_WORK = { read: 'start', damaged: 'missing', repair: 'may go', switch: 'drop' } as const
+const SAVES_WORK = { read: 'start', damaged: 'missing', loss: 'may go', switch: 'drop' } as const
 /** The other members have it too, and tell it again. */
-const GOSSIPED = { ...SAVES_WORK, read: 'later' } as const
+const GOSSIPED = { ...SAVES_WORK, read: 'later', loss: 'rewrite' } as const
 /** It is about the machine, and only shown. */
 const DIAGNOSTIC = { ...GOSSIPED, switch: 'keep' } as const
 
@@ -44,31 +45,39 @@ export const OWN_RECORDS = {
   identity: { name: 'identity', ...VITAL },
   membership: { name: 'membership', ...VITAL },
   /** Set once data loss has left a membership that lists only this node. */
-  forgotOthers: { name: 'forgot-members', ...SAVES_WORK, damaged: SET },
+  forgotOthers: { name: 'forgot-members', ...SAVES_WORK, damaged: SET, loss: 'rewrite' },
   /** Whether a separate cluster was intended. Without it, the next member that calls reveals a mistake again. */
-  standalone: { name: 'apart', ...SAVES_WORK },
+  standalone: { name: 'apart', ...SAVES_WORK, loss: 'rewrite' },
   /** The latest starts here. Without it, a member that knows an earlier start is linked only if this node dials it. */
-  starts: { name: 'starts', ...SAVES_WORK },
+  starts: { name: 'starts', ...SAVES_WORK, loss: 'rewrite' },
   /** How far this directory and those of the other members have come. */
-  progress: { name: 'progress', ...SAVES_WORK, damaged: UNKNOWN_PROGRESS },
+  progress: { name: 'progress', ...SAVES_WORK, damaged: UNKNOWN_PROGRESS, loss: 'goes back' },
   /** How far the refill has come. The membership says whether there is one. */
   rebuild: { name: 'rebuild', ...SAVES_WORK },
   /** How much this replica has of each partition while it is refilled. Without it, none counts as whole. */
-  copies: { name: 'copies', ...SAVES_WORK },
+  copies: { name: 'copies', ...SAVES_WORK, loss: 'rewrite' },
   /** The partitions that have been copied here for a move under way. */
   arrived: { name: 'arrived', ...SAVES_WORK },
-  /** Set while there may be hints. */
-  hints: { name: 'hints', read: 'later', damaged: HINTS_HAVE_GAPS, repair: 'doubt', switch: 'keep' },
+  /** Set once there were hints. Releases before 0.8.0 look for none without it. */
+  hints: { name: 'hints', ...DIAGNOSTIC, read: 'never' },
   /** Describes the hash trees of a clean stop. */
-  trees: { name: 'trees', ...SAVES_WORK, damaged: INDEX_HAS_GAPS, repair: 'doubt', until: 'next commit' },
+  trees: { name: 'trees', ...SAVES_WORK, damaged: INDEX_HAS_GAPS, until: 'next commit' },
+  /** Which tree the periodic rebuild takes next, and when. A start without saved trees rebuilds all of them. */
+  treeTurn: { name: 'tree-turn', ...SAVES_WORK },
   /** Where tombstones are. */
   tombstones: { name: 'tombstones', ...SAVES_WORK, until: 'next commit' },
   /** The keys and bytes of each bucket. */
   bucketCounts: { name: 'usage', ...SAVES_WORK, until: 'next commit' },
   /** How far this node has built each index. */
-  indexBuilds: { name: 'index-builds', ...SAVES_WORK, damaged: UNKNOWN_BUILDS, until: 'next start' },
+  indexBuilds: {
+    name: 'index-builds',
+    ...SAVES_WORK,
+    damaged: UNKNOWN_BUILDS,
+    loss: 'rewrite',
+    until: 'next start',
+  },
   /** Set while `rotunda compact` runs. */
-  compaction: { name: 'compaction', ...SAVES_WORK, damaged: SET },
+  compaction: { name: 'compaction', ...SAVES_WORK, damaged: SET, loss: 'rewrite' },
   /** The history of tombstone GC, and the same by bucket. A new history vouches for nothing earlier. */
   gcHistory: { name: 'reaped', ...SAVES_WORK, until: 'next start' },
   gcHistoryBuckets: { name: 'reaped-buckets', ...SAVES_WORK, until: 'next start' },
@@ -107,15 +116,10 @@ export const DROPS_AT_SWITCH: readonly WriteOperation[] = ALL.flatMap(({ name, s
   does === 'drop' ? { type: 'system', name, value: undefined } : [],
 )
 
-/** The writes that come before a table repair. */
-export function writesBeforeRepair(
-  anew: Record<KeyWith<{ repair: 'rewrite' }>, Uint8Array>,
-): WriteOperation[] {
-  return Object.entries<OwnRecord>(OWN_RECORDS).flatMap(([key, record]) => {
-    if (record.repair === 'may go') return []
-    const value = record.repair === 'doubt' ? takenFor(record, 'unreadable') : anew[key as keyof typeof anew]
-    return { type: 'system', name: record.name, value }
-  })
+/** See `GuardOptions.outlasts`. */
+export function outlasts(name: string, lost: Lost): boolean {
+  const loss = ALL.find((one) => one.name === name)?.loss
+  return loss === 'rewrite' || (loss === 'goes back' && lost !== 'tail')
 }
 
 /** What was read, or what the table takes a damaged record for. */

@@ -11,6 +11,20 @@ import { type NodeParts, wireNode } from './wiring/parts.js'
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 250
 
+const WITH_WAITING_REQUESTS = [
+  'atomicKeys',
+  'listing',
+  'buckets',
+  'bucketNames',
+  'groups',
+  'tokens',
+  'losses',
+  'register',
+  'indexRegister',
+  'secondCopy',
+  'memberProxy',
+] as const
+
 export type RunningListener = Pick<
   NodeHooks,
   'fatal' | 'coresChanged' | 'unready' | 'view' | 'activitySource'
@@ -63,24 +77,13 @@ export class RunningNode implements Standing {
     this.#cancelTick()
   }
 
-  /** Abandons the cluster while the process goes on. Waiting requests are answered first. */
+  /** Ends this run while the process goes on. Waiting requests are answered first. */
   leave(): void {
     this.parts.hintReplay.stop()
+    this.parts.compaction.stop()
     this.parts.requests.coordinator.refuseDeferred()
-    const { atomicKeys, buckets, bucketNames, tokens, losses, register, indexRegister, secondCopy } =
-      this.parts
-    for (const service of [
-      atomicKeys,
-      buckets,
-      bucketNames,
-      this.parts.groups,
-      tokens,
-      losses,
-      register,
-      indexRegister,
-      secondCopy,
-    ])
-      service.tick(Number.POSITIVE_INFINITY)
+    this.parts.requests.conversations.expire(Number.POSITIVE_INFINITY)
+    for (const service of WITH_WAITING_REQUESTS) this.parts[service].tick(Number.POSITIVE_INFINITY)
     this.parts.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()
   }
@@ -191,16 +194,14 @@ export class RunningNode implements Standing {
   }
 
   reopened(report: ReopenReport): void {
-    const { incarnation, lost } = report
+    const { incarnation } = report
     const { replica } = this.parts.requests
     replica.renew(new ActorSource(incarnation, report.boot))
-    replica.hints.reopened(lost, report.mended > 0)
-    // First, because a rebuild compares trees if they can be built.
-    if (lost !== 'nothing') this.parts.antiEntropy.treeStore.lost(report.mended > 0)
+    // The failed batch may be on the disk after all.
+    replica.hints.recount()
+    replica.tombstones.restart()
     this.parts.services.reopened(report)
-    const isMissed = lost !== 'nothing' && this.parts.membership.ring.members.length > 1
-    // Last, because the guard stops reporting the loss once this is on disk.
-    this.parts.membershipService.describeSelf(isMissed ? { incarnation, incomplete: true } : { incarnation })
+    this.parts.membershipService.describeSelf({ incarnation })
   }
 
   /**
@@ -219,7 +220,7 @@ export class RunningNode implements Standing {
     if (this.#stopped) return
     const incarnation = Buffer.from(this.#ports.random.bytes(8)).toString('hex')
     this.parts.requests.replica.renew(new ActorSource(incarnation, boot))
-    this.parts.rebuilder.reopened({ lost: 'tail', mended: 0 })
+    this.parts.rebuilder.lacksWrites()
     this.parts.membershipService.describeSelf({ boot, incomplete: true })
   }
 

@@ -37,7 +37,7 @@ export interface Service {
   away?(input: PeerUnavailable): void
   /** A new membership state took effect. `ringChanged`: the owners changed too. */
   adopted?(ringChanged: boolean): void
-  /** The storage was fenced and is open again, perhaps with fewer rows. */
+  /** The storage was fenced and is open again, with all acknowledged rows. After a loss the node starts again instead. */
   reopened?(report: ReopenReport): void
   /** Called every 25 to 250 ms. `pausedMs` is how late the tick is. */
   tick?(nowMs: number, pausedMs: number): void

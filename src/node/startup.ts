@@ -33,6 +33,7 @@ import {
   encodeIdentity,
   encodeStandalone,
   encodeStarts,
+  INDEX_HAS_GAPS,
   NO_STAMP,
   READ_AT_START,
   RECORDS,
@@ -52,6 +53,7 @@ const DEFAULT_PARTITIONS = 256
 /** Remembers `newCluster`, so that later starts do not need it. */
 const STANDALONE: WriteOperation = { type: 'system', name: RECORDS.standalone, value: encodeStandalone('') }
 const FORGOT_OTHERS: WriteOperation = { type: 'system', name: RECORDS.forgotOthers, value: SET }
+const INDEX_GAPS: WriteOperation = { type: 'system', name: RECORDS.trees, value: INDEX_HAS_GAPS }
 
 /** Everything that a running node starts from. */
 export interface Started {
@@ -75,6 +77,7 @@ export interface Started {
   /** The partitions that were copied here for a move. */
   readonly arrived: Uint8Array | undefined
   readonly trees: Trees
+  readonly treeTurn: Uint8Array | undefined
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   readonly bucketCounts: BucketCounts
@@ -329,13 +332,15 @@ export class Startup {
     const earlier = this.#remembersStarts ? decodeStarts(this.#records.get(RECORDS.starts)) : []
     const starts = [...earlier, own].slice(-limits.startsRemembered)
     const hasIndexes = this.#speaks.wire.max >= WIRE_OF_INDEXES
-    const treesRecord = this.#records.get(RECORDS.trees)
+    const treesRecord = report.lost === 'table' ? INDEX_HAS_GAPS : this.#records.get(RECORDS.trees)
     loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.
       if (this.#remembersStarts)
         this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
       // Otherwise only the side file knows of the others, and a failing disk may lose that next.
       if (forgotOthers) this.#guard.write([FORGOT_OTHERS], () => {})
+      // The side file tells of a table repair only until the refill has begun.
+      if (report.lost === 'table') this.#guard.write([INDEX_GAPS], () => {})
       this.#listener.started({
         report,
         state,
@@ -348,6 +353,7 @@ export class Startup {
         forgotOthers,
         indexHasGaps: saysIndexHasGaps(treesRecord),
         trees,
+        treeTurn: this.#records.get(RECORDS.treeTurn),
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         wasCompacting: this.#records.get(RECORDS.compaction) !== undefined,
         bucketCounts: BucketCounts.resume(this.#records.get(RECORDS.bucketCounts), report),

@@ -245,6 +245,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     exposure,
     unmerged: options.unmerged?.('second-cluster') ?? [],
     unmergedSnapshots: options.unmerged?.('snapshot') ?? [],
+    unmergedCopies: options.unmerged?.('old-copy') ?? [],
     placement: running.placementWarnings.found,
     storage: {
       state: guard.state,

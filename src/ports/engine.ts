@@ -117,9 +117,11 @@ export interface Rewrite {
  */
 export interface Engine {
   readonly name: string
+  /** True if the open engine would show older data without an error, once its file or table was replaced. */
+  readonly mayGoBack?: boolean
   /**
    * Inspects the files of a closed engine without changing them. True if `open` would drop writes from the middle of
-   * the log and erase the evidence. Absent if the engine cannot tell.
+   * the log and erase the evidence. Fails if `open` would delete intact rows. Absent if the engine cannot tell.
    */
   examine?(done: Completion<boolean>): void
   open(done: Completion<void>): void

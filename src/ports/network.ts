@@ -119,7 +119,7 @@ export interface Network {
    * for small messages, such as questions and answers without a value.
    */
   isCongested(peerId: string): boolean
-  /** Closes everything. Nothing reaches the sink after this call. */
+  /** Closes everything. Nothing reaches the sink until the next `start`. */
   stop(done: () => void): void
 }
 

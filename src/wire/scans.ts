@@ -232,9 +232,7 @@ function decodeRangeRows(body: ByteReader): Body<RangeRows> {
 function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)
   writer.u8(
-    (message.incomplete ? 1 : 0) |
-      (message.done ? 2 : 0) |
-      (INDEX_STATES.indexOf(message.index) << 2),
+    (message.incomplete ? 1 : 0) | (message.done ? 2 : 0) | (INDEX_STATES.indexOf(message.index) << 2),
   )
   writer.bytes(message.state)
   keyStates.write(writer, message.keys)

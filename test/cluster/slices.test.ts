@@ -111,11 +111,11 @@ async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
     ...{ clock: systemClock, log, guard, trees, governor },
     tombstones: {
       observeScan: quiet,
-      forgetAll: quiet,
       save: (done) => done(),
       record: () => new Uint8Array(0),
     },
     indexHasGaps: false,
+    treeTurn: undefined,
   })
   while (trees.stale > 0) {
     governor.tick(systemClock.monotonicMs())

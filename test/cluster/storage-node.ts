@@ -70,17 +70,19 @@ export class StorageNode {
       scheduler: eventLoopScheduler,
       log: { debug: quiet, info: quiet, warn: quiet, error: quiet },
     }
+    const reopened = (report: ReopenReport) => {
+      this.reopens.push(report)
+      listener.reopened?.(report)
+      for (const done of this.#onReopen.splice(0)) done()
+    }
     this.guard = new StorageGuard(ports, options, {
       ...listener,
       fenced: (reason) => {
         this.fences.push(reason)
         listener.fenced?.(reason)
       },
-      reopened: (report) => {
-        this.reopens.push(report)
-        listener.reopened?.(report)
-        for (const done of this.#onReopen.splice(0)) done()
-      },
+      reopened,
+      lostRows: reopened,
     })
   }
 

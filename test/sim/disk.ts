@@ -84,6 +84,8 @@ export class SimDisk {
   batches = 0
   /** The manifest is damaged: opening fails until the directory is replaced. */
   unopenable = false
+  /** See `Engine.mayGoBack`. */
+  mayGoBack = false
   /** A disk that lies: synced means written. Only the canary uses it. */
   liesAboutSync = false
   readonly damaged = new Map<string, Damage>()
@@ -255,6 +257,13 @@ export class SimDisk {
     this.#durable = new Map(image.rows)
     this.slots = [...image.slots]
     this.#settle()
+  }
+
+  /** The rows and their indexes go back to the image. The node's own records and its saved trees stay as they are. */
+  revertRows(image: DiskImage): void {
+    const isOwn = ([key]: [string, Uint8Array]) => /^[st]/.test(key)
+    const rows = [...[...image.rows].filter((row) => !isOwn(row)), ...[...this.#visible].filter(isOwn)]
+    this.restore({ rows: new Map(rows), slots: this.slots })
   }
 
   #see(change: Change): void {

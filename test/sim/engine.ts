@@ -56,6 +56,10 @@ export class SimEngine implements Engine {
     this.#watcher = watcher
   }
 
+  get mayGoBack(): boolean {
+    return this.#disk.mayGoBack
+  }
+
   open(done: Completion<void>): void {
     this.#openAs(false, done)
   }

@@ -63,6 +63,7 @@ export class SimNetwork implements Network {
   }
 
   start(hello: HelloSource, sink: NetworkSink, done: (error?: string) => void): void {
+    this.#stopped = false
     this.#hello = hello
     this.#sink = sink
     this.#later(0.5, 'listen', () => {

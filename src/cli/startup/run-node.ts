@@ -60,8 +60,8 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
       if (end.withWorkers) await run.cores?.setAside(end.unmerged)
       const directory = await setAside(config, Date.now(), end.unmerged)
       const merge =
-        end.unmerged === 'snapshot'
-          ? 'docs/recovery.md#a-snapshot-of-a-single-node says how to copy them'
+        end.unmerged === 'snapshot' || end.unmerged === 'old-copy'
+          ? 'docs/recovery.md#writes-in-a-directory-that-was-set-aside says how to copy them'
           : '"rotunda restore OUT" merges them'
       const advice = `it may hold writes that the cluster lacks: "rotunda backup --data ${directory} OUT" reads them, and ${merge}`
       log.warn('set-aside', { reason: end.message, directory, advice })

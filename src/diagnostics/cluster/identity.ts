@@ -41,15 +41,22 @@ export const clones: Check = (survey) =>
     }
   })
 
-export const unmergedWrites = perMember(({ name }, { unmerged, unmergedSnapshots }) => {
-  const [snapshot, directory] = [unmergedSnapshots?.[0], unmerged?.[0]]
+export const unmergedWrites = perMember(({ name }, { unmerged, unmergedSnapshots, unmergedCopies }) => {
+  const [snapshot, directory, copy] = [unmergedSnapshots?.[0], unmerged?.[0], unmergedCopies?.[0]]
   if (snapshot !== undefined)
     return {
       urgency: 'now',
       problem: `${name} ran alone on a snapshot from the time when it was the only member, and took writes. They are set aside, and reads do not show them`,
       remedy: `On its machine, run "rotunda backup --data ${snapshot} OUT". It also holds old values, so restore it only into another bucket and copy what you need: docs/recovery.md#a-snapshot-of-a-single-node. Then delete that directory`,
     }
-  if (directory === undefined) return false
+  if (directory === undefined)
+    return (
+      copy !== undefined && {
+        urgency: 'soon',
+        problem: `${name} has set its data aside as an old copy. Writes that only ${name} had, such as those with w=one, may be lost`,
+        remedy: `On its machine, run "rotunda backup --data ${copy} OUT", and copy the keys that you need: docs/recovery.md#writes-in-a-directory-that-was-set-aside. Then delete that directory`,
+      }
+    )
   return {
     urgency: 'now',
     problem: `${name} took writes in a second cluster that began by mistake. They are set aside, and reads do not show them`,

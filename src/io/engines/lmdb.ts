@@ -71,6 +71,7 @@ const OPTIONS = {
 
 export class LmdbEngine implements Engine {
   readonly name = 'lmdb'
+  readonly mayGoBack = true
   readonly #directory: string
   readonly #file: string
   readonly #space: DiskSpace

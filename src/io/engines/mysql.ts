@@ -44,6 +44,7 @@ interface Sessions {
 
 export class MysqlEngine implements Engine, Space {
   readonly name = 'mysql'
+  readonly mayGoBack = true
   readonly #options: MysqlTable
   readonly #table: string
   readonly #gate = new Gate()

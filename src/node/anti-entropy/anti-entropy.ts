@@ -65,6 +65,7 @@ export interface AntiEntropyDeps {
   readonly peers: Peers
   readonly trees: Trees
   readonly indexHasGaps: boolean
+  readonly treeTurn: Uint8Array | undefined
   readonly governor: Governor
   /** Tracks rows that were read and not yet sent. An exchange counts for its whole duration. */
   readonly reads: InFlightTracker
@@ -150,7 +151,7 @@ export class AntiEntropy implements Service {
     this.#deps = deps
     const { tombstones, expiryIndex, bucketCounts } = deps.replica
     const { guard, membership, replica, trees, clock, random, reads, governor, throttle } = deps
-    const { log, indexHasGaps } = deps
+    const { log, indexHasGaps, treeTurn } = deps
     this.treeStore = new TreeStore({
       clock,
       log,
@@ -161,6 +162,7 @@ export class AntiEntropy implements Service {
       expiryIndex,
       bucketCounts,
       indexHasGaps,
+      treeTurn,
     })
     this.#chance = () => random.below(1024) / 1024
     this.#schedule = new Schedule(deps.everyMs)

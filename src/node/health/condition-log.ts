@@ -16,12 +16,14 @@ export interface Trouble {
 
 interface ConditionLogDeps {
   readonly log: Pick<Log, 'warn'>
+  /** The conditions that have not ended, by condition and member. */
+  readonly episodes: Map<string, Episode>
   troubles(): readonly Trouble[]
   /** The clients' calls that have failed at this process since its start. */
   failedCalls(): number
 }
 
-interface Episode extends Trouble {
+export interface Episode extends Trouble {
   readonly sinceMs: number
   readonly failedBefore: number
   isLogged: boolean
@@ -29,20 +31,20 @@ interface Episode extends Trouble {
 
 export class ConditionLog implements Service {
   readonly #deps: ConditionLogDeps
-  #episodes = new Map<string, Episode>()
   #lookedMs = Number.NEGATIVE_INFINITY
   /** At the last look. A condition may have failed calls before it is seen. */
-  #failed = 0
+  #failed: number
 
   constructor(deps: ConditionLogDeps) {
     this.#deps = deps
+    this.#failed = deps.failedCalls()
   }
 
   tick(nowMs: number): void {
     if (nowMs - this.#lookedMs < LOOK_MS) return
-    const { log, troubles, failedCalls } = this.#deps
-    const [before, failed] = [this.#episodes, failedCalls()]
-    this.#episodes = new Map()
+    const { log, episodes, troubles, failedCalls } = this.#deps
+    const [before, failed] = [new Map(episodes), failedCalls()]
+    episodes.clear()
     for (const trouble of troubles()) {
       const key = `${trouble.condition} ${trouble.member}`
       const episode = before.get(key) ?? {
@@ -51,14 +53,14 @@ export class ConditionLog implements Service {
         failedBefore: this.#failed,
         isLogged: false,
       }
-      this.#episodes.set(key, episode)
+      episodes.set(key, episode)
       if (episode.isLogged || (nowMs - episode.sinceMs < GRACE_MS && failed === episode.failedBefore))
         continue
       episode.isLogged = true
       log.warn('condition-began', { ...trouble })
     }
     for (const [key, { condition, member, sinceMs, failedBefore, isLogged }] of before) {
-      if (!isLogged || this.#episodes.has(key)) continue
+      if (!isLogged || episodes.has(key)) continue
       const seconds = Math.round((nowMs - sinceMs) / 1_000)
       log.warn('condition-ended', { condition, member, seconds, failedCalls: failed - failedBefore })
     }

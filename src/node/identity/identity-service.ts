@@ -336,7 +336,8 @@ export function oldCopyFailure(copy: OldCopy, message: string, objector: Hello |
   const others = [...presentMembers(state).filter(({ id }) => id !== self), ...(objector ? [objector] : [])]
   const addresses = new Set(others.map(({ peerAddress }) => primaryAddress(peerAddress)))
   const join = [...addresses].filter((address) => address !== '' && address !== own.peerAddress)
-  if (!runsAlone(copy)) return { kind: 'superseded', message, join }
+  // It may hold writes with `w=one`, and hints. No node can tell whether the others have them.
+  if (!runsAlone(copy)) return { kind: 'superseded', message, join, unmerged: 'old-copy' }
   const hasRunUnseen = own.boot - 1 > (objector?.view?.boot ?? 0)
   const hasWritten = hasRunUnseen || copy.guard.stats.rowsWritten > 0
   return { kind: 'superseded', message, join, withWorkers: true, ...(hasWritten && { unmerged: 'snapshot' }) }

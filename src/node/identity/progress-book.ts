@@ -21,10 +21,10 @@ import { factsOf, isSoleMember, presentMembers } from '../../protocol/membership
 import type { Message } from '../../wire/messages.js'
 import { unlessMalformed } from '../../wire/records.js'
 import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
-import { RECORDS, readRecord } from '../records.js'
+import { RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 1_000
 /** Only the starts since the last contact with a member matter. */
@@ -32,14 +32,12 @@ const STARTS = 32
 const NO_RECORD: ProgressRecord = { members: new Map(), starts: [] }
 
 interface ProgressBookDeps {
-  readonly guard: Pick<StorageGuard, 'write' | 'readSystem' | 'lastCommit' | 'boot' | 'stats'>
+  readonly guard: Pick<StorageGuard, 'write' | 'lastCommit' | 'boot' | 'stats'>
   readonly membership: Pick<Membership, 'self' | 'own' | 'state' | 'latest'>
   readonly peers: { readonly ids: readonly string[] }
   /** Sends on the channel of the flush barrier. */
   reply(to: string, message: Message): void
   wireWith(peer: string): number
-  /** The open database has gone back behind its own mark. */
-  wentBack(): void
 }
 
 export class ProgressBook implements Service {
@@ -160,19 +158,6 @@ export class ProgressBook implements Service {
     this.#starts = [{ boot: own.boot, commit: REFILLED }]
     this.#isDirty = true
     this.tell(this.#deps.peers.ids)
-  }
-
-  /** Table repair may take the record, but brings no old row back. A log that has lost its end may do both. */
-  reopened({ lost, mended }: ReopenReport): void {
-    if (lost === 'nothing') return
-    if (lost === 'everything' || mended > 0) return this.#save(true)
-    readRecord(this.#deps.guard, RECORDS.progress, (bytes) => {
-      const found = this.#markIn(readable(bytes))
-      if (!isBehind(found, this.#mark)) return this.#save(true)
-      this.#mark = found
-      this.#nextMark = found
-      this.#deps.wentBack()
-    })
   }
 
   /** Only rows count as progress. Otherwise each member's saving of the others' would keep them all writing. */

@@ -12,7 +12,6 @@ import type { IndexReport } from '../../wire/space.js'
 import { RECORDS } from '../records.js'
 import { BUILD_ID_BYTES, type Build, type IndexBuilds } from '../replica/index-builds.js'
 import type { Service } from '../service.js'
-import type { ReopenReport } from '../storage/index.js'
 import { buildStep, type StepDeps, type StepDone, type Sweep, sweepStep, WAITS } from './index-steps.js'
 
 export interface IndexBuilderDeps extends StepDeps {
@@ -100,13 +99,9 @@ export class IndexBuilder implements Service {
     this.#step()
   }
 
-  /** After a loss or a table repair a row can have outlived its entries, and anti-entropy would see no difference. */
-  reopened({ lost }: ReopenReport): void {
-    for (const build of this.#builds.all) {
-      build.isDropped ||= lost !== 'nothing'
-      // Only the newest write of a key is retried, without the removals of those before it.
-      build.isSuspect ||= this.#deps.guard.isBuffered
-    }
+  reopened(): void {
+    // Only the newest write of a key is retried, without the removals of those before it.
+    for (const build of this.#builds.all) build.isSuspect ||= this.#deps.guard.isBuffered
     this.#saved = NOTHING
     this.#reconcile()
   }

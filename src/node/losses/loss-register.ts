@@ -42,7 +42,7 @@ import type { LossAcknowledgement } from '../administration.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
 
@@ -238,11 +238,6 @@ export class LossRegister implements Service {
   peerUp(peer: string): void {
     this.#record.linked(peer)
     this.#tell([peer])
-  }
-
-  /** Writes the records again if the storage may have lost them. */
-  reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#losses.size + this.#diskLosses.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {

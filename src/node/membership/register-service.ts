@@ -14,7 +14,7 @@ import { WIRE_OF_INDEXES, WIRE_OF_REGISTER } from '../../wire/versions.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
 
@@ -116,11 +116,6 @@ export class RegisterService implements Service {
   peerUp(peer: string): void {
     this.#record.linked(peer)
     this.#tell([peer])
-  }
-
-  /** Writes the record again if the storage may have lost it. */
-  reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#register.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {

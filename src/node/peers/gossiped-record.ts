@@ -69,7 +69,6 @@ export class GossipedRecord {
     this.#write()
   }
 
-  /** The state has changed, or the disk may have lost it. */
   changed(): void {
     this.#changes++
     this.#write()

@@ -22,6 +22,7 @@ import { hostOf } from '../../protocol/membership/table.js'
 import { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
+import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
 import { UnreadableRows } from '../repair/unreadable-rows.js'
@@ -37,6 +38,7 @@ const RECORD_EVERY_MS = 200
 
 interface RebalancerDeps {
   readonly clock: Clock
+  readonly losses: Pick<LossRegister, 'found'>
   readonly log: Log
   readonly guard: StorageGuard
   readonly membership: Membership

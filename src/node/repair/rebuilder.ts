@@ -26,10 +26,11 @@ import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
+import { keyFields } from '../replica/key-fields.js'
 import type { Replica } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
-import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
+import type { Durability, Lost, StorageGuard } from '../storage/index.js'
 import type { PageReceiver } from '../streaming/page-receiver.js'
 import { RefillMeter } from './refill-meter.js'
 
@@ -110,7 +111,7 @@ export class Rebuilder implements Service {
     this.copies.resize(ring.partitions)
     this.#hasLostDurableRows = !this.copies.areWhole
     this.#byTrees = isByTrees(progress) && this.copies.hasAll
-    if (report.lost !== 'nothing') this.#lost(report.lost, false)
+    if (report.lost !== 'nothing') this.#lost(report.lost)
     // Of a refill that a restart has interrupted, the cause is not known.
     if (own.incomplete && !this.#hasLostDurableRows && factsOf(state, own.id)?.incomplete === false)
       this.#onlyCrashed.add(own.id)
@@ -149,22 +150,21 @@ export class Rebuilder implements Service {
     if (wireWith(peer) >= WIRE_OF_MAJORITY_LOSSES) send(peer, { type: 'onlyCrashed', id: 0, isSo })
   }
 
-  /** Starts a rebuild if rows were lost and there are other members. */
-  reopened({ lost, mended }: Pick<ReopenReport, 'lost' | 'mended'>): void {
-    if (lost === 'nothing') return
+  /** Other members know of writes that this directory lacks. Starts a refill. */
+  lacksWrites(): void {
     const { receiver, membership, peers } = this.#deps
     if (this.#onlyCrashed.delete(membership.self))
       for (const peer of peers.ids) this.#tellOfCrash(peer, false)
-    receiver.lost(lost)
-    this.#lost(lost, mended > 0)
+    receiver.lost()
+    this.#lost('tail')
     if (this.#deps.awaitsMembers()) this.#saveCopies()
     else if (membership.ring.members.length < 2) this.#lostAlone()
     else this.#begin(undefined)
   }
 
   /** Only the mode `fsync` promises that a log keeps its end. */
-  #lost(lost: Lost, isByRepair: boolean): void {
-    if (lost === 'everything' || isByRepair || this.#deps.durability === 'fsync') {
+  #lost(lost: Lost): void {
+    if (lost !== 'tail' || this.#deps.durability === 'fsync') {
       this.#hasLostDurableRows = true
       this.copies.lost(lost === 'everything' ? Copy.none : Copy.part)
     }
@@ -405,13 +405,16 @@ export class Rebuilder implements Service {
       ).withoutMembers(removed(membership.state))
       conversations.begin(machine, nowMs, (outcome) => {
         this.#recovering--
-        if (outcome === 'later' || typeof outcome !== 'string') {
+        if (outcome === 'recovered') this.#recovered(rowKey, placement.owners, machine.soundOwners)
+        // An owner that is being refilled is asked again. Its refill may need the row left out of the tree.
+        const isOpen = outcome === 'nowhere' ? machine.awaitsRefill : outcome !== 'recovered'
+        if (outcome === 'nowhere' && !(isOpen && this.#nowhere.has(name)))
+          this.#giveUp(name, rowKey, machine.soundOwners >= quorum(placement.owners.length - 1))
+        if (isOpen) {
           // It goes last, so that rows whose owners are away hold up no others.
           if (this.#suspects.delete(name)) this.#suspects.set(name, { rowKey, revision })
           return
         }
-        if (outcome === 'recovered') this.#recovered(rowKey, placement.owners, machine.soundOwners)
-        else this.#giveUp(name, rowKey, machine.soundOwners >= quorum(placement.owners.length - 1))
         this.#suspects.delete(name)
         this.#rowsAgainMs = 0
       })
@@ -455,16 +458,20 @@ export class Rebuilder implements Service {
 
   /**
    * Of two owners, every quorum needs both. So this row would fail all listings, queries and watches of its range for
-   * ever. The other owner has every write that a quorum has acknowledged, unless a loss was reported. With more owners
+   * ever. The other owner has every write that a quorum has acknowledged, but not one with `w=one`. With more owners
    * the row stays, since quorums do without it and it may become readable again.
    */
   #drop(name: string, rowKey: Uint8Array): void {
-    const { replica, log, membership } = this.#deps
+    const { replica, log, membership, losses } = this.#deps
+    const partition = membership.ring.partitionOf(rowKey)
     const done = (fault: unknown): void => {
       this.#nowhere.delete(name)
-      if (fault === undefined) log.warn('row-given-up', { partition: membership.ring.partitionOf(rowKey) })
+      if (fault === undefined) log.warn('row-given-up', { partition, ...keyFields(rowKey) })
     }
-    replica.submit(rowKey, { kind: 'drop', digest: NO_DIGEST, ticket: 0, ifDamaged: true, done })
+    losses.found('damage', [partition])
+    losses.whenSaved(() =>
+      replica.submit(rowKey, { kind: 'drop', digest: NO_DIGEST, ticket: 0, ifDamaged: true, done }),
+    )
   }
 }
 

@@ -9,7 +9,6 @@ import type { Message } from '../../wire/messages.js'
 import type { RefillEstimate } from '../../wire/standing.js'
 import { WIRE_OF_REFILL_PROGRESS } from '../../wire/versions.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
-import type { ReopenReport } from '../storage/index.js'
 import type { Rebuilder } from './rebuilder.js'
 
 /** Large clusters tell less often, so that a node sends at most a hundred such messages a second. */
@@ -65,10 +64,6 @@ export class RefillProgress implements Service {
 
   away({ to }: PeerUnavailable): void {
     this.#known.delete(to)
-  }
-
-  reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing') this.#deps.rebuilder.meter.reset()
   }
 
   tick(nowMs: number): void {

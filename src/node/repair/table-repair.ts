@@ -3,9 +3,9 @@
  *
  * 1. A read, a scan or the scrub (scrub.ts) finds a damaged table.
  * 2. Wait until the other owners can serve reads alone, or until one of them cannot be refilled without this node.
- * 3. Rewrite the node's identity and membership, which may be in that table.
+ * 3. Rewrite the node's identity, membership and other records, which may be in that table.
  * 4. The guard removes the table. Its unreadable rows are lost here.
- * 5. As after any loss, the node takes a new incarnation. It counts for no reads until it has fetched the missing rows
+ * 5. As after any loss, the node starts again in its process. It counts for no reads until it has fetched the missing rows
  *    from a majority of the other owners (rebuilder.ts).
  *
  * A node with a damaged table cannot scan, so it refills no other owner. If it waited for that one to be complete, both
@@ -26,9 +26,7 @@ import type { Log } from '../../ports/log.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
-import { speaksOf } from '../../protocol/membership/versions.js'
 import type { Repaired } from '../administration.js'
-import { encodeIdentity, writesBeforeRepair } from '../records.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
@@ -68,7 +66,16 @@ const GOES_ON: Failure = {
   reason: 'see-doctor',
 }
 
+/** The repairs of this process. It outlasts the start that follows each of them. */
+export class RepairHistory {
+  repairs = 0
+  nextMs = 0
+  /** `tablesRepaired` before the last attempt, unless that failed for a cause that may pass. */
+  repairedBefore: number | undefined
+}
+
 interface TableRepairDeps {
+  readonly history: RepairHistory
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
@@ -81,15 +88,11 @@ interface TableRepairDeps {
 
 export class TableRepair implements Service {
   readonly #deps: TableRepairDeps
-  #nextMs = 0
-  #repairs = 0
   #searchMs = 0
   /** Tables are checked once after startup. On a node that serves no listings, nothing else may scan for weeks. */
   #hasSearched = false
   #rowsDamaged: number
   #waits = false
-  /** `tablesRepaired` before the last attempt, unless that failed for a cause that may pass. */
-  #repairedBefore: number | undefined
   /** The members whose present refill this node has refused because of its damage. */
   readonly #refused = new Set<string>()
   /** The operator who waits for a repair. */
@@ -121,9 +124,12 @@ export class TableRepair implements Service {
     this.#repair(clock.monotonicMs())
   }
 
-  reopened({ mended: tables, repairError }: ReopenReport): void {
+  /** The database was reopened after a loss, which every repair is. */
+  ended({ repairError }: ReopenReport): void {
+    const { guard, history } = this.#deps
+    const tables = guard.stats.tablesRepaired - (history.repairedBefore ?? 0)
     if (repairError === undefined) return this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
-    this.#repairedBefore = undefined
+    history.repairedBefore = undefined
     const message = `The repair has stopped (${repairError}). Remove that cause, and repair again.`
     this.#answer({ status: 'error', code: 'NOT_READY', message })
   }
@@ -136,23 +142,23 @@ export class TableRepair implements Service {
 
   tick(nowMs: number): void {
     if (this.#asked !== undefined && nowMs >= this.#asked.deadlineMs) this.#answer(GOES_ON)
-    const { guard, log, canRepair, isCopying } = this.#deps
+    const { guard, log, canRepair, isCopying, history } = this.#deps
     const { tablesDamaged, rowsDamaged } = guard.stats
     for (const peer of this.#refused)
       if (tablesDamaged === 0 || !this.#isRefilling(peer)) this.#refused.delete(peer)
     if (!canRepair || guard.state !== 'open') return
     if (tablesDamaged === 0) {
       this.#waits = false
-      if (nowMs >= this.#nextMs + MAX_BACKOFF_MS) this.#repairs = 0
+      if (nowMs >= history.nextMs + MAX_BACKOFF_MS) history.repairs = 0
       const isDue = !this.#hasSearched || rowsDamaged > this.#rowsDamaged
       if (isDue && nowMs >= this.#searchMs) this.#search(nowMs, rowsDamaged)
       return
     }
     const holdsUpRefill = [...this.#refused].some((peer) => !isCopying(peer))
     // Damage beyond repair is tried again only for a refill, because every attempt marks this node as having lost rows.
-    const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired && !holdsUpRefill
-    if (isHopeless || nowMs < this.#nextMs) return
-    this.#nextMs = nowMs + CHECK_MS
+    const isHopeless = history.repairedBefore === guard.stats.tablesRepaired && !holdsUpRefill
+    if (isHopeless || nowMs < history.nextMs) return
+    history.nextMs = nowMs + CHECK_MS
     if (this.#canBeSpared(holdsUpRefill)) this.#repair(nowMs)
     else if (!this.#waits) {
       this.#waits = true
@@ -190,15 +196,11 @@ export class TableRepair implements Service {
   }
 
   #repair(nowMs: number): void {
-    const { guard, membership, log } = this.#deps
-    this.#nextMs = nowMs + backoffMs(this.#repairs++, BACKOFF_MS, MAX_BACKOFF_MS)
-    const { self, own, encoded } = membership
-    const bootBase = own.boot - guard.boot
-    const storage = speaksOf(own).storage.min
-    const identity = encodeIdentity({ nodeId: self, name: own.name, bootBase, storage })
-    guard.write(writesBeforeRepair({ identity, membership: encoded }), (fault) => {
+    const { guard, history, log } = this.#deps
+    history.nextMs = nowMs + backoffMs(history.repairs++, BACKOFF_MS, MAX_BACKOFF_MS)
+    guard.write(guard.recordsToKeep('table'), (fault) => {
       if (fault === undefined && guard.state === 'open') {
-        this.#repairedBefore = guard.stats.tablesRepaired
+        history.repairedBefore = guard.stats.tablesRepaired
         guard.repair()
       } else {
         log.warn('mending-put-off', { reason: fault?.message ?? 'the storage is fenced' })

@@ -8,7 +8,7 @@
  *
  *     one has it          ──▶ the row is rewritten here, and the tree is rebuilt
  *     one is unreachable  ──▶ the move waits, because that node may have it
- *     none has it         ──▶ the row is lost already: the mark is cleared, with a warning in the log
+ *     none has it         ──▶ the row is lost already: the mark is cleared, and a possible loss is reported
  *
  * The row stays on the disk. If it becomes readable again, the next cleanup sends it to its owners (cleanup.ts).
  */
@@ -18,6 +18,7 @@ import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { removed } from '../../protocol/membership/state.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
+import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
 
@@ -29,6 +30,7 @@ const RETRY_MS = 5_000
 
 interface UnreadableRowsDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly losses: Pick<LossRegister, 'found'>
   readonly log: Pick<Log, 'warn'>
   readonly guard: Pick<StorageGuard, 'state' | 'scan'>
   readonly membership: Pick<Membership, 'ring' | 'self' | 'state'>
@@ -120,7 +122,7 @@ export class UnreadableRows {
   }
 
   #close({ partition, mark, nowhere }: PartitionCheck): void {
-    const { trees, membership, log } = this.#deps
+    const { trees, membership, log, losses } = this.#deps
     this.#end()
     // A split may have renumbered the partitions, or a newer scan may have found other rows.
     if (membership.ring.partitions !== trees.shape.partitions || trees.unreadableMarkOf(partition) !== mark)
@@ -128,7 +130,9 @@ export class UnreadableRows {
     trees.clearUnreadableMark(partition, mark)
     this.#againMs = 0
     this.leftBehind += nowhere
-    if (nowhere > 0) log.warn('rows-left-behind', { partition, rows: nowhere })
+    if (nowhere === 0) return
+    log.warn('rows-left-behind', { partition, rows: nowhere })
+    losses.found('damage', [partition])
   }
 
   #end(): void {

@@ -2,6 +2,9 @@
  * Stores hints: the writes that this node keeps for owners that are down. Like the replica, it runs key queues on top
  * of the storage guard. Its counters are derived from the disk: hints and bytes per target, and a small filter of key
  * hashes that spares reads a look-up when there are no hints.
+ *
+ * The fallback records are the truth, and every start counts them. The entries by target are only an index for the
+ * replay, and are written again if any are missing.
  */
 
 import { rowObject } from '../../kernel/index.js'
@@ -21,6 +24,7 @@ import {
   encodeHint,
   type FallbackRecord,
   fallbackBytes,
+  type HintEntry,
   hintKey,
   hintsOf,
   splitHintKey,
@@ -28,17 +32,18 @@ import {
 import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/actor-source.js'
 import { unlessMalformed } from '../../wire/records.js'
-import { HINTS_HAVE_GAPS, OWN_RECORDS, RECORDS, SET, takenFor } from '../records.js'
+import { RECORDS, SET } from '../records.js'
 import { afterPrefix } from '../storage/format.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
-  Lost,
   RecordPage,
   RecordRead,
+  RecordSpace,
   StorageFault,
   StorageGuard,
   WriteOperation,
 } from '../storage/index.js'
+import { keyFields } from './key-fields.js'
 import { localFault } from './local-fault.js'
 
 const PAGE_ROWS = 512
@@ -57,8 +62,6 @@ export interface HintsDeps {
   readonly log: Log
   /** The capacity for hints. */
   readonly hintBytes: number
-  /** How much data storage found lost when it opened. */
-  readonly lost: Lost
   /** Called before a key's hints change. */
   readonly touched?: (rowKey: Uint8Array) => void
 }
@@ -84,15 +87,14 @@ export class Hints {
   #isRetired = false
   #draining = false
   #generation = 0
-  /** True if the system record `hints` is set. A start without it skips the scan for hints. */
+  /** True once the record `hints` is written, which only a downgrade needs. */
   #marked = false
-  #hasGaps = false
 
   constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
     this.#deps = deps
     this.#listener = listener
     this.#queues = new HintQueues(actors, (operation, bytes) => this.#reserve(operation, bytes))
-    this.#begin(deps.lost)
+    this.recount()
   }
 
   get isIdle(): boolean {
@@ -106,16 +108,6 @@ export class Hints {
 
   renew(actors: ActorSource): void {
     this.#queues.renew(actors)
-  }
-
-  /** Recounts the hints after storage was reopened. A table repair may have removed some, and the mark that says so. */
-  reopened(lost: Lost, wasRepaired = false): void {
-    this.#hasGaps ||= wasRepaired
-    this.#generation++
-    this.#loading = true
-    this.#marked = false
-    this.count.clear()
-    this.#begin(lost)
   }
 
   /** True if this node holds no hints and is writing none. */
@@ -195,7 +187,7 @@ export class Hints {
     const range = { from: from ?? start, maxRows: PAGE_ROWS, ...(to === undefined ? {} : { to }) }
     this.#deps.guard.scanRecords('hint', range, (page) => {
       const hasNone = from === undefined && !page.failed && page.records.length === 0
-      if (hasNone && this.count.foundNone(target)) this.#recount()
+      if (hasNone && this.count.foundNone(target)) this.recount()
       done(
         entries(page).map(({ rowKey, bytes }) => ({ rowKey, bytes })),
         page.next,
@@ -244,8 +236,6 @@ export class Hints {
     if (reason === undefined) this.#counted(commit)
     this.#queues.committed(commit, reason, this.#effects)
     this.#drain()
-    const isOver = !this.#loading && this.count.hints === 0 && this.isIdle
-    if (this.#marked && isOver) this.#unmark()
   }
 
   /**
@@ -253,21 +243,8 @@ export class Hints {
    * because no new hints are accepted meanwhile.
    */
   #counted({ rowKey, before, record }: HintCommit): void {
-    if (this.#loading) return this.#recount()
+    if (this.#loading) return this.recount()
     this.count.replace(rowKey, before, record)
-  }
-
-  #recount(): void {
-    this.#loading = true
-    this.#generation++
-    this.count.clear()
-    this.#loadAll(this.#generation)
-  }
-
-  /** Clears the mark after the last hint. If this write fails, the next start only scans needlessly. */
-  #unmark(): void {
-    this.#marked = false
-    this.#deps.guard.write([{ type: 'system', name: RECORDS.hints, value: undefined }], () => {})
   }
 
   #drain(): void {
@@ -288,108 +265,79 @@ export class Hints {
 
   #readRecord({ rowKey, queue }: HintEffect & { kind: 'read-record' }): void {
     this.read(rowKey, (record) => {
-      if (record === 'damaged') this.#reportDamaged()
+      if (record === 'damaged') this.#reportDamaged(rowKey)
       this.#queues.recordRead(queue, record === 'damaged' ? undefined : record, this.#effects)
       this.#drain()
     })
   }
 
   /** The contents of a damaged record are lost here. Repair spreads them from other nodes. */
-  #reportDamaged(): void {
+  #reportDamaged(rowKey: Uint8Array): void {
     this.count.damaged++
-    this.#deps.log.error('hint-damaged', { total: this.count.damaged })
+    this.#deps.guard.stats.rowsDamaged++
+    this.#deps.log.error('hint-damaged', { total: this.count.damaged, ...keyFields(rowKey) })
   }
 
-  /** Scans only if there may be hints, which saves most starts a scan. */
-  #begin(lost: Lost): void {
-    const generation = this.#generation
-    this.#deps.guard.readSystemOnce(RECORDS.hints, (read) => {
-      if (generation !== this.#generation) return
-      const mark = takenFor(OWN_RECORDS.hints, read === 'damaged' ? 'unreadable' : read)
-      this.#marked = mark !== undefined
-      this.#hasGaps ||= mark?.[0] === HINTS_HAVE_GAPS[0]
-      if (this.#marked || this.#hasGaps || lost !== 'nothing') this.#loadAll(generation)
-      else this.#loaded()
-    })
-  }
-
-  #loadAll(generation: number): void {
-    if (this.#hasGaps) this.#fillGaps(START, generation)
-    else this.#load(START, generation)
-  }
-
-  /** Writes the hints of all fallback records again. After a failure it counts what is there, and the next start tries again. */
-  #fillGaps(from: Uint8Array, generation: number): void {
+  /** Counts the hints on the disk. `writesEntries`: an earlier count has found entries missing. */
+  recount(writesEntries = false): void {
     const { guard } = this.#deps
-    guard.scanRecords('fallback', { from, maxRows: PAGE_ROWS }, ({ records, next, failed }) => {
-      if (generation !== this.#generation) return
-      if (failed) return this.#load(START, generation)
-      const operations = records.flatMap(({ key, value }) => {
+    this.#loading = true
+    this.#marked = false
+    this.#generation++
+    this.count.clear()
+    const countRecords = ({ records }: RecordPage): WriteOperation[] =>
+      records.flatMap(({ key, value }) => {
         const record = decoded(value)
-        return typeof record === 'object' ? hintWrites(key, record) : []
+        if (typeof record !== 'object') return []
+        this.count.replace(key, undefined, record)
+        guard.largest.saw(value.length)
+        return writesEntries ? hintWrites(key, record) : []
       })
-      // The mark stays even without a fallback record, since a hint may have outlived its record.
-      if (next === undefined) operations.push(SET_MARK)
-      guard.write(operations, (fault) => {
+    this.#walk('fallback', countRecords, () => this.#checkEntries(!writesEntries))
+  }
+
+  /** An entry whose record is lost or damaged counts as a hint without a row, so that the replay removes it. */
+  #checkEntries(mayWrite: boolean): void {
+    const found = new Map<string, number>()
+    const countEntries = (page: RecordPage): WriteOperation[] => {
+      for (const { target, rowKey } of entries(page)) {
+        found.set(target, (found.get(target) ?? 0) + 1)
+        if (found.get(target)! > this.count.hintsFor(target)) this.count.add(target, rowKey, false, 0, 1)
+      }
+      return []
+    }
+    this.#walk('hint', countEntries, () => {
+      const { hints, bytes, targets } = this.count
+      if (mayWrite && [...targets].some((one) => found.get(one) !== this.count.hintsFor(one)))
+        return this.recount(true)
+      this.#loading = false
+      if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
+    })
+  }
+
+  /** Visits each page once, and writes what `visit` returns. It ends early if a newer count has begun. */
+  #walk(space: RecordSpace, visit: (page: RecordPage) => WriteOperation[], done: () => void): void {
+    const { guard, scheduler } = this.#deps
+    const generation = this.#generation
+    const read = (from: Uint8Array | undefined): void => {
+      if (generation !== this.#generation || guard.state === 'closed') return
+      if (from === undefined) return done()
+      guard.scanRecords(space, { from, maxRows: PAGE_ROWS }, (page) => {
         if (generation !== this.#generation) return
-        if (fault === undefined && next !== undefined) return this.#fillGaps(next, generation)
-        this.#hasGaps = false
-        this.#marked ||= fault === undefined
-        this.#load(START, generation)
+        if (page.failed) return void scheduler.after(LOAD_RETRY_MS, () => read(from))
+        const operations = visit(page)
+        // After a failed write the replay finds too few entries, and has them counted again.
+        if (operations.length > 0) guard.write(operations, () => read(page.next))
+        else read(page.next)
       })
-    })
-  }
-
-  /** Counts all hints, page by page. Stops if a reopen or a recount has started a newer generation. */
-  #load(from: Uint8Array, generation: number): void {
-    this.#deps.guard.scanRecords('hint', { from, maxRows: PAGE_ROWS }, (page) => {
-      if (generation !== this.#generation) return
-      if (page.failed) {
-        this.#deps.scheduler.after(LOAD_RETRY_MS, () => {
-          if (generation === this.#generation) this.#load(from, generation)
-        })
-        return
-      }
-      const damaged: Entry[] = []
-      for (const entry of entries(page)) {
-        if (entry.bytes === 0) damaged.push(entry)
-        else this.#countEntry(entry)
-      }
-      this.#countDamaged(damaged, generation, () => {
-        if (page.next !== undefined) this.#load(page.next, generation)
-        else this.#loaded()
-      })
-    })
-  }
-
-  /** Takes their sizes from their records, because the delivery of a hint subtracts that much. */
-  #countDamaged([entry, ...rest]: readonly Entry[], generation: number, done: () => void): void {
-    if (entry === undefined) return done()
-    this.read(entry.rowKey, (record) => {
-      if (generation !== this.#generation) return
-      this.#countEntry(typeof record === 'object' ? { ...entry, ...summaryOf(record) } : entry)
-      this.#countDamaged(rest, generation, done)
-    })
-  }
-
-  #countEntry({ target, rowKey, holdsRow, bytes }: Entry): void {
-    this.count.add(target, rowKey, holdsRow, bytes, 1)
-    this.#deps.guard.largest.saw(bytes)
-  }
-
-  #loaded(): void {
-    this.#loading = false
-    const { hints, bytes } = this.count
-    if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
-    // The mark may have been among what was lost.
-    if (hints > 0 && !this.#marked) this.#deps.guard.write([SET_MARK], () => {})
-    else if (hints === 0 && this.#marked && !this.#hasGaps && this.isIdle) this.#unmark()
+    }
+    read(START)
   }
 }
 
-type Entry = HintRef & { readonly target: string; readonly holdsRow: boolean }
+type Entry = HintRef & { readonly target: string }
 
-function summaryOf(record: FallbackRecord): Pick<Entry, 'holdsRow' | 'bytes'> {
+function summaryOf(record: FallbackRecord): HintEntry {
   return { holdsRow: record.row.length > 0, bytes: fallbackBytes(record) }
 }
 
@@ -409,7 +357,7 @@ function entries(page: RecordPage): readonly Entry[] {
     const named = unlessMalformed(() => splitHintKey(key))
     if (named === undefined) return []
     const hint = value === 'unreadable' ? undefined : unlessMalformed(() => decodeHint(value))
-    return [{ ...named, bytes: hint?.bytes ?? 0, holdsRow: hint?.holdsRow ?? true }]
+    return [{ ...named, bytes: hint?.bytes ?? 0 }]
   })
 }
 

@@ -25,7 +25,6 @@ import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
   IsWanted,
-  Lost,
   RecordRead,
   RowRead,
   ScannedRow,
@@ -60,7 +59,6 @@ interface ReplicaDeps {
   readonly unusedEntries: number
   /** The memory budget for tracking tombstones. */
   readonly tombstoneBytes: number
-  readonly lost: Lost
   /** Default: those of an empty database. */
   readonly bucketCounts?: BucketCounts
   readonly indexBuilds?: IndexBuilds

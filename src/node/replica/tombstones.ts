@@ -150,13 +150,6 @@ export class Tombstones {
     this.#forget(latin1(rowKey))
   }
 
-  /** Rows have gone without a commit. The scan that rebuilds the trees finds the candidates that are left. */
-  forgetAll(): void {
-    this.#found.clear()
-    this.#live = 0
-    this.#bytes = 0
-  }
-
   /** True if `due` is part way through the entries. Its next call continues there. */
   get isWalking(): boolean {
     return this.#walk !== undefined

@@ -13,6 +13,7 @@ import type { Log } from '../../ports/log.js'
 import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
+import { record, u32, u53 } from '../../wire/layout.js'
 import { readVersioned } from '../../wire/records.js'
 import { INDEX_HAS_GAPS, RECORDS, validStamp } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
@@ -46,6 +47,9 @@ interface Mark {
   readonly partitions: number
   readonly pages: number
 }
+
+/** The periodic rebuild takes longer than many processes run. So a clean stop saves where it stands. */
+const TURN = record({ partition: u32, of: u32, leftMs: u53 })
 
 /**
  * Loads the trees of the last clean stop. If there are no valid ones, gives stale trees, or empty ones for an empty
@@ -108,12 +112,14 @@ export interface TreeStoreDeps {
   readonly trees: Trees
   readonly governor: Governor
   /** Observes the rebuild scan, and saves its state with the trees. */
-  readonly tombstones: Pick<Tombstones, 'observeScan' | 'forgetAll' | 'save' | 'record'>
+  readonly tombstones: Pick<Tombstones, 'observeScan' | 'save' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Is saved with the trees too. If it lacks rows when the trees are ready, the scan goes on for it alone. */
   readonly bucketCounts: BucketCounts
   /** Index rows may have been lost, while their rows were not. */
   readonly indexHasGaps: boolean
+  /** The record `tree-turn`. */
+  readonly treeTurn: Uint8Array | undefined
 }
 
 export class TreeStore {
@@ -126,14 +132,16 @@ export class TreeStore {
   #building = false
   #indexHasGaps: boolean
   /** The partition whose periodic rebuild is next. */
-  #oldest = 0
+  #oldest: number
   #rebuildMs: number
 
   constructor(deps: TreeStoreDeps) {
     this.#deps = deps
     this.#indexHasGaps = deps.indexHasGaps
     if (deps.indexHasGaps) deps.trees.invalidateAll()
-    this.#rebuildMs = deps.clock.monotonicMs() + this.#rebuildEveryMs
+    const turn = deps.treeTurn && readVersioned(deps.treeTurn, VERSION, TURN.read)
+    this.#oldest = turn ? Math.floor((turn.partition * deps.trees.shape.partitions) / turn.of) : 0
+    this.#rebuildMs = deps.clock.monotonicMs() + (turn?.leftMs ?? this.#rebuildEveryMs)
   }
 
   get #rebuildEveryMs(): number {
@@ -161,7 +169,7 @@ export class TreeStore {
   tick(nowMs: number): void {
     const { trees, log, governor, bucketCounts, clock } = this.#deps
     bucketCounts.wallMs = clock.wallMs()
-    if (nowMs >= this.#rebuildMs) this.#rebuildOldest(nowMs)
+    if (nowMs >= this.#rebuildMs && trees.stale === 0) this.#rebuildOldest(nowMs)
     // After a crash, all repair of this node waits for the trees. The periodic rebuild of one tree can take its time.
     if (trees.stale > 1 && !this.cannotScan) governor.hurry()
     if (trees.stale > 0 !== this.#building) {
@@ -178,16 +186,6 @@ export class TreeStore {
     if (partitions === trees.shape.partitions) return
     this.#oldest *= partitions / trees.shape.partitions
     guard.slices.run('trees', () => trees.split(partitions))
-  }
-
-  /** Storage has lost committed rows. `index`: index rows of surviving rows may be lost too. */
-  lost(index: boolean): void {
-    const { guard, trees } = this.#deps
-    if (index) this.#indexHasGaps = true
-    this.#failures = 0
-    this.#deps.bucketCounts.recount()
-    this.#deps.tombstones.forgetAll()
-    guard.slices.run('trees', () => trees.invalidateAll())
   }
 
   /** Saves the trees. No further row may be submitted. Calls `done` when they are on disk or cannot be saved. */
@@ -228,16 +226,26 @@ export class TreeStore {
     const mark = encodeMark({ base, commit, partitions: trees.shape.partitions, pages })
     const records = [
       { type: 'system', name: RECORDS.trees, value: mark },
+      { type: 'system', name: RECORDS.treeTurn, value: this.#encodeTurn() },
       { type: 'system', name: RECORDS.tombstones, value: tombstones.record(commit) },
       { type: 'system', name: RECORDS.bucketCounts, value: bucketCounts.record(commit) },
     ] as const
     guard.write(records, done)
   }
 
+  #encodeTurn(): Uint8Array {
+    const { clock, trees } = this.#deps
+    const leftMs = Math.max(0, Math.floor(this.#rebuildMs - clock.monotonicMs()))
+    const writer = new ByteWriter(32)
+    writer.u8(VERSION)
+    TURN.write(writer, { partition: this.#oldest, of: trees.shape.partitions, leftMs })
+    return writer.take()
+  }
+
   #rebuildOldest(nowMs: number): void {
     const { trees } = this.#deps
     this.#rebuildMs = nowMs + this.#rebuildEveryMs
-    if (trees.stale === 0) trees.invalidatePartition(this.#oldest)
+    trees.invalidatePartition(this.#oldest)
     this.#oldest = (this.#oldest + 1) % trees.shape.partitions
   }
 
@@ -252,7 +260,10 @@ export class TreeStore {
 
   /** A failed write causes another pass. */
   #indexed(isWritten: boolean): void {
-    if (!isWritten) this.lost(true)
+    if (isWritten) return
+    const { guard, trees } = this.#deps
+    this.#indexHasGaps = true
+    guard.slices.run('trees', () => trees.invalidateAll())
   }
 
   /** Called once all rows have been scanned since the gaps were found. */

@@ -210,7 +210,7 @@ export class RequestPath {
 
   #newReplica(
     guard: StorageGuard,
-    { own, report, hasRows, trees, unseen, bucketCounts, indexBuilds }: Started,
+    { own, hasRows, trees, unseen, bucketCounts, indexBuilds }: Started,
     options: NodeOptions,
   ): Replica {
     const { scheduler, log, random } = this.#ports
@@ -226,7 +226,6 @@ export class RequestPath {
       indexBuilds,
       unusedEntries,
       tombstoneBytes,
-      lost: report.lost,
     }
     const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
     return new Replica(stores, provisional, hasRows, trees, {

@@ -50,6 +50,8 @@ interface CommitQueueDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly sync: boolean
+  /** Runs before each batch, whose mark would hide that the database has gone back. */
+  checkMark(done: (error: EngineError | undefined) => void): void
   /** The batch is durable; called before its writes are acknowledged. */
   committed(flight: InFlightBatch, batch: readonly BatchOperation[]): void
   /** Nothing more is committed until `resume`. The flight's writes are still unanswered. */
@@ -247,7 +249,8 @@ export class CommitQueue {
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()
-    this.#deps.engine.batch(batch, sync, (error) => this.#batchEnded(flight, batch, error))
+    const ended = (error: EngineError | undefined) => this.#batchEnded(flight, batch, error)
+    this.#deps.checkMark((error) => (error ? ended(error) : this.#deps.engine.batch(batch, sync, ended)))
   }
 
   /** Takes as many queued writes as fit in a batch, and at least one. */

@@ -250,6 +250,9 @@ const LOST_TAIL = 4
 const LOST_EVERYTHING = 8
 const SHARED = 16
 const BUFFERED = 32
+/** Always beside `LOST_TAIL`, which is all that releases before 0.8.0 read. */
+const LOST_TABLE = 64
+const LOSS_FLAGS = { nothing: 0, tail: LOST_TAIL, table: LOST_TAIL | LOST_TABLE, everything: LOST_EVERYTHING }
 const SLOT_NAME = Buffer.from('rotunda side file')
 
 /** `nameSum`: the CRC-32C of its name. */
@@ -288,7 +291,7 @@ export function decodeWatermark(record: Uint8Array): Watermark | 'damaged' {
 }
 
 function flagsOf({ clean, creating, shared, buffered, lost }: Watermark): number {
-  const loss = lost === 'nothing' ? 0 : lost === 'tail' ? LOST_TAIL : LOST_EVERYTHING
+  const loss = LOSS_FLAGS[lost]
   return (
     (clean ? CLEAN : 0) | (creating ? CREATING : 0) | (shared ? SHARED : 0) | (buffered ? BUFFERED : 0) | loss
   )
@@ -296,6 +299,7 @@ function flagsOf({ clean, creating, shared, buffered, lost }: Watermark): number
 
 function lostFrom(flags: number): Lost {
   if ((flags & LOST_EVERYTHING) !== 0) return 'everything'
+  if ((flags & LOST_TABLE) !== 0) return 'table'
   return (flags & LOST_TAIL) !== 0 ? 'tail' : 'nothing'
 }
 

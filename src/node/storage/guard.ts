@@ -5,7 +5,8 @@
  *   mode a row counts once it is in memory.)
  * - A read returns the row that was written. A row that cannot be trusted is `unreadable`, never missing.
  * - After a failed write nothing is written until the engine has been reopened and checked, under a new incarnation.
- * - A directory that has lost acknowledged writes reports this when it opens.
+ * - A directory that has lost acknowledged writes reports this when it opens. A guard that finds a loss later is
+ *   *spent*: it serves nothing more, so that no state which was derived from the lost rows reaches the disk or a client.
  *
  * For callers: completions never run within the call. Writes take effect in call order, and a read issued after a
  * write's completion sees it. A row passed to `write` belongs to the guard, which seals it in place (only commit
@@ -36,7 +37,7 @@ import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
 import { RangeCache } from './range-cache.js'
 import { DamageLog, LargestRow, ReadQueue, RecordReads, type RowsRead } from './read-queue.js'
-import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
+import { type CommitState, checkMark, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
 import {
@@ -72,7 +73,7 @@ const READ_AGAIN_MS = 100
 const RANGE_CACHE_SHARE = 1 / 16
 
 export class StorageGuard {
-  readonly stats: GuardStats = newStats()
+  readonly stats: GuardStats
   /** Time slices for the node's background work, including scans. */
   readonly slices: Slices
   /** Bytes of admitted writes that have not finished yet. See `reserveBytes`. */
@@ -96,15 +97,23 @@ export class StorageGuard {
   readonly #watermark: WatermarkWriter
   readonly #freeSpace: FreeSpace
   readonly #recovery: Recovery
+  readonly #outlasts: NonNullable<GuardOptions['outlasts']>
+  /** The latest values of the node's records that must outlast a loss, by name. */
+  readonly #keptRecords = new Map<string, Uint8Array | undefined>()
   #state: GuardState = 'closed'
+  #isSpent = false
+  #markChecks = 0
   #epoch = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
   #health: TableHealth | undefined
   #failedFlight: InFlightBatch | undefined
   #whenClosed: (() => void)[] = []
 
-  constructor(ports: GuardPorts, options: GuardOptions, listener: GuardListener) {
+  /** `stats`: those of the spent guard that this one follows. */
+  constructor(ports: GuardPorts, options: GuardOptions, listener: GuardListener, stats = newStats()) {
     const { scheduler, sideFile, space, log, random, clock } = ports
-    const { stats, largest } = this
+    const { largest } = this
+    this.stats = stats
+    this.#outlasts = options.outlasts ?? (() => false)
     this.#ports = ports
     this.#listener = listener
     const turn = new TurnQueue(scheduler)
@@ -126,6 +135,7 @@ export class StorageGuard {
       clock,
       scheduler,
       sync: options.durability !== 'os',
+      checkMark: (done) => this.#checkMark(done),
       committed: (flight, batch) => this.#committed(flight, batch),
       failed: (error, flight) => this.#failed(error, flight),
     })
@@ -226,6 +236,17 @@ export class StorageGuard {
     if (this.#state === 'open' && this.#engine.canRepair) this.#fence(TABLE_REPAIR)
   }
 
+  /** The writes that store again what must outlast this loss. */
+  recordsToKeep(lost: Lost): WriteOperation[] {
+    return [...this.#keptRecords].flatMap(([name, value]) =>
+      this.#outlasts(name, lost) ? { type: 'system', name, value, syncs: true } : [],
+    )
+  }
+
+  #keepRecord(name: string, value: Uint8Array | undefined): void {
+    if (this.#outlasts(name, 'everything')) this.#keptRecords.set(name, value)
+  }
+
   /** As of the last `checkHealth`. Undefined if the engine has no tables. */
   get health(): TableHealth | undefined {
     return this.#health
@@ -233,10 +254,21 @@ export class StorageGuard {
 
   /** Asks the engine. Call it regularly. */
   checkHealth(): void {
+    if (this.#state === 'open' && this.#markChecks === 0)
+      this.#checkMark((error) => error?.kind === 'corrupt' && this.#state === 'open' && this.#fence(error))
     const health = this.#state === 'open' ? this.#engine.health() : undefined
     if (health === undefined) return
     this.#health = health
     this.stats.tablesDamaged = health.isDamaged ? 1 : 0
+  }
+
+  #checkMark(done: (error: EngineError | undefined) => void): void {
+    if (!this.#ports.engine.mayGoBack) return done(undefined)
+    this.#markChecks++
+    checkMark(this.#engine, this.lastCommit, (error) => {
+      this.#markChecks--
+      done(error)
+    })
   }
 
   /** See `Engine.scrub`. Only while `health` is defined. */
@@ -301,7 +333,10 @@ export class StorageGuard {
 
   /** For callers that cannot wait. `why` explains `damaged` and `unreadable`. */
   readSystemOnce(name: string, done: (value: RecordRead, why?: string) => void): void {
-    this.#records.read(systemKey(name), done)
+    this.#records.read(systemKey(name), (value, why) => {
+      if (typeof value === 'object' && !this.#keptRecords.has(name)) this.#keepRecord(name, value)
+      done(value, why)
+    })
   }
 
   /** Reads a fallback record, a hint or a page of the hash trees. */
@@ -353,6 +388,7 @@ export class StorageGuard {
     countRefusal(this.stats, refusal)
     if (refusal !== undefined) this.#turn.after(() => done(fault(refusal)))
     else if (this.#buffer?.take(operations) !== true) {
+      for (const one of operations) if (one.type === 'system') this.#keepRecord(one.name, one.value)
       const write = this.#commits.add(operations, done, false, mayWait)
       this.#buffer?.passed(write)
     } else {
@@ -420,6 +456,7 @@ export class StorageGuard {
 
   /** While fenced, the engine is trusted only if recovery has opened it read-only and found every acknowledged write. */
   #mayRead(): boolean {
+    if (this.#isSpent) return false
     if (this.#state === 'fenced') return this.#recovery.reading
     return this.#state === 'open' || this.#state === 'closing'
   }
@@ -489,7 +526,7 @@ export class StorageGuard {
   #failed(error: EngineError, flight: InFlightBatch): void {
     this.#failedFlight = flight
     for (const rowKey of rowKeysOf(flight)) this.#cache.delete(rowKey)
-    const alreadyFenced = this.#state === 'fenced'
+    const alreadyFenced = this.#state === 'fenced' && !this.#isSpent
     if (this.#state === 'open') this.#state = 'fenced'
     const failed = fault('failed', error)
     for (const write of this.#buffer?.keep(flight.writes, true) ?? flight.writes) write.done(failed)
@@ -508,6 +545,7 @@ export class StorageGuard {
     const refused = fault(closing ? 'closed' : 'fenced', error)
     for (const write of waiting) write.done(refused)
     if (closing) return
+    this.#isSpent = false
     this.#listener.fenced(error.message)
     this.#recovery.begin(error)
   }
@@ -520,13 +558,22 @@ export class StorageGuard {
     this.#ranges.clear()
     this.#cache.clear()
     this.#commits.resume(lastCommit, this.#epoch)
+    this.#commits.restore(this.#buffer?.takeKept() ?? [])
+    this.#ports.log.warn('storage-reopened', { ...report })
+    if (lost !== 'nothing') return this.#spend(report)
     this.#state = 'open'
     this.checkHealth()
-    this.#commits.restore(this.#buffer?.takeKept() ?? [])
     this.#watermark.follow()
     this.#freeSpace.measureNow()
-    this.#ports.log.warn('storage-reopened', { ...report })
     this.#listener.reopened(report)
+  }
+
+  /** Saves what only memory has. If that fails, recovery begins again. */
+  #spend(report: ReopenReport): void {
+    this.#isSpent = true
+    this.#commits.add(this.recordsToKeep(report.lost), (fault) => {
+      if (fault === undefined) this.#listener.lostRows(report)
+    })
   }
 
   #commitState(): CommitState {
@@ -539,7 +586,7 @@ export class StorageGuard {
     this.#freeSpace.stop()
     if (before === 'closed' || before === 'failed') return this.#turn.after(() => this.#closed(before))
     this.#state = 'closing'
-    if (before === 'fenced') this.#recovery.stop(() => this.#closed('closed'))
+    if (before === 'fenced' && !this.#isSpent) this.#recovery.stop(() => this.#closed('closed'))
     else this.#drain(this.stats.fences)
   }
 

@@ -334,9 +334,10 @@ function lostIn(found: DirectoryState, watermark: Watermark | undefined, clean: 
   return found.mark.commit < watermark.commit ? 'tail' : 'nothing'
 }
 
+const LOSSES: readonly Lost[] = ['nothing', 'tail', 'table', 'everything']
+
 export function worse(one: Lost, other: Lost): Lost {
-  if (one === 'everything' || other === 'everything') return 'everything'
-  return one === 'nothing' ? other : one
+  return LOSSES.indexOf(one) > LOSSES.indexOf(other) ? one : other
 }
 
 /** Returns the newest readable slot. */

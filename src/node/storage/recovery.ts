@@ -29,6 +29,7 @@ import type { Lost, ReopenReport } from './types.js'
 
 /** The reason for a fence that starts a table repair, where no write has failed. */
 export const TABLE_REPAIR = new EngineError('corrupt', 'damaged tables are being taken out of the database')
+const WENT_BACK = new EngineError('corrupt', 'the database has gone back to an older state')
 
 interface RecoveryDeps {
   readonly engine: OwnedEngine
@@ -91,7 +92,7 @@ export class Recovery {
     this.#fencedAtMs = now
     this.#repairs = reason === TABLE_REPAIR
     this.#repaired = NOT_REPAIRED
-    this.#lost = this.#repairs ? 'tail' : 'nothing'
+    this.#lost = this.#repairs ? 'table' : 'nothing'
     this.#incarnation = newIncarnation(this.#deps.random)
     if (now - this.#reopenedMs > CALM_MS) this.#attempts = 0
     this.#deps.watermark.stop(() => this.#close(reason))
@@ -217,7 +218,8 @@ export class Recovery {
 
   #keepReading(error: EngineError | undefined, inspection: Inspection): void {
     // The mark shows neither the rows that a table repair has taken, nor a gap in the log.
-    const hasLost = this.#lost !== 'nothing' && !this.#repairs
+    const hasLost =
+      (this.#lost !== 'nothing' && !this.#repairs) || this.#deps.commitState().lost !== 'nothing'
     const whole =
       error === undefined &&
       !hasLost &&
@@ -252,6 +254,17 @@ export class Recovery {
     this.#deps.engine.close(stopped)
     return true
   }
+}
+
+/** Fails unless the open database still has this commit. */
+export function checkMark(
+  engine: OwnedEngine,
+  commit: number,
+  done: (error: EngineError | undefined) => void,
+): void {
+  inspect(engine, (error, found) =>
+    done(error ?? (lostSince(found, commit) === 'nothing' ? undefined : WENT_BACK)),
+  )
 }
 
 /** Tells whether acknowledged writes are missing. */

@@ -44,6 +44,8 @@ export interface GuardOptions {
   readonly minFreeBytes: number
   /** The budget of the row cache. */
   readonly cacheBytes: number
+  /** Whether this record of the node is written again from memory after such a loss. Default: none is. */
+  outlasts?(name: string, lost: Lost): boolean
 }
 
 /** What this directory may have lost since it was last written. */
@@ -54,6 +56,8 @@ export type Lost =
    * damaged, or a buffered node stopped uncleanly.
    */
   | 'tail'
+  /** A table repair has begun. It may take any row or record, also one that describes others. */
+  | 'table'
   /** The side file knows of a database, but the database is empty. */
   | 'everything'
 
@@ -93,8 +97,10 @@ export interface ReopenReport {
 export interface GuardListener {
   /** The state has just become `fenced`; every write that waited has been failed. */
   fenced(reason: string): void
-  /** The state is `open` again. */
+  /** The state is `open` again, and nothing was lost. */
   reopened(report: ReopenReport): void
+  /** The reopened database has lost rows. This guard stays fenced: close it, and open the directory with a new one. */
+  lostRows(report: ReopenReport): void
   /** The engine hangs in its close, and holds its directory until the process ends. */
   stuck?(reason: string): void
   /** A read or scan found a damaged row. */

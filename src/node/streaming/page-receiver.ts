@@ -23,7 +23,7 @@ import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { PeerUnavailable, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 /** About the time to merge a page. One more lane covers this much of a round trip. */
 const PAGE_MS = 12
@@ -121,9 +121,8 @@ export class PageReceiver implements Service {
   }
 
   /** Call when rows were lost here. */
-  lost(lost: ReopenReport['lost']): void {
+  lost(): void {
     this.#copier.forget()
-    if (lost === 'everything') this.#arrivals.record.lost(Copy.none)
   }
 
   adopted(): void {

@@ -48,7 +48,7 @@ import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 const COMPARE_EVERY_MS = 1_000
 
@@ -111,6 +111,10 @@ export class TokenService implements Service {
     deps.guard.readSystem(RECORDS.tokens, (value) => this.#resume(value))
   }
 
+  get isLoaded(): boolean {
+    return this.#record.isLoaded
+  }
+
   get book(): TokenSet {
     return this.#book
   }
@@ -144,11 +148,6 @@ export class TokenService implements Service {
     const retired = this.#stored.filter((record) => record.revoked && isRetired(record, wallMs))
     if (retired.length > 0 && this.#collector(peer) === undefined) this.#tell([peer], retired, false)
     this.#compare(peer)
-  }
-
-  /** Writes the tokens again if the storage may have lost them. */
-  reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#stored.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {

@@ -18,7 +18,7 @@ import { isOnlyVersionExpired } from '../../protocol/hints/expiry.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { mayLeaveOut, Patience, RecentBlockers } from '../../protocol/tombstone-gc/attendance.js'
 import { type Cadence, cadenceOf, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'
-import { GcHistory } from '../../protocol/tombstone-gc/history.js'
+import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
   FlushBarrier,
   type FlushEffect,
@@ -33,7 +33,6 @@ import type { NodeOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
 import type { Tombstone } from '../replica/tombstones.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
-import type { ReopenReport } from '../storage/index.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 
@@ -134,7 +133,7 @@ export class TombstoneGc implements Service {
   #expiryStoppedBy: readonly ExpiryStoppedBy[] = []
   readonly #blockers: RecentBlockers<StoppedBy>
   readonly #patience: Patience
-  #history: GcHistory
+  readonly #history: GcHistory
 
   constructor(deps: TombstoneGcDeps) {
     this.#deps = deps
@@ -166,16 +165,6 @@ export class TombstoneGc implements Service {
   /** The record of keys that this node has confirmed. */
   get history(): GcHistory {
     return this.#history
-  }
-
-  /** If storage lost rows it may have lost part of the GC history, so a new history starts under a new name. */
-  reopened({ lost }: ReopenReport): void {
-    const { replica, random } = this.#deps
-    replica.tombstones.restart()
-    if (lost === 'nothing') return
-    const { boot } = this.#history
-    this.#history = new GcHistory(Buffer.from(random.bytes(8)).toString('hex'), false, boot)
-    this.#responder.saveHistory(this.#history, () => {})
   }
 
   /** The members that blocked the last attempt to collect this node's tombstones. */

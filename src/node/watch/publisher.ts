@@ -165,10 +165,9 @@ export class Publisher implements Service {
   }
 
   /** Rows may have come or gone without a commit. No position holds for the new log. */
-  reopened({ incarnation, lost }: ReopenReport): void {
+  reopened({ incarnation }: ReopenReport): void {
     const { membership, changeLogBytes } = this.#deps
     this.#log = new ChangeLog(logIdOf({ ...membership.own, incarnation }), changeLogBytes, false)
-    if (lost !== 'nothing') this.#history.forget()
     this.#history.update(this.#log.head)
     this.#expiry?.forgetRemainders()
     for (const subscriber of [...this.#subscribers.values()]) this.#drop(subscriber)

@@ -7,12 +7,15 @@ import { Membership } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
 import type { ActivitySource } from '../administration.js'
 import type { ClusterView } from '../cluster-view.js'
+import { ClientOutcomes } from '../health/client-outcomes.js'
+import type { Episode } from '../health/condition-log.js'
 import { PlacementWarnings } from '../health/placement-warnings.js'
 import { ReplicaAnswers } from '../health/replica-answers.js'
 import { StartupMembers } from '../joining/startup-members.js'
 import { newCounts } from '../metrics.js'
 import type { NodeOptions, NodePorts, StartFailure } from '../options.js'
 import { Peers } from '../peers/peers.js'
+import { RepairHistory } from '../repair/table-repair.js'
 import { type NodeServices, RequestPath } from '../requests/request-path.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -46,7 +49,19 @@ export interface NodeHooks {
   reclaim(boot: number): void
 }
 
-export interface Inputs {
+/** What belongs to the process, and outlasts the start that follows a loss of rows. None of it is derived from rows. */
+export function lastingParts(clock: ClusterClock) {
+  return {
+    counts: newCounts(),
+    clientOutcomes: new ClientOutcomes(clock),
+    episodes: new Map<string, Episode>(),
+    repairHistory: new RepairHistory(),
+  }
+}
+
+export type Lasting = ReturnType<typeof lastingParts>
+
+export interface Inputs extends Lasting {
   readonly ports: InnerPorts
   readonly guard: StorageGuard
   readonly started: Started
@@ -68,7 +83,6 @@ export function wireShared(inputs: Inputs) {
     ...inputs,
     peers,
     membership,
-    counts: newCounts(),
     replicaAnswers: new ReplicaAnswers(peers),
     startupMembers: new StartupMembers(ports.clock, membership, options.awaitMembers, founders),
     placementWarnings: new PlacementWarnings(membership, options.given, ports.log),

@@ -91,10 +91,7 @@ export function wireIdentity(base: Base, { peerMonitor, wireWith }: Cluster) {
     },
     reclaim,
   })
-  const wentBack = () => {
-    for (const peer of peers.ids) network.drop(peer, 'this database has lost the end of its log')
-  }
-  const progress = new ProgressBook({ guard, membership, peers, reply, wireWith, wentBack }, started)
+  const progress = new ProgressBook({ guard, membership, peers, reply, wireWith }, started)
   const rollback = new RollbackCheck({
     clock,
     log,

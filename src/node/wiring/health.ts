@@ -3,7 +3,6 @@
 import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
-import { ClientOutcomes } from '../health/client-outcomes.js'
 import { PoorLinks } from '../health/poor-links.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
@@ -27,7 +26,6 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const { clock, log } = base.ports
   const { durability } = base.options
   const { lacksMembership } = base.hooks
-  const clientOutcomes = new ClientOutcomes(clock)
   const diskStalls = new DiskStallMonitor(guard, log)
   const restarts = new Restarts({ clock, log, membership, guard })
   const clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
@@ -57,7 +55,6 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const registers = { tokens, losses, register, indexes: indexRegister }
   const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
   return {
-    clientOutcomes,
     diskStalls,
     slowDisk: new SlowDisk(guard),
     poorLinks: new PoorLinks(peers, clocks),

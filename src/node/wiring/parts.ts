@@ -61,7 +61,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const atomic = wireAtomic(base, cluster, later)
   const listing = wireListing(base, cluster, atomic)
   const health = wireHealth(base, cluster, settings)
-  const handoff = wireHandoff(base, cluster)
+  const handoff = wireHandoff(base, cluster, health)
   const repair = wireRepair(base, cluster, atomic, health, handoff)
   const settling = wireSettling(base, cluster, handoff.hintReplay, repair.rebuilder)
   const gc = wireGc(base, cluster, identity, atomic, handoff, later)
@@ -78,7 +78,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...settling,
     ...gc,
     ...wireBackups(base, cluster, atomic, { ...repair, ...handoff, ...health }, gc),
-    ...wireWatches(base, cluster, atomic, repair, health),
+    ...wireWatches(base, cluster, atomic, repair),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
   return { ...parts, services, trends: new Trends(parts) }
@@ -141,6 +141,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.settling,
     new ConditionLog({
       log: parts.ports.log,
+      episodes: parts.episodes,
       troubles: () => troublesOf(parts),
       failedCalls: () => parts.clientOutcomes.failed,
     }),

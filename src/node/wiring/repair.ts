@@ -21,7 +21,7 @@ import type { Health } from './health.js'
 export type Handoff = ReturnType<typeof wireHandoff>
 export type Repair = ReturnType<typeof wireRepair>
 
-export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster) {
+export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster, { losses }: Health) {
   const { guard, membership, peers, governor } = base
   const { clock, random, log } = base.ports
   const { conversations, coordinator, replica, throttle } = base.requests
@@ -40,6 +40,7 @@ export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster
   const transfers = new Rebalancer({
     clock,
     log,
+    losses,
     guard,
     membership,
     conversations,
@@ -83,10 +84,11 @@ export function wireRepair(
   const { guard, started, options, membership, peers, governor } = base
   const { clock, random, log, engine } = base.ports
   const { conversations, coordinator, replica, reads, throttle, perform, reply } = base.requests
-  const { trees, indexHasGaps } = started
+  const { trees, treeTurn, indexHasGaps } = started
   const canRepair = engine.repair !== undefined
   const isCopying = (member: string): boolean => refillProgress.isCopying(member)
-  const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair, isCopying })
+  const history = base.repairHistory
+  const tableRepair = new TableRepair({ history, clock, log, guard, membership, peers, canRepair, isCopying })
   const periodMs = options.scrubPeriodMs ?? limits.scrubPeriodMs
   const scrub = new Scrub({ clock, log, guard, governor, periodMs })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
@@ -102,6 +104,7 @@ export function wireRepair(
     replica,
     peers,
     trees,
+    treeTurn,
     indexHasGaps,
     governor,
     reads,

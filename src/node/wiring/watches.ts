@@ -8,7 +8,6 @@ import { Watches } from '../watch/watches.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
 import type { Cluster } from './cluster.js'
-import type { Health } from './health.js'
 import type { Repair } from './repair.js'
 
 export function wireWatches(
@@ -16,7 +15,6 @@ export function wireWatches(
   { wireInUse, wireWith }: Cluster,
   { atomicKeys }: Atomic,
   { antiEntropy }: Repair,
-  { clientOutcomes }: Health,
 ) {
   const { guard, started, membership, peers } = base
   const { clock, scheduler } = base.ports
@@ -50,7 +48,7 @@ export function wireWatches(
   }
   const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)
   replica.onCommitted = (commits) => publisher.committed(commits)
-  publisher.onRefused = () => clientOutcomes.crowded('subscriptions', true)
+  publisher.onRefused = () => base.clientOutcomes.crowded('subscriptions', true)
   const reads: QuorumReads = new QuorumReads({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
   const lacksHistory = (member: string) => hasWatches(member) && !speaks(member, WIRE_OF_LOG_GAPS)
   const watches = new Watches({ ...deps, reads, watchQueueKeys, lacksHistory })

@@ -10,8 +10,7 @@
  * - A tree changes only after the commit has landed, so a failed row is in no tree. A failure also fails the later
  *   flushes and their key queues. New queues read from the disk.
  * - The failed batch may or may not be on disk (the guard finds out after the fence), so the trees of its partitions
- *   become *stale*. So do all trees if the reopened database has lost rows, and the tree of an unreadable row that is
- *   overwritten, whose digest is unknown.
+ *   become *stale*. So does the tree of an unreadable row that is overwritten, whose digest is unknown.
  * - A drop is a commit without a new row.
  *
  * A stale tree is emptied and rebuilt by a scan, page by page, while commits go on:

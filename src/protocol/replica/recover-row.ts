@@ -30,6 +30,8 @@ type Effects = Effect<Recovered>[]
 export class RecoverRowMachine implements StateMachine<Recovered> {
   readonly id: number
   readonly deadlineMs: number
+  /** True if an owner lacks the key while it is being refilled, so that its answer may still change. */
+  awaitsRefill = false
   readonly #self: string
   readonly rowKey: Uint8Array
   readonly #placement: Placement
@@ -129,6 +131,7 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     if (!hasRow && status !== ReplicaStatus.missing && !damaged) return
     this.#unheard.delete(from)
     if (!incomplete && !damaged) this.#sound.add(from)
+    this.awaitsRefill ||= incomplete && status === ReplicaStatus.missing
     if (!hasRow) return
     this.#merged = this.#merged === undefined ? object : (joinObjects(this.#merged, object) ?? this.#merged)
   }

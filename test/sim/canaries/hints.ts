@@ -161,8 +161,6 @@ export const HINT_CANARIES: readonly Canary[] = [
     description: 'Hints that are found on the disk at a start are never replayed.',
     breaks: ['A8'],
     focus: AWAY,
-    patches: [
-      { file: HINTS, find: 'this.count.add(target, rowKey, holdsRow, bytes, 1);', replace: 'void target;' },
-    ],
+    patches: [{ file: HINTS, find: 'const operations = visit(page);', replace: 'const operations = [];' }],
   },
 ]

@@ -178,7 +178,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
     ['node/replica/hints', 'a hint that is committed during the count is counted once'],
-    { file: 'src/node/replica/hints.js', find: 'return this.#recount();', replace: '{}' },
+    { file: 'src/node/replica/hints.js', find: 'return this.recount();', replace: '{}' },
   ),
   canary(
     'damaged-hint-stays-counted',
@@ -648,7 +648,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/replica/hints',
       'the count of hints returns to zero, whichever of their entries were damaged before a start',
     ],
-    { file: 'src/node/replica/hints.js', find: 'entry.bytes === 0', replace: 'false' },
+    { file: 'src/node/replica/hints.js', find: 'this.count.replace(key, undefined, record);', replace: '' },
   ),
   canary(
     'expiry-overfills-hints',
@@ -658,12 +658,6 @@ export const RARE_CANARIES: readonly Canary[] = [
       'an expiry adds the values that the owners keep only to a hint that has room for them',
     ],
     { file: 'src/protocol/hints/hint-queues.js', find: 'length > row.length &&', replace: 'false &&' },
-  ),
-  canary(
-    'lost-tombstone-stays-counted',
-    'A tombstone that a table repair has removed is counted until the next start.',
-    ['node/replica/tombstones', 'after a loss of rows, only the tombstones that are left are counted'],
-    { file: 'src/node/replica/tree-store.js', find: 'this.#deps.tombstones.forgetAll();', replace: '' },
   ),
   canary(
     'admitted-start-is-forgotten',
@@ -691,13 +685,59 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/requests/request-path.js', find: 'if (isMalformed(error))', replace: 'if (true)' },
   ),
   canary(
-    'repair-trusts-the-mark-of-hints',
-    'If a table repair removes hints and their mark, the writes that they point to are never delivered.',
+    'lost-hint-entries-stay-lost',
+    'If a table repair removes entries of hints, their writes are not delivered.',
     [
-      'node/replica/indexes',
-      'Hints writes lost hints again after a table repair, whatever became of the mark',
+      'node/replica/hints',
+      'a start derives the hints from their records, whichever entries and marks are lost',
     ],
-    { file: 'src/node/replica/hints.js', find: 'this.#hasGaps ||= wasRepaired;', replace: '' },
+    { file: 'src/node/replica/hints.js', find: 'mayWrite &&', replace: 'false &&' },
+  ),
+  canary(
+    'mark-overwritten-unread',
+    'The next batch hides that the database has gone back.',
+    [
+      'node/repair/bad-disk',
+      'a database that goes back under a running node is noticed, with or without a write',
+    ],
+    {
+      file: 'src/node/storage/guard.js',
+      find: '(done) => this.#checkMark(done)',
+      replace: '(done) => done()',
+    },
+  ),
+  canary(
+    'crash-forgets-a-table-repair',
+    'A start takes a table repair for a lost log, and trusts the key index.',
+    [
+      'node/repair/bad-disk',
+      'a table repair keeps records and keys, and reports its loss, wherever a stop or a kill meets it',
+    ],
+    { file: 'src/node/storage/format.js', find: 'LOST_TAIL | LOST_TABLE', replace: 'LOST_TAIL' },
+  ),
+  canary(
+    'refilling-owner-is-not-asked-again',
+    'With two owners, one damaged row fails listings until a restart.',
+    [
+      'node/repair/bad-disk',
+      'with two owners, a row that both have lost is given up after the refill, named and reported',
+    ],
+    { file: 'src/node/repair/rebuilder.js', find: 'machine.awaitsRefill', replace: 'false' },
+  ),
+  canary(
+    'sole-member-stops-dialling',
+    'A snapshot of a single node serves beside its cluster.',
+    [
+      'node/repair/bad-disk',
+      'a snapshot of a single node is set aside, however long before its cluster it starts',
+    ],
+    { file: 'src/node/joining/seed-dialer.js', find: ' && !mayHaveGrown', replace: '' },
+  ),
+  canary(
+    'old-copy-goes-in-silence',
+    'A directory with acknowledged writes is set aside without a report.',
+    ['node/repair/bad-disk', 'a directory that is set aside for a damaged record of progress is reported'],
+    { file: 'src/node/identity/identity-service.js', find: ", unmerged: 'old-copy'", replace: '' },
   ),
   canary(
     'joiner-trusts-its-first-state',
@@ -764,15 +804,6 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A node that has lost its database fetches all rows again after each restart during its refill.',
     ['node/repair/refill-pages', 'a refill that is interrupted does not fetch its finished partitions again'],
     JOIN_RECORDS_NO_LOSS,
-  ),
-  canary(
-    'hints-lose-their-mark',
-    'After a loss, hints are on the disk without the mark that makes the next start look for them.',
-    [
-      'node/replica/indexes',
-      'Hints leaves the mark exactly if it has found a hint, also one without its record',
-    ],
-    { file: 'src/node/replica/hints.js', find: 'hints > 0 && !this.#marked', replace: 'false' },
   ),
   canary(
     'only-side-file-knows-of-others',

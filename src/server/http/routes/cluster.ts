@@ -235,6 +235,10 @@ const CONDITION = new NamedSchema(
       TEXT,
       'Directories that it has set aside with the writes that it took on a snapshot of a single node.',
     ),
+    unmergedCopies: listOrNull(
+      TEXT,
+      'Directories that it has set aside as old copies. They may hold writes that no other member has.',
+    ),
     placement: listOrNull(
       object({ problem: TEXT, remedy: TEXT }, { urgency: { enum: ['now', 'soon'] } }),
       'Flags that it ignores, and its zone if that has too few members.',

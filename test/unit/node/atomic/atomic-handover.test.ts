@@ -349,7 +349,7 @@ test('forwarded increments beyond the receipts of their key are in doubt, and co
   const stage = new Stage()
   const times = limits.atomicReceipts + 50
   const outcomes = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, INCREMENT, times), times)
-  t.deepEqual(new Set(outcomes.map(({ code }) => code)), new Set([undefined, 'TIMEOUT']))
+  t.deepEqual([...new Set(outcomes.map(({ code }) => code))].sort(), ['TIMEOUT', undefined])
   t.false(outcomes.some(({ begun }) => begun === false))
   t.is(stage.value(stage.b), `${times}`)
 })

@@ -11,6 +11,7 @@ function logged(seconds: string): object[] {
   const lines: object[] = []
   let [troubles, failed] = [[] as Trouble[], 0]
   const log = new ConditionLog({
+    episodes: new Map(),
     log: { warn: (event, fields) => void lines.push({ event, ...fields }) },
     troubles: () => troubles,
     failedCalls: () => failed,

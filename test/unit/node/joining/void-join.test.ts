@@ -20,7 +20,8 @@ test('a node renews a join that is already void when it is let in', (t) => {
     node.change({ kind: 'remove', member: sponsor.name, force: true, deadlineMs }, done),
   )
   t.like(removal, { status: 'ok' })
-  // It tells the others of the join while it learns of its removal.
+  // It tells the others of the join while it saves its removal.
+  sponsor.disk.slowSyncMs = 1_500
   cluster.start([sponsor])
   cluster.until('heard', () => others[0]!.node!.cluster().members.length === 5)
   cluster.wait(10_000)

@@ -2,7 +2,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { RegisterService } from '../../../../src/node/membership/register-service.js'
-import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { WIRE_OF_REGISTER } from '../../../../src/wire/versions.js'
@@ -125,22 +124,6 @@ test('entries that wait for the disk are bounded, and time out', (t) => {
   t.deepEqual(outcomes.splice(0), ['OVERLOADED'])
   service.tick(1_000)
   t.deepEqual(outcomes, Array(limits.registerWrites).fill('TIMEOUT'))
-})
-
-test('a register is saved again if the storage reopens with a loss', (t) => {
-  const { service, load, set, run } = node()
-  const isSavedAfter = (lost: ReopenReport['lost']) => {
-    run()
-    service.reopened({ lost } as ReopenReport)
-    return service.isSaved
-  }
-  load()
-  t.true(isSavedAfter('tail'), 'it is empty')
-  set('x')
-  t.deepEqual(
-    [isSavedAfter('nothing'), isSavedAfter('tail'), isSavedAfter('everything')],
-    [true, false, false],
-  )
 })
 
 test('a register is synced also where rows are not', (t) => {

@@ -263,7 +263,7 @@ test('Room finds that a change fits the room of a member, or asks no more than t
 
 test('UnreadableRows checks one partition at a time, and again after a pause', (t) => {
   const node = new FakeNode()
-  const rows = new UnreadableRows(node.deps())
+  const rows = new UnreadableRows(node.deps({ losses: { found() {} } }))
   const scansAfter = (ms: number) => {
     node.timeline.advance(ms)
     rows.tick(node.nowMs, () => true)

@@ -98,14 +98,17 @@ test('Rebuilder reports what the other owners could not vouch for', (t) => {
 
 test('Rebuilder of a sole member reports its loss at once', (t) => {
   const cases = [
-    ['nothing', 0, []],
-    ['tail', 0, ['unsynced 0,1', 'recorded']],
-    ['tail', 1, ['damage 0,1', 'recorded']],
-    ['everything', 0, ['disks 0,1', 'recorded']],
+    ['nothing', []],
+    ['tail', ['unsynced 0,1', 'recorded']],
+    ['table', ['damage 0,1', 'recorded']],
+    ['everything', ['disks 0,1', 'recorded']],
   ] as const
-  for (const [lost, mended, expected] of cases) {
-    const { rebuilder, saved } = rebuilding(({ ring }) => ring.setOwners([A]), {}, { durability: 'buffered' })
-    rebuilder.reopened({ lost, mended })
+  for (const [lost, expected] of cases) {
+    const { saved } = rebuilding(
+      ({ ring }) => ring.setOwners([A]),
+      { report: { lost } },
+      { durability: 'buffered' },
+    )
     t.deepEqual(saved(), [...expected])
   }
   t.deepEqual(rebuilding(AS_IS, { ...LOST_TAIL, freshlyJoined: true }).saved(), [])
@@ -115,7 +118,7 @@ test('Rebuilder does not complete a refill if rows are lost again before its rep
   const { node, rebuilder, compare, saved, way } = rebuilding(INCOMPLETE, LOST_TAIL)
   compare()
   node.ring.setOwners([A, B])
-  rebuilder.reopened({ lost: 'tail', mended: 0 })
+  rebuilder.lacksWrites()
   t.deepEqual([saved(), way()], [[], 'trees'])
 })
 

@@ -3,7 +3,6 @@ import test from 'ava'
 import { refillOf, refillText } from '../../../../src/diagnostics/jobs/refill.js'
 import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
 import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
-import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { Copy } from '../../../../src/wire/scans.js'
 import { SPEAKS, WIRE_OF_REFILL_PROGRESS } from '../../../../src/wire/versions.js'
@@ -135,6 +134,4 @@ test('a report ends with its refill, its connection or its time, and the meter b
   node.tick(progress)
   node.wires.set(B, WIRE_OF_REFILL_PROGRESS).set(C, WIRE_OF_REFILL_PROGRESS - 1)
   t.deepEqual([progress.isCopying(B), progress.isCopying(C), node.logged.length], [true, false, 1])
-  for (const lost of ['nothing', 'tail', 'everything']) progress.reopened({ lost } as ReopenReport)
-  t.is(node.logged.length, 3)
 })

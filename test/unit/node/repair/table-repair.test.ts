@@ -1,7 +1,6 @@
 /** When a node gives up a damaged table, and what it tells the operator who asks for that. */
 import test from 'ava'
-import { decodeIdentity } from '../../../../src/node/records.js'
-import { TableRepair } from '../../../../src/node/repair/table-repair.js'
+import { RepairHistory, TableRepair } from '../../../../src/node/repair/table-repair.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import { SimEngine } from '../../../sim/engine.js'
 import type { SimHost } from '../../../sim/host.js'
@@ -10,9 +9,14 @@ import { ScriptedCluster } from '../scripted-cluster.js'
 
 function damaged(twist = AS_IS, more = {}) {
   const node = new FakeNode()
-  Object.assign(node.guard, { repair: () => node.logged.push('repair') }).stats.tablesDamaged = 1
+  Object.assign(node.guard, {
+    recordsToKeep: () => [{ name: 'identity' }],
+    repair: () => node.logged.push('repair'),
+  }).stats.tablesDamaged = 1
   twist(node)
-  const repair = new TableRepair(node.deps({ canRepair: true, isCopying: () => false, ...more }))
+  const repair = new TableRepair(
+    node.deps({ history: new RepairHistory(), canRepair: true, isCopying: () => false, ...more }),
+  )
   const answers: unknown[] = []
   const ask = () =>
     repair.begin(100, (answer) => answers.push(answer.status === 'ok' ? answer.tables : answer.code))
@@ -136,18 +140,18 @@ test('TableRepair tells an operator why it does nothing', (t) => {
 
 test('TableRepair saves the identity first, and tells an operator how the repair has ended', (t) => {
   const { node, repair, ask, answers } = damaged(ALONE)
-  node.membership.setFacts(A, { boot: 5 })
   ask()
   ask()
-  t.like(decodeIdentity((node.written(false)[0] as { value: Uint8Array }).value), { nodeId: A, bootBase: 4 })
+  t.like(node.written(false), [{ name: 'identity' }])
   t.deepEqual(node.logged, ['mending-put-off'])
   for (const mended of [2, 0]) {
     ask()
-    node.tick(repair)
-    repair.reopened({ mended } as ReopenReport)
+    node.written()
+    node.guard.stats.tablesRepaired += mended
+    repair.ended({ mended } as ReopenReport)
   }
   ask()
-  repair.reopened({ mended: 0, repairError: 'no space left on device' } as ReopenReport)
+  repair.ended({ mended: 0, repairError: 'no space left on device' } as ReopenReport)
   ask()
   node.tick(repair, 100)
   t.deepEqual(answers, ['NOT_READY', 'NOT_READY', 2, 'STORAGE_DAMAGED', 'NOT_READY', 'TIMEOUT'])

@@ -38,6 +38,7 @@ class Node {
     this.unreadableRows = new UnreadableRows({
       clock: { monotonicMs: () => this.nowMs },
       log: { warn: (event, fields) => this.told.push([event, fields]) },
+      losses: { found: (cause, partitions) => this.told.push([cause, { partitions }]) },
       guard: {
         state: 'open',
         scan: (_range, done) => {
@@ -87,7 +88,10 @@ test('unreadable rows that no replica has are left behind, and logged', (t) => {
   node.end('nowhere')
   t.false(node.trees.hasUnreadableRows(PARTITION))
   t.is(node.unreadableRows.leftBehind, 1)
-  t.deepEqual(node.told, [['rows-left-behind', { partition: PARTITION, rows: 1 }]])
+  t.deepEqual(node.told, [
+    ['rows-left-behind', { partition: PARTITION, rows: 1 }],
+    ['damage', { partitions: [PARTITION] }],
+  ])
 })
 
 test('an unreadable row in a partition that stays does not block the transfer of others', (t) => {

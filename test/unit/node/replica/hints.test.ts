@@ -28,7 +28,7 @@ class Scene {
     this.world.open()
     this.world.engine.calls.length = 0
     const log = { debug() {}, info() {}, warn() {}, error() {} }
-    const deps = { guard, scheduler: timeline.scheduler, log, hintBytes, lost: 'nothing' } as const
+    const deps = { guard, scheduler: timeline.scheduler, log, hintBytes } as const
     this.hints = new Hints(deps, new ActorSource('11'.repeat(8), 1), {
       hintEffect: (effect) => this.#effect(effect),
       wake: () => {},
@@ -110,13 +110,13 @@ test('a hint without a row counts its key twice, as it is stored', (t) => {
   t.true(scene.hints.count.bytes > 2_000)
 })
 
-test('stored hints are counted at start, and an empty store is not scanned', (t) => {
+test('stored hints are counted at start, without a write', (t) => {
   const first = new Scene()
   first.keep('one', A, B)
   const { bytes } = first.hints.count
   first.world.close()
   const second = new Scene(first.world.disk)
-  t.true(second.world.engine.calls.includes('scan'))
+  t.deepEqual(second.world.engine.calls, ['scan', 'scan'])
   t.deepEqual([second.hints.count.hints, second.hints.count.bytes], [2, bytes])
   t.true(second.hints.mayHold(KEY))
   t.deepEqual([...second.hints.count.targets], [A, B])
@@ -124,8 +124,23 @@ test('stored hints are counted at start, and an empty store is not scanned', (t)
   second.release(B)
   second.world.close()
   const third = new Scene(first.world.disk)
-  t.deepEqual(third.world.engine.calls, ['getMany 1'])
+  t.deepEqual(third.world.engine.calls, ['scan', 'scan'])
   t.is(third.hints.refusal(10, false), undefined)
+})
+
+test('a start derives the hints from their records, whichever entries and marks are lost', (t) => {
+  for (let lost = 0; lost < 8; lost++) {
+    const first = new Scene()
+    first.keep('one', A, B)
+    first.world.close()
+    const { disk } = first.world
+    const derived = [...disk.rows.keys()].filter((name) => /^(h|shints)/.test(name))
+    t.is(derived.length, 3)
+    for (const [at, name] of derived.entries()) if ((lost >> at) & 1) disk.rows.delete(name)
+    const second = new Scene(disk)
+    t.like(second.hints.count, { hints: 2, bytes: first.hints.count.bytes })
+    t.deepEqual([second.hintsOf(A), second.hintsOf(B)], [[textOf(KEY)], [textOf(KEY)]])
+  }
 })
 
 test('until stored hints are counted, new ones are refused and every lookup reads the disk', (t) => {
@@ -138,7 +153,7 @@ test('until stored hints are counted, new ones are refused and every lookup read
   const log = { debug() {}, info() {}, warn() {}, error() {} }
   world.engine.failScans.push('io')
   const hints = new Hints(
-    { guard, scheduler: timeline.scheduler, log, hintBytes: 10_000, lost: 'nothing' },
+    { guard, scheduler: timeline.scheduler, log, hintBytes: 10_000 },
     new ActorSource('11'.repeat(8), 1),
     { hintEffect: () => {}, wake: () => {} },
   )
@@ -156,7 +171,7 @@ test('a hint that is committed during the count is counted once', (t) => {
   const kept = scene.read()
   const number = typeof kept === 'object' ? kept.number : 0
   scene.world.engine.failScans.push('io')
-  scene.hints.reopened('nothing')
+  scene.hints.recount()
   scene.world.timeline.run()
   t.is(scene.hints.refusal(1, false), 'unavailable', 'a failed page of the count is read again after a pause')
   scene.hints.submit(KEY, { kind: 'release', conversation: 2, target: A, number })

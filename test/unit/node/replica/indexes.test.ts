@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey, readContext, rowObject } from '../../../../src/kernel/index.js'
-import { HINTS_HAVE_GAPS, INDEX_HAS_GAPS, SET } from '../../../../src/node/records.js'
+import { INDEX_HAS_GAPS } from '../../../../src/node/records.js'
 import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { type ExpiryEntry, ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import { Hints } from '../../../../src/node/replica/hints.js'
@@ -10,7 +10,7 @@ import { TombstoneIndex } from '../../../../src/node/replica/tombstone-index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { saysIndexHasGaps, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import { expiryKey } from '../../../../src/node/storage/format.js'
-import type { OpenReport, RecordRead, RowRead } from '../../../../src/node/storage/index.js'
+import type { OpenReport, RowRead } from '../../../../src/node/storage/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeFallback, hintKey, hintsOf } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
@@ -197,75 +197,17 @@ test('Tombstones proposes each kind of row after its own time, and never prunes 
   t.like(tombstones, { count: 0, prunable: 0, addedBytes: 0 })
 })
 
-function loadingHints(mark: RecordRead, lost = 'nothing') {
+function loadingHints() {
   const node = new FakeNode()
-  Object.assign(node.guard, {
-    readSystemOnce: (_: string, done: (value: RecordRead) => void) => done(mark),
-    readRecord: (_: string, __: Uint8Array, done: (value: RecordRead) => void) => done(undefined),
-    largest: { saw() {} },
-  })
-  const hints = new Hints(node.deps({ lost }), new ActorSource('00'.repeat(8), 1), {
-    hintEffect() {},
-    wake() {},
-  })
+  Object.assign(node.guard, { largest: { saw() {} } })
+  const hints = new Hints(node.deps({}), new ActorSource('00'.repeat(8), 1), { hintEffect() {}, wake() {} })
   return { node, hints }
 }
 
-test('Hints writes lost hints again from their records', (t) => {
-  const records = [{ key: KEY, value: encodeFallback({ number: 1, targets: [B], row: LIVE }) }]
-  for (const mark of [HINTS_HAVE_GAPS, 'damaged', 'unreadable'] as const)
-    for (const pages of [
-      [{ records }],
-      [{ records, next: KEY }, {}],
-      [{ records: recordsOf(KEY), next: KEY }, { records }],
-    ]) {
-      const { node, hints } = loadingHints(mark)
-      const written = pages.flatMap((page) => {
-        node.scanned(page)
-        return node.written()
-      })
-      t.like(written, [{ key: hintKey(B, KEY) }, { name: 'hints', value: Uint8Array.of(1) }])
-      node.scanned()
-      t.true(hints.isEmpty)
-    }
-  const { node } = loadingHints(HINTS_HAVE_GAPS)
-  node.scanned({ failed: true })
-  t.deepEqual([node.writes, node.scans.length], [[], 1])
-})
-
-test('Hints writes lost hints again after a table repair, whatever became of the mark', (t) => {
-  const records = [{ key: KEY, value: encodeFallback({ number: 1, targets: [B], row: LIVE }) }]
-  for (const mark of [undefined, SET, HINTS_HAVE_GAPS, 'damaged'] as const)
-    for (const isFencedAgain of [false, true]) {
-      const { node, hints } = loadingHints(mark)
-      hints.reopened('tail', true)
-      if (isFencedAgain) hints.reopened('nothing')
-      while (node.scans.length > 1) node.scanned()
-      node.scanned({ records })
-      t.is(node.writes.length, 1)
-      t.like(node.written(), [{ key: hintKey(B, KEY) }, { name: 'hints', value: SET }])
-    }
-})
-
-test('Hints leaves the mark exactly if it has found a hint, also one without its record', (t) => {
-  const marksAfter = (mark: RecordRead, records: { key: Uint8Array; value: 'unreadable' }[]) => {
-    const { node } = loadingHints(mark, 'tail')
-    const marks: unknown[] = []
-    for (const page of mark === HINTS_HAVE_GAPS ? [{}, { records }] : [{ records }]) {
-      node.scanned(page)
-      if (node.writes.length > 0) marks.push(...node.written().map((one) => 'value' in one && one.value?.[0]))
-    }
-    return marks
-  }
-  const found = [{ key: hintKey(B, KEY), value: 'unreadable' as const }]
-  t.deepEqual([marksAfter(HINTS_HAVE_GAPS, found), marksAfter(undefined, found)], [[1], [1]])
-  t.deepEqual([marksAfter(HINTS_HAVE_GAPS, []), marksAfter(undefined, [])], [[1, undefined], []])
-})
-
 test('Hints counts every page once, after a failed scan and after a reopen', (t) => {
-  const { node, hints } = loadingHints(undefined, 'tail')
-  const records = [{ key: hintKey(B, KEY), value: 'unreadable' as const }, ...recordsOf(hintsOf(B))]
-  hints.reopened('tail')
+  const { node, hints } = loadingHints()
+  const records = [{ key: KEY, value: encodeFallback({ number: 1, targets: [B], row: LIVE }) }]
+  hints.recount()
   node.scanned({ records })
   node.scanned({ records, next: KEY })
   node.scanned({ failed: true })
@@ -273,6 +215,7 @@ test('Hints counts every page once, after a failed scan and after a reopen', (t)
   hints.find(KEY, (record) => node.logged.push(String(record)))
   t.deepEqual([hints.mayHoldFor(C), node.logged], [true, ['unreadable']])
   t.is(node.scanned().from, KEY)
+  node.scanned({ records: recordsOf(hintKey(B, KEY), hintsOf(B)) })
   t.deepEqual(
     [hints.count.hints, hints.isEmpty, hints.mayHold(KEY), hints.mayHoldFor(B), hints.mayHoldFor(C)],
     [1, false, true, true, false],
@@ -282,12 +225,12 @@ test('Hints counts every page once, after a failed scan and after a reopen', (t)
 function building(indexHasGaps = false) {
   const node = new FakeNode()
   const parts = {
-    tombstones: { observeScan() {}, forgetAll() {} },
+    tombstones: { observeScan() {} },
     expiryIndex: { repair() {} },
     bucketCounts: new BucketCounts(),
   }
   const store = new TreeStore(node.deps({ ...parts, indexHasGaps }))
-  store.lost(indexHasGaps)
+  store.trees.invalidateAll()
   node.tick(store)
   return { node, store }
 }
@@ -381,7 +324,8 @@ test('TreeStore writes no mark after a failed write, and knows the mark of a dam
 })
 
 test('a scan for one target does not make Hints count again', (t) => {
-  const { node, hints } = loadingHints(undefined, 'tail')
+  const { node, hints } = loadingHints()
+  node.scanned()
   const records = [{ key: hintKey(B, KEY), value: 'unreadable' as const }]
   node.scanned({ records })
   hints.scan(B, undefined, () => {})

@@ -47,7 +47,7 @@ class Node {
     this.trees = loaded!
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
-    const deps = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
+    const deps = { clock: timeline.clock, log, guard, governor, indexHasGaps: false, treeTurn: undefined }
     this.#treeStore = new TreeStore({
       bucketCounts: new BucketCounts(),
       expiryIndex: { repair() {} },
@@ -74,13 +74,6 @@ class Node {
     this.world.timeline.run()
     this.trees.committed(rowKey, before, undefined)
     this.tombstones.committed(rowKey, undefined)
-  }
-
-  /** The row goes without a commit, as in a table repair. */
-  lose(key: string): void {
-    this.world.write({ type: 'drop', rowKey: rowKeyOf(key) })
-    this.world.timeline.run()
-    this.#treeStore.lost(false)
   }
 
   buildTrees(): void {
@@ -344,14 +337,6 @@ test('what a write has left that was said to have failed is found while its tree
   t.deepEqual(node.known, ['key 12'])
   node.buildTrees()
   t.deepEqual(node.known, ['key 12', 'key 30'])
-})
-
-test('after a loss of rows, only the tombstones that are left are counted', (t) => {
-  const node = new Node(diskWith('key 12', 'key 30'))
-  node.search()
-  node.lose('key 12')
-  node.buildTrees()
-  t.deepEqual([node.tombstones.count, node.known], [1, ['key 30']])
 })
 
 test('a page shows nothing of a tree that was doubted while it was read', (t) => {

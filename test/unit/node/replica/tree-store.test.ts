@@ -47,7 +47,6 @@ class Node {
     const { guard } = this.world
     const tombstones = {
       save: (done: () => void) => done(),
-      forgetAll() {},
       observeScan: () => {},
       record: () => new Uint8Array(0),
     }
@@ -61,6 +60,7 @@ class Node {
       governor,
       tombstones,
       indexHasGaps,
+      treeTurn: this.world.systemNow(RECORDS.treeTurn) as Uint8Array | undefined,
     })
   }
 
@@ -230,7 +230,7 @@ test('a scan that fails is tried again; rows that cannot be read are in no tree'
     Uint8Array.from(disk.rows.get(name)!, (byte) => byte ^ 1),
   )
   t.false(ALL.some((partition) => node.trees.hasUnreadableRows(partition)))
-  node.treeStore.lost(false)
+  node.trees.invalidateAll()
   node.tick()
   t.is(node.trees.stale, 0)
   t.not(node.roots, roots)
@@ -239,7 +239,7 @@ test('a scan that fails is tried again; rows that cannot be read are in no tree'
     [node.trees.shape.partitionOf(rowKeyOf('key 7'))],
   )
   node.put('key 7', 'written anew')
-  node.treeStore.lost(false)
+  node.trees.invalidateAll()
   node.tick()
   t.false(ALL.some((partition) => node.trees.hasUnreadableRows(partition)))
 })
@@ -274,6 +274,24 @@ test('every tree is built anew in its turn', (t) => {
   t.deepEqual([...seen].sort(), ALL)
 })
 
+test('the periodic rebuild reaches every tree, however often the node restarts', (t) => {
+  for (const hoursUp of [5, 7 * 24]) {
+    const { disk } = filled()
+    const seen = new Set<number>()
+    let node = new Node(disk)
+    for (let hour = 1; hour <= 15 * 24; hour++) {
+      node.world.timeline.nowMs += 3_600_000
+      node.treeStore.tick(node.world.timeline.nowMs)
+      for (const partition of ALL) if (!node.trees.isReady(partition)) seen.add(partition)
+      node.world.timeline.run()
+      if (hour % hoursUp > 0) continue
+      node.stop()
+      node = new Node(disk)
+    }
+    t.deepEqual([...seen], ALL)
+  }
+})
+
 test('index rows that may be lost are written anew as the rows go by, also over a restart', (t) => {
   const { disk, roots } = filled()
   const indexed = () => [...disk.rows.keys()].filter((name) => name.startsWith('i')).length
@@ -285,9 +303,8 @@ test('index rows that may be lost are written anew as the rows go by, also over 
       disk.rows.delete(name)
     t.is(indexed(), KEYS.length - 12)
   }
-  const node = new Node(disk)
+  const node = new Node(disk, undefined, true)
   lose(node)
-  node.treeStore.lost(true)
   node.tick()
   t.is(node.world.systemNow(RECORDS.trees) === undefined, false, 'not before all have gone by')
   node.tick()

@@ -74,6 +74,10 @@ export class World {
         this.events.push('reopened')
         this.reopens.push(report)
       },
+      lostRows: (report) => {
+        this.events.push('lost rows')
+        this.reopens.push(report)
+      },
       stuck: (reason) => this.events.push(`stuck: ${reason}`),
       unreadable: (rowKey) => this.unreadable.push(rowKey),
       incomplete: (rowKey) => this.incomplete.push(rowKey),

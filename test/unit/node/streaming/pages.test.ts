@@ -162,8 +162,6 @@ test('PageReceiver counts a page when all its rows are durable, and remembers th
   node.tick(receiver)
   t.deepEqual([receiver.isBusy, receiver.pagesStored, node.writes.length], [false, 1, 1])
   t.false(receiving(AS_IS, (node.written()[0] as { value: Uint8Array }).value).receiver.isBusy)
-  receiver.lost('everything')
-  t.true(receiver.isBusy)
 })
 
 test('PageReceiver asks again for a page that it could not store', (t) => {

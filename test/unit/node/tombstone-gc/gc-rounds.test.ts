@@ -7,7 +7,6 @@ import { ExpiredRows } from '../../../../src/node/expiry/expired-rows.js'
 import { ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { expiryKey } from '../../../../src/node/storage/format.js'
-import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import { GcResponder } from '../../../../src/node/tombstone-gc/gc-responder.js'
 import { TombstoneGc } from '../../../../src/node/tombstone-gc/tombstone-gc.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
@@ -190,7 +189,7 @@ test('TombstoneGc leaves a member out for a while that has stopped the removal o
   }
 })
 
-test('TombstoneGc ends a round under a new membership, and its history after a loss', (t) => {
+test('TombstoneGc ends a round under a new membership', (t) => {
   const { gc, asked, answer } = collecting(false)
   for (const end of [() => gc.adopted(), () => gc.away({ kind: 'lost', to: B })]) {
     t.deepEqual([asked(1_000), gc.isBusy], ['abc', true])
@@ -199,13 +198,6 @@ test('TombstoneGc ends a round under a new membership, and its history after a l
     t.deepEqual([gc.counts.collected, gc.isBusy], [0, false])
   }
   t.deepEqual(gc.stoppedBy, [{ member: B, reason: 'away' }])
-  t.deepEqual(
-    ['nothing', 'tail'].map((lost) => {
-      gc.reopened({ lost } as ReopenReport)
-      return gc.history.fromFoundation
-    }),
-    [true, false],
-  )
 })
 
 /** A member that was asked to remove these values, and whose clock allows it up to 10. */

@@ -1,0 +1,185 @@
+/** One disk that goes back or loses rows, in whole clusters. */
+import test from 'ava'
+import type { Repaired } from '../../../../src/node/administration.js'
+import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/records.js'
+import type { SimHost } from '../../../sim/host.js'
+import { Prng } from '../../../sim/prng.js'
+import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
+import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+
+const rowsOn = ({ disk }: SimHost) => disk.keys().filter((key) => key.startsWith('d'))
+const lossesAt = ({ node }: SimHost) => node!.cluster().condition!.losses!.map(({ cause }) => cause)
+
+function stop(cluster: ScriptedCluster, host: SimHost): void {
+  host.stop(() => {})
+  cluster.until('stopped', () => host.state === 'off')
+}
+
+test('quorum reads outvote a replica whose rows went back while its records and trees did not', (t) => {
+  for (let seed = 0; seed < 6; seed++) {
+    const prng = new Prng(`rows go back ${seed}`)
+    const cluster = ScriptedCluster.formed(3, { steadyMs: 0, gcAfterMs: 3_600_000 })
+    const [victim, orders, keys] = [cluster.hosts[seed % 3]!, new ScriptedBucket(cluster), keysOf('ann/')]
+    const write = (kind: 'put' | 'delete', key: string) => {
+      for (const bucket of [BUCKET, orders.bucket]) cluster.write(victim, kind, key, 'all', { bucket })
+    }
+    for (const key of keys) if (prng.chance(0.7)) write('put', key)
+    const older = victim.disk.snapshot()
+    const live = keys.filter(() => prng.chance(0.5))
+    for (const key of keys) write(live.includes(key) ? 'put' : 'delete', key)
+    if (seed % 2 === 0) stop(cluster, victim)
+    victim.disk.revertRows(older)
+    if (seed % 2 === 0) cluster.start([victim])
+    cluster.wait(5_000)
+    t.is(new Set(cluster.hosts.map(({ node }) => node!.treeRoots().join())).size, 1)
+    for (const host of [victim, ...cluster.hosts]) {
+      t.deepEqual(orders.list(host, 'ann/', { values: true }), live)
+      t.deepEqual(
+        keys.filter((key) => cluster.has(host, key, 'quorum')),
+        live,
+      )
+    }
+  }
+})
+
+test('a database that goes back under a running node is noticed, with or without a write', (t) => {
+  for (const size of [1, 3])
+    for (const isEmptied of [false, true])
+      for (const writes of [false, true]) {
+        const cluster = ScriptedCluster.formed(size)
+        const victim = cluster.hosts[0]!
+        const { disk } = victim
+        disk.mayGoBack = true
+        const { rows } = disk.snapshot()
+        cluster.write(victim, 'put', 'k')
+        cluster.wait(3_000)
+        disk.restore({ rows: isEmptied ? new Map() : rows, slots: disk.slots })
+        if (writes) t.throws(() => cluster.write(victim, 'put', 'later'))
+        cluster.wait(10_000)
+        cluster.settle()
+        t.deepEqual(
+          [cluster.has(victim, 'k', 1), lossesAt(victim), cluster.ended, cluster.setAside],
+          [size > 1, size > 1 ? [] : [isEmptied ? 'disks' : 'damage'], [], []],
+        )
+      }
+})
+
+/** A single node with a token and a pace. A damaged table holds one row and all its own records. */
+function damagedAlone() {
+  const cluster = ScriptedCluster.formed(1)
+  const host = cluster.hosts[0]!
+  const record = { hash: 'a'.repeat(64), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants: [] }
+  cluster.ask(host, (node, deadlineMs, done) => node.changeToken({ kind: 'add', record, deadlineMs }, done))
+  cluster.ask(host, (node, deadlineMs, done) => node.setPace({ pace: 'urgent', forMs: 0, deadlineMs }, done))
+  cluster.write(host, 'put', 'lost')
+  const lost = rowsOn(host)
+  cluster.write(host, 'put', 'kept')
+  host.disk.damageTable([...lost, ...host.disk.keys().filter((key) => /^[si]/.test(key))])
+  cluster.has(host, 'lost')
+  cluster.wait(1_000)
+  const repair = (done: (outcome: unknown) => void = () => {}) =>
+    host.process!.enter('repair', () =>
+      host.node!.repair({ member: undefined, deadlineMs: host.clock.monotonicMs() + 5_000 }, done),
+    )
+  return { cluster, host, repair }
+}
+
+test('a table repair keeps tokens valid throughout, and answers once the node serves again', (t) => {
+  const { cluster, host, repair } = damagedAlone()
+  let outcome: unknown
+  repair((answer) => {
+    outcome = answer
+  })
+  cluster.timeline.runUntil(cluster.timeline.nowMs + 5_000, () => {
+    t.is(host.node!.tokenBook.live.length, 1)
+    return outcome !== undefined
+  })
+  t.deepEqual(outcome, { status: 'ok', tables: 1 } satisfies Repaired)
+  t.deepEqual([cluster.has(host, 'kept'), cluster.has(host, 'lost')], [true, false])
+})
+
+test('a table repair keeps records and keys, and reports its loss, wherever a stop or a kill meets it', (t) => {
+  for (const isKill of [false, true])
+    for (let events = 0; events < 120; events += 3) {
+      const { cluster, host, repair } = damagedAlone()
+      const kept = Object.values<OwnRecord>(OWN_RECORDS).filter(
+        ({ name, loss }) => loss !== 'may go' && host.disk.get(`s${name}`) !== undefined,
+      )
+      repair()
+      let left = events
+      cluster.timeline.runUntil(
+        cluster.timeline.nowMs + 5_000,
+        () => !host.disk.hasDamagedTable && left-- === 0,
+      )
+      if (isKill) cluster.kill([host])
+      else stop(cluster, host)
+      cluster.start([host])
+      cluster.wait(3_000)
+      t.deepEqual(
+        kept.filter(({ name }) => host.disk.get(`s${name}`) === undefined),
+        [],
+      )
+      t.deepEqual(
+        [
+          new ScriptedBucket(cluster, 'b').list(host),
+          lossesAt(host),
+          host.node!.tokenBook.live.length,
+          cluster.ended,
+        ],
+        [['kept'], ['damage'], 1, []],
+      )
+    }
+})
+
+test('with two owners, a row that both have lost is given up after the refill, named and reported', (t) => {
+  const cluster = ScriptedCluster.formed(2, { n: 2 })
+  const [a, b] = cluster.hosts as [SimHost, SimHost]
+  cluster.write(a, 'put', 'intact')
+  cluster.wait(2_000)
+  const older = b.disk.snapshot()
+  cluster.write(a, 'put', 'k')
+  cluster.wait(3_000)
+  a.disk.damaged.set(rowsOn(a).find((key) => key.endsWith('k'))!, 'checksum')
+  cluster.kill([b])
+  b.disk.restore(older)
+  cluster.start([b])
+  for (let time = 0; time < 10; time++) {
+    cluster.has(a, 'k', 'quorum')
+    cluster.wait(4_000)
+  }
+  t.deepEqual(new ScriptedBucket(cluster, 'b').list(a), ['intact'])
+  t.like(cluster.linesOf('row-given-up'), [{ fields: { bucket: 'b', key: 'k' } }])
+  t.deepEqual(lossesAt(b), ['damage'])
+})
+
+test('a directory that is set aside for a damaged record of progress is reported', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const victim = cluster.hosts[0]!
+  for (const kind of ['put', 'delete'] as const) cluster.write(victim, kind, 'gone')
+  cluster.until('collected', () => cluster.hosts.flatMap(rowsOn).length === 0)
+  stop(cluster, victim)
+  victim.disk.damaged.set('sprogress', 'checksum')
+  cluster.start([victim])
+  cluster.wait(20_000)
+  t.deepEqual(cluster.unmerged, ['n1'])
+})
+
+test('a snapshot of a single node is set aside, however long before its cluster it starts', (t) => {
+  for (const aheadMs of [1_000, 20_000, 300_000]) {
+    const cluster = ScriptedCluster.formed(3, {}, 1)
+    const [first, ...others] = cluster.hosts as [SimHost, ...SimHost[]]
+    const snapshot = first.disk.snapshot()
+    stop(cluster, first)
+    cluster.start(cluster.hosts)
+    cluster.settle()
+    cluster.write(first, 'put', 'k')
+    cluster.wait(3_000)
+    cluster.kill(cluster.hosts)
+    first.disk.restore(snapshot)
+    cluster.start([first])
+    cluster.wait(aheadMs)
+    cluster.start(others)
+    cluster.wait(20_000)
+    t.deepEqual([cluster.setAside, cluster.has(first, 'k', 'quorum')], [['n1'], true])
+  }
+})
