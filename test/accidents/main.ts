@@ -1,7 +1,7 @@
 /**
  * Plays accidents of one node's directory, and prints each history that breaks a promise (docs/internals/testing.md).
  *
- *   npm run accidents                     every pair; --draw N picks other roles and runs
+ *   npm run accidents                     drawn pairs, or all with FULL=1; --draw N picks others
  *   npm run accidents -- --triples 10     random triples, for ten minutes
  *   npm run accidents -- PLAN…            these histories again
  */
@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util'
 import { IS_FULL } from '../full-run.js'
 import { YOUNG } from '../sim/pool.js'
 import { play } from './history.js'
-import { pairs, parsePlan, planText, ROLES, triples } from './plans.js'
+import { pairs, parsePlan, planText, triples } from './plans.js'
 
 if (!process.execArgv.includes(YOUNG[0]!))
   process.exit(
@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
 const draw = Number(values.draw ?? (values.triples === undefined ? 1 : Math.floor(Date.now() / 1_000)))
 const untilMs = performance.now() + 60_000 * Number(values.triples ?? Number.POSITIVE_INFINITY)
 if (Number.isNaN(draw + untilMs)) throw new Error('--draw and --triples take a number')
-const drawn = values.triples === undefined ? pairs(draw, IS_FULL ? ROLES.length : 1) : triples(draw)
+const drawn = values.triples === undefined ? pairs(draw, IS_FULL) : triples(draw)
 
 let [played, failed] = [0, 0]
 for (const plan of positionals.length > 0 ? positionals.map(parsePlan) : drawn) {

@@ -41,18 +41,22 @@ function drawRun(prng: Prng): string {
   return prng.pick(prng.chance(0.25) ? CRASHES : WHOLE_RUNS)
 }
 
+/** Unless all pairs are played, each accident is followed by this many drawn ones. */
+const PARTNERS = 3
+
 /**
- * Every ordered pair of accidents, in a drawn role. A pair of grave ones is played in `graveRoles` drawn roles, and by
- * a node that nothing but its own directory tells of other members. `draw` picks the roles and runs.
+ * Ordered pairs of accidents, each in a drawn role. A pair of grave ones is also played by a node that nothing but its
+ * own directory tells of other members. `isFull`: all pairs, and the grave ones in all roles.
  */
-export function* pairs(draw: number, graveRoles: number): Generator<Plan> {
-  for (const first of Object.keys(ACCIDENTS))
-    for (const second of Object.keys(ACCIDENTS)) {
+export function* pairs(draw: number, isFull: boolean): Generator<Plan> {
+  const all = new Prng(`partners ${draw}`).shuffled(Object.keys(ACCIDENTS))
+  for (const [at, first] of all.entries())
+    for (const second of isFull ? all : [...all, ...all].slice(at + 1, at + 1 + PARTNERS)) {
       const accidents = [first, second]
       const prng = new Prng(`${draw} ${accidents}`)
       const isGrave = accidents.every((one) => GRAVE_ACCIDENTS.includes(one))
       if (isGrave) yield { role: 'founder-without-join', accidents, runs: ['alone'] }
-      for (const role of prng.shuffled(ROLES).slice(0, isGrave ? graveRoles : 1))
+      for (const role of prng.shuffled(ROLES).slice(0, isGrave && isFull ? ROLES.length : 1))
         yield { role, accidents, runs: [drawRun(prng)] }
     }
 }

@@ -1,4 +1,4 @@
-/** Histories of test/accidents/ that have shown a fault. `npm run accidents` plays all pairs. */
+/** Histories of test/accidents/ that have shown a fault. The full run plays all pairs. */
 import test from 'ava'
 import { OWN_RECORDS } from '../../../src/node/records.js'
 import { ACCIDENTS } from '../../accidents/accidents.js'
@@ -23,7 +23,7 @@ for (const [title, plan] of Object.entries(HISTORIES))
   test(title, (t) => t.deepEqual(play(parsePlan(plan)), []))
 
 test('the pairs of accidents cover every stored record, role and run', (t) => {
-  const plans = [...pairs(1, 1)]
+  const plans = [...pairs(1, true)]
   const names = Object.values(OWN_RECORDS).flatMap(({ name, read }) => (read === 'never' ? [] : name))
   t.true(names.every((name) => name in ACCIDENTS))
   t.is(new Set(plans.map(({ accidents }) => accidents.join())).size, Object.keys(ACCIDENTS).length ** 2)
