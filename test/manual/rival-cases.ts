@@ -112,8 +112,38 @@ export const CASES: readonly RivalCase[] = [
     {
       uses: ['function setEmail'],
       prepare: `${ADA}; const [id, name] = ['ada', 'Ada L.']`,
-      sample: 'users.update(id,',
+      sample: 'users.update(id, (user)',
       naive: ['user ? { ...user, name } : SKIP', '{ ...user, name }', /brings .* back/],
+    },
+    {
+      uses: ['function setEmail'],
+      prepare: `${ADA}; await users.create('bob', { email: 'old' })`,
+      run: 'await repairEmails()',
+      check: `if (!rival) assert.deepEqual([result, (await users.get('bob')).value], [['bob'], {}])`,
+      errors: /no user/,
+      creates: ['emails'],
+    },
+    {
+      uses: ['function setUnique'],
+      prepare: `for (const id of ['ada', 'bob']) { await profiles.create(id, { handle: 'h' }) }`,
+      run: `await repairClaims('handle')`,
+      check: `if (!rival) assert.deepEqual([result, (await profiles.get('bob')).value], [['bob'], {}])`,
+      errors: /no profile/,
+      creates: ['claims'],
+    },
+    {
+      uses: ['function finishMove'],
+      prepare: `await openAccount('tea')`,
+      run: `await move('m', { tea: 5 })`,
+      check: `if (rival?.kind === 'update') assert.equal((await accounts.get('tea')).value.free, 5)
+        if (error) assert.equal(rival.bucket, 'moves')`,
+      // The page forbids deleting a move.
+      errors: /TypeError/,
+    },
+    {
+      uses: ['function finishMove'],
+      run: `await openAccount('tea').then(() => repairAccounts())`,
+      creates: ['accounts'],
     },
     {
       uses: ['function saveOrder'],
