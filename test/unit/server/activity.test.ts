@@ -118,7 +118,7 @@ test('a process that is short of CPU is a hot spot, although it gets little done
   t.is(spot(10, 5), undefined, 'its clients hardly wait')
   t.is(spot(1, 400), undefined, 'slow requests of a light load may just have far to go')
   t.is(spot(10, 80, 9), undefined)
-  const members = [{ name: 'n1', report: { condition: { hotSpot: spot(10, 400, 9) } } }]
+  const members = [{ name: 'n1', report: { condition: { storage: {}, hotSpot: spot(10, 400, 9) } } }]
   t.regex(hotSpots({ members } as unknown as Survey)[0]!.problem, /^n1 is busy: many requests are slow/)
 })
 
