@@ -723,3 +723,11 @@ test('the types tell input from output', async (t) => {
   // @ts-expect-error: a skipped update may have no value
   t.is((await optional.update('none', (old) => old ?? SKIP)).value satisfies object, undefined)
 })
+
+test('one add of an element with and without its default stores it once', async (t) => {
+  const schema = z.object({ items: z.array(z.object({ sku: z.string(), qty: z.number().default(1) })) })
+  const { name, stored } = await opened('documents', schema, { items: [] })
+  const items = [{ sku: 'tea' }, { sku: 'tea', qty: 1 }]
+  await overHttp.documents(name, { schema }).change('k', { add: { items } })
+  t.deepEqual(await stored(), { items: [{ sku: 'tea' }] })
+})

@@ -178,11 +178,12 @@ export async function withStoredMembers(
       const names = new Map(gone.flatMap((one) => one.names).map((one) => [fingerprint(one), one]))
       change.remove = withArray(change.remove, path, [...names.values()])
     }
+    const firstAdded = new Map([...additions].reverse().map((one) => [one.filled, one]))
     if (added.length > 0)
       change.add = withArray(
         change.add,
         path,
-        additions.map((one) => (meant(one)[0] ?? one).stored),
+        additions.map((one) => (meant(one)[0] ?? firstAdded.get(one.filled)!).stored),
       )
     if (
       isCombined &&
