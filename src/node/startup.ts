@@ -127,11 +127,10 @@ export class Startup {
   begin(): void {
     this.#guard.open((failure, report) => {
       if (report === undefined) {
-        this.#listener.failed({
-          kind: 'fault',
-          message: failure?.message ?? 'The storage could not be opened.',
-        })
-        return
+        const message = failure?.message ?? 'The storage could not be opened.'
+        return this.#fail(
+          failure?.kind === 'corrupt' ? `${message} Keep the directory, and ${START_EMPTY}` : message,
+        )
       }
       this.#report = report
       this.#hasRows = report.hasRows
@@ -454,8 +453,9 @@ function birthProblem(n: number, partitions: number): string | undefined {
 
 const UNREADABLE =
   'The data directory holds data, but no record of its node: the identity or membership record in its database'
-const WHAT_TO_DO =
-  'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members refill it, and a single node needs a restore of a backup. "rotunda backup --data DIR OUT" reads what the old one holds.'
+const START_EMPTY =
+  'start the node under the same --name with --join and an empty directory: the other members refill it, and a single node needs a restore of a backup.'
+const WHAT_TO_DO = `It is left untouched. Set it aside, do not delete it, and ${START_EMPTY} "rotunda backup --data DIR OUT" reads what the old one holds.`
 const LOST =
   'The database in this directory is empty, although it was used before. Start with --join to be refilled by the other members, or on a new directory.'
 

@@ -89,7 +89,7 @@ export const LOG_EVENTS = {
   'storage-buffer-lost':
     'rows that were only in memory are lost: the disk did not take them before the node ended',
   'storage-compacts-again': 'compaction works again',
-  'storage-fenced': 'a write failed: the database takes no writes until it was reopened and checked',
+  'storage-fenced': 'the database takes no writes until it was reopened and checked',
   'storage-full': 'too little disk space is free: this node refuses values and accepts only deletes',
   'storage-has-room': 'there is enough free disk space again',
   'storage-lost-rows': 'the database has lost rows since the last run',
@@ -103,7 +103,7 @@ export const LOG_EVENTS = {
   'storage-reopen-failed': 'the database could not be reopened; the node tries again',
   'storage-reopened': 'the database was reopened and checked',
   'storage-reserve-stuck': 'the file that reserves space for a full disk could not be removed',
-  'storage-row-unreadable': 'a stored row is damaged and is fetched from other replicas',
+  'storage-row-unreadable': 'a stored row is damaged and is fetched from other replicas, if there are any',
   'storage-stalled': 'the disk does not complete a write',
   'storage-version-recorded': 'the data directory was upgraded to a later storage version',
   'tokens-not-written': 'the API tokens could not be written to disk; the node tries again',

@@ -78,7 +78,7 @@ export function csvReader(sample: string, delimiter: string, ltrim: boolean, has
       const broken = cells.find((cell) => cell[0] === '"' && !raw.includes(inQuotes(cell)))
       if (broken === undefined || (delimiter === '\t' && !/[\t\r\n]/.test(broken))) return undefined
       const more = lineBreaksIn(cells.join())
-      return `a double quote in ${quoted(broken)} is not closed, or not written twice${more > 0 ? `; nothing up to line ${line + more} is stored` : ''}${advice}`
+      return `a double quote in ${quoted(broken)} is not closed, or not written twice${more > 0 ? `; nothing from line ${line} up to line ${line + more} is stored` : ''}${advice}`
     },
   }
 }
