@@ -180,7 +180,10 @@ test('a hint that is committed during the count is counted once', (t) => {
   t.is(scene.hints.refusal(1, false), undefined, 'all is counted')
   t.deepEqual([...scene.hints.count.targets], [B])
   t.is(scene.hints.count.hints, 1)
+  scene.world.engine.failScans.push('io')
+  scene.hints.recount()
   scene.release(B)
+  scene.world.timeline.advance(1_000)
   t.deepEqual([scene.hints.count.hints, scene.hints.count.bytes], [0, 0])
 })
 
