@@ -193,7 +193,8 @@ type Inspected = (error: EngineError | undefined, inspection: Inspection) => voi
 
 /** Reads the commit mark of a newly opened database, and checks whether the database is empty. */
 export function inspect(engine: OwnedEngine, done: Inspected): void {
-  engine.getMany([MARK_KEY], (error, [record]) => {
+  engine.getMany([MARK_KEY], (error, records) => {
+    const record = error === undefined ? records[0] : undefined
     if (error?.kind === 'corrupt') done(undefined, { mark: 'damaged', empty: false })
     else if (error !== undefined) done(error, { mark: undefined, empty: false })
     else if (record === undefined) lookForRows(engine, done)
@@ -226,10 +227,10 @@ export function findBatch(
   const commit = mark === undefined || mark === 'damaged' ? 0 : mark.commit
   const rowKeys = rowKeysOf(flight)
   engine.getMany(rowKeys.map(rowKeyToEngine), (error, rows) => {
+    if (error !== undefined) return done('partly')
     const there = rows.filter((row, index) => isOfCommit(rowKeys[index]!, row, flight.commit)).length
-    if (error !== undefined) done('partly')
     // A higher mark comes from an earlier attempt to reopen, and says nothing about this batch.
-    else if (there === rowKeys.length && commit >= flight.commit) done('whole')
+    if (there === rowKeys.length && commit >= flight.commit) done('whole')
     else done(there === 0 && commit !== flight.commit ? 'absent' : 'partly')
   })
 }
