@@ -118,7 +118,7 @@ onServer('a commit whose answer was lost is looked up before anything else is wr
   const node = new StorageNode(temporary(t), { ...settings(), socketPath: way.path })
   await node.open()
   t.is(await node.put('before', 'v'), undefined)
-  way.holdAnswers()
+  way.holdsFrom = 'unanswered'
   const fault = node.put('unanswered', 'v')
   await until('the server has it', async () => {
     const [[count]] = (await server.run(
@@ -223,6 +223,8 @@ class SocketProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #holds = false
+  /** Answers are held from the first request with this text on. The commit mark is read before each write. */
+  holdsFrom: string | undefined
 
   private constructor(path: string, server: Server) {
     this.path = path
@@ -243,6 +245,7 @@ class SocketProxy {
 
   cut(): void {
     this.#holds = false
+    this.holdsFrom = undefined
     for (const socket of this.#sockets) socket.destroy()
   }
 
@@ -252,7 +255,10 @@ class SocketProxy {
   }
 
   #join(near: Socket, far: Socket): void {
-    near.on('data', (bytes) => far.write(bytes))
+    near.on('data', (bytes) => {
+      if (this.holdsFrom !== undefined && bytes.includes(this.holdsFrom)) this.holdAnswers()
+      far.write(bytes)
+    })
     far.on('data', (bytes) => this.#holds || near.write(bytes))
     for (const [one, other] of [
       [near, far],
