@@ -82,6 +82,7 @@ export type Absence = keyof typeof ABSENCES
 export const LINK_TROUBLES = {
   breaks: 'keeps breaking',
   slow: 'takes over a second for a round trip',
+  drift: 'joins clocks that run at different speeds, so calls may time out early',
 } as const
 
 export interface PoorLinkJson {

@@ -113,9 +113,7 @@ function risksOf(
   isMoving: boolean,
 ): string[] {
   for (const coordinator of members.filter(({ report }) => report !== undefined)) {
-    const impaired = members.flatMap((member) =>
-      impairmentsOf(member, coordinator).map((one) => ({ ...one, id: member.id })),
-    )
+    const impaired = members.flatMap((member) => impairmentsOf(member, coordinator))
     if (impaired.length === 0) continue
     const counts = ring.members.map(({ id }) => !refilling.has(id) && impaired.every((one) => one.id !== id))
     const isShort = ring.partitions.some((owners) => !isMajority(owners, (index) => counts[index]!))

@@ -178,7 +178,9 @@ export const poorLinks: Check = ({ members }) => {
         members: ends,
         problem: `The link between ${joinNames(ends)} ${LINK_TROUBLES[trouble]}`,
         remedy:
-          'Look at the network between their peer ports, at their load, and in their logs for peer-down',
+          trouble === 'drift'
+            ? 'Compare both clocks with a third one, and check the clock source of the machine that is wrong'
+            : 'Look at the network between their peer ports, at their load, and in their logs for peer-down',
       })
     }
   return [...pairs.values()]

@@ -4,6 +4,8 @@ import { diskTrouble } from '../load/resources.js'
 import type { SurveyedMember } from '../survey.js'
 
 export interface Impairment {
+  /** Of the member. */
+  readonly id: string
   readonly kind: 'disk' | 'lost-rows' | 'slow-disk' | 'no-vote' | 'unknown' | 'no-link' | 'poor-link'
   /** A sentence that names the member. */
   readonly text: string
@@ -31,7 +33,7 @@ export function impairmentsOf(
     ['poor-link', link && `the link from ${coordinator.name} to ${name} ${LINK_TROUBLES[link.trouble]}`],
     ['poor-link', condition?.unanswered?.some(isIt) && `${name} answers few requests of ${coordinator.name}`],
   ]
-  return texts.flatMap(([kind, text]) => (text ? { kind, text } : []))
+  return texts.flatMap(([kind, text]) => (text ? { id, kind, text } : []))
 }
 
 export function isMajority<Owner>(owners: readonly Owner[], counts: (owner: Owner) => boolean): boolean {

@@ -33,6 +33,9 @@ interface Stop {
 
 type Refusal = Pick<StopVerdictJson, 'reasons' | 'waitingHelps'> | undefined
 
+/** Slow disks whose times differ by less count as equally slow. */
+const ALIKE_RATIO = 1.25
+
 const ACCEPT_IT =
   'every partition keeps a majority: change these properties first, or let such requests fail with --majority-only'
 
@@ -75,7 +78,7 @@ export async function judgeStop(
 }
 
 /** Counts the owners that are up, complete, and not among the `impaired`. */
-function shortQuorums(stop: Stop, impaired: readonly (Impairment & { readonly id: string })[]): Refusal {
+function shortQuorums(stop: Stop, impaired: readonly Impairment[]): Refusal {
   const { cluster, partitions, buckets, without, going, staying } = stop
   const stays = (id: string) => going.every((member) => member.id !== id)
   const able = staying.filter(({ id }) => impaired.every((one) => one.id !== id))
@@ -120,26 +123,38 @@ function shortQuorums(stop: Stop, impaired: readonly (Impairment & { readonly id
   return { reasons, waitingHelps: canHaveMajority((id) => stays(id) && votes(id)) }
 }
 
-/**
- * Counts again as each remaining member sees the others. An impairment that the stopping members have too is ignored,
- * since no call works thanks to them that it would fail. So nodes whose disks are all full can be restarted.
- */
+/** Counts again as each remaining member sees the others. */
 function impairedQuorums(stop: Stop, accepted: readonly Impairment['kind'][]): Refusal {
   const up = stop.staying.filter((member) => whyNotUp(member) === undefined)
   for (const coordinator of stop.staying.filter(({ report }) => report !== undefined)) {
-    const ofGoing = stop.going.map((member) => impairmentsOf(member, coordinator).map(({ kind }) => kind))
-    // A poor link carries some calls, and may be down only at this moment.
-    const wasOfUse = (kind: Impairment['kind']) =>
-      ofGoing.some(
-        (kinds) => kinds.includes('poor-link') || !(kinds.includes(kind) || kinds.includes('no-link')),
-      )
-    const impaired = up
-      .flatMap((member) => impairmentsOf(member, coordinator).map((one) => ({ ...one, id: member.id })))
-      .filter(({ kind }) => !accepted.includes(kind) && wasOfUse(kind))
+    const impaired = up.flatMap((member) =>
+      impairmentsOf(member, coordinator).filter(
+        ({ kind }) =>
+          !accepted.includes(kind) && stop.going.some((one) => makesUpFor(one, member, kind, coordinator)),
+      ),
+    )
     const refusal = impaired.length === 0 ? undefined : shortQuorums(stop, impaired)
     if (refusal !== undefined) return refusal
   }
   return undefined
+}
+
+/**
+ * True if calls may work thanks to `going` that the impairment of `staying` would fail. None does if both have it, so
+ * nodes whose disks are all full can be restarted.
+ */
+function makesUpFor(
+  going: SurveyedMember,
+  staying: SurveyedMember,
+  kind: Impairment['kind'],
+  coordinator: SurveyedMember,
+): boolean {
+  const kinds = impairmentsOf(going, coordinator).map((one) => one.kind)
+  // A poor link carries some calls, and may be down only at this moment.
+  if (kinds.includes('poor-link')) return true
+  if (kinds.includes('no-link')) return false
+  const slowMs = ({ report }: SurveyedMember) => report?.condition?.storage.slowMs ?? 0
+  return kind === 'slow-disk' ? slowMs(staying) > ALIKE_RATIO * slowMs(going) : !kinds.includes(kind)
 }
 
 /** A member beyond a network partition cannot be asked, and its clients may depend on those that stop. */

@@ -1,30 +1,46 @@
-/** Finds links that keep breaking, or are very slow. Their peers count as up, but calls that need them fail. */
+/** Finds links over which calls fail or time out, although their peers count as up. */
 import type { PoorLinkJson } from '../../common/cluster-json.js'
 import type { Hello } from '../../ports/network.js'
-import type { Peers } from '../peers/peers.js'
-import type { Service } from '../service.js'
-import type { ClockComparison } from '../time/clock-comparison.js'
+import type { PeerUnavailable, Service } from '../service.js'
 
 /** Connections to one process, none of which has lasted `STEADY_MS`. Two nodes that dial each other may need two. */
 const MAX_CONNECTIONS = 3
 const STEADY_MS = 15_000
+/** Three times a round trip around the world. */
+const SLOW_MS = 1_000
+/** A clock that runs faster than the peer's gives it less time than a call allows. Slewing by NTP stays below this. */
+const MAX_SPEED_RATIO = 1.25
+/** Speeds are compared over at least this time. */
+const SPAN_MS = 1_500
+/** A pause, or a jump of a clock, spoils only one measurement. */
+const IN_A_ROW = 2
 
 export class PoorLinks implements Service {
-  readonly #peers: Pick<Peers, 'ids'>
-  readonly #clocks: Pick<ClockComparison, 'isSlow'>
   readonly #recent = new Map<string, { boot: number; connections: number; lastMs: number }>()
+  readonly #slowTrips = new Map<string, number>()
+  /** By peer: both clocks when the current span began, and in how many spans in a row ours was too fast. */
+  readonly #spans = new Map<string, { ownMs: number; peerMs: number; fast: number }>()
   #nowMs = 0
 
-  constructor(peers: Pick<Peers, 'ids'>, clocks: Pick<ClockComparison, 'isSlow'>) {
-    this.#clocks = clocks
-    this.#peers = peers
+  get found(): readonly PoorLinkJson[] {
+    return [...new Set([...this.#slowTrips.keys(), ...this.#recent.keys()])].flatMap((id): PoorLinkJson[] => {
+      if ((this.#recent.get(id)?.connections ?? 0) > MAX_CONNECTIONS) return [{ id, trouble: 'breaks' }]
+      if ((this.#spans.get(id)?.fast ?? 0) >= IN_A_ROW) return [{ id, trouble: 'drift' }]
+      return (this.#slowTrips.get(id) ?? 0) >= IN_A_ROW ? [{ id, trouble: 'slow' }] : []
+    })
   }
 
-  get found(): readonly PoorLinkJson[] {
-    return [...new Set([...this.#peers.ids, ...this.#recent.keys()])].flatMap((id): PoorLinkJson[] => {
-      if ((this.#recent.get(id)?.connections ?? 0) > MAX_CONNECTIONS) return [{ id, trouble: 'breaks' }]
-      return this.#clocks.isSlow(id) ? [{ id, trouble: 'slow' }] : []
-    })
+  /**
+   * Takes a question for the peer's clock, with its answer if one came. Probes cannot time a round trip, since their
+   * answers all look alike.
+   */
+  roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void {
+    this.#slowTrips.set(peer, nowMs - askedMs < SLOW_MS ? 0 : (this.#slowTrips.get(peer) ?? 0) + 1)
+    const span = this.#spans.get(peer)
+    if (peerMs === undefined || (span && askedMs - span.ownMs < SPAN_MS)) return
+    // From the last answer to this question, so that no delay can pass for drift.
+    const isFast = span && askedMs - span.ownMs > MAX_SPEED_RATIO * (peerMs - span.peerMs)
+    this.#spans.set(peer, { ownMs: nowMs, peerMs, fast: isFast ? span.fast + 1 : 0 })
   }
 
   peerUp(peer: string, { boot, clusterId }: Pick<Hello, 'boot' | 'clusterId'>): void {
@@ -32,6 +48,12 @@ export class PoorLinks implements Service {
     const before = this.#recent.get(peer)
     const connections = before?.boot === boot ? before.connections + 1 : 1
     this.#recent.set(peer, { boot, connections, lastMs: this.#nowMs })
+  }
+
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind !== 'lost') return
+    this.#slowTrips.delete(to)
+    this.#spans.delete(to)
   }
 
   tick(nowMs: number): void {

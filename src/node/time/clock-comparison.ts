@@ -6,6 +6,7 @@ import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
 import { WIRE_OF_CLUSTER_TIME } from '../../wire/versions.js'
+import type { PoorLinks } from '../health/poor-links.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
@@ -16,13 +17,11 @@ const EVERY_MS_PER_PEER = 50
 /** Up to this many peers, each answer counts at once. With more, the next tick takes them together. */
 const FEW_PEERS = 32
 
-/** Three times a round trip around the world. */
-const SLOW_MS = 1_000
-
 export interface ClockComparisonDeps {
   readonly clock: ClusterClock
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly peers: Pick<Peers, 'ids' | 'isUp'>
+  readonly poorLinks: Pick<PoorLinks, 'roundTrip'>
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
   wireWith(peer: string): number
@@ -43,8 +42,6 @@ export class ClockComparison implements Service {
   readonly #deps: ClockComparisonDeps
   /** The last one to each connected peer. */
   readonly #questions = new Map<string, Question>()
-  /** By peer: how many round trips in a row were slow. Probes cannot tell, since their answers all look alike. */
-  readonly #slowTrips = new Map<string, number>()
   /** The member of each process. */
   #memberOf = new Map<string, string>()
   /** The members whose builds tell their clocks. */
@@ -74,10 +71,6 @@ export class ClockComparison implements Service {
     return [...this.#questions].some(([peer, { isOpen }]) => isOpen && this.#deps.peers.isUp(peer))
   }
 
-  isSlow(peer: string): boolean {
-    return (this.#slowTrips.get(peer) ?? 0) > 1
-  }
-
   adopted(): void {
     const { state } = this.#deps.membership
     const present = presentMembers(state)
@@ -100,25 +93,20 @@ export class ClockComparison implements Service {
     this.#ask(peer)
   }
 
-  away({ kind, to }: PeerUnavailable): void {
-    if (kind === 'lost') this.#slowTrips.delete(to)
+  away({ to }: PeerUnavailable): void {
     this.#forget(to)
   }
 
   tick(nowMs: number): void {
-    const { peers } = this.#deps
+    const { peers, poorLinks } = this.#deps
     this.#update()
     const everyMs = Math.max(EVERY_MS, peers.ids.length * EVERY_MS_PER_PEER)
     for (const peer of peers.ids) {
       const last = this.#questions.get(peer)
       if (last !== undefined && nowMs - last.askedMs < everyMs) continue
-      if (last?.isOpen && peers.isUp(peer)) this.#took(peer, everyMs)
+      if (last?.isOpen && peers.isUp(peer)) poorLinks.roundTrip(peer, last.askedMs, nowMs)
       this.#ask(peer)
     }
-  }
-
-  #took(peer: string, ms: number): void {
-    this.#slowTrips.set(peer, ms < SLOW_MS ? 0 : (this.#slowTrips.get(peer) ?? 0) + 1)
   }
 
   #update(): void {
@@ -155,14 +143,14 @@ export class ClockComparison implements Service {
   }
 
   #answered(from: string, answer: TimeAnswer): void {
-    const { clock, peers } = this.#deps
+    const { clock, peers, poorLinks } = this.#deps
     // Reading the clock notices a jump, which replaces all open questions.
     const clusterMs = clock.wallMs()
     const question = this.#questions.get(from)
     if (question?.id !== answer.id || !question.isOpen) return
     question.isOpen = false
     const nowMs = clock.monotonicMs()
-    this.#took(from, nowMs - question.askedMs)
+    poorLinks.roundTrip(from, question.askedMs, nowMs, answer.hostMs)
     const isAhead = answer.basis !== 'unknown' && answer.clusterMs > clusterMs + limits.clockSkewMs
     const isNews = clock.time.isNews(from, answer, nowMs)
     const isMeasured = clock.time.measured(from, this.#memberOf.get(from)!, answer, question.askedMs, nowMs)

@@ -28,7 +28,8 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const { lacksMembership } = base.hooks
   const diskStalls = new DiskStallMonitor(guard, log)
   const restarts = new Restarts({ clock, log, membership, guard })
-  const clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
+  const poorLinks = new PoorLinks()
+  const clocks = new ClockComparison({ clock, membership, peers, poorLinks, lacksMembership, wireWith, send })
   const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
   const outrunLostVersions = () =>
     membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
@@ -57,7 +58,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   return {
     diskStalls,
     slowDisk: new SlowDisk(guard),
-    poorLinks: new PoorLinks(peers, clocks),
+    poorLinks,
     restarts,
     clocks,
     atomicAvailability,

@@ -122,6 +122,12 @@ test('a member may stop if all disks are full', async (t) => {
   t.true((await judge(['a'], { own: { a: FULL, b: FULL, c: FULL, d: FULL, e: FULL } })).okToStop)
 })
 
+test('a member with a slow disk may stop unless a much slower disk must take over', async (t) => {
+  const slow = (slowMs: number) => ({ condition: { storage: { ...STORAGE, slowMs } } })
+  t.true((await judge(['a'], { own: { a: slow(300), b: slow(320) } })).okToStop)
+  t.false((await judge(['a'], { own: { a: slow(300), b: slow(3_000) } })).okToStop)
+})
+
 /** Each partition is on the first two members of each zone. */
 function inSites(sites: readonly string[], properties: BucketQuorums['properties'], copies = 2): Told {
   const gossip = Object.fromEntries(sites.flatMap((zone) => [...zone].map((name) => [name, { zone }])))

@@ -303,7 +303,7 @@ const CONDITION = new NamedSchema(
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
     poorLinks: listOrNull(
       object({ id: TEXT, trouble: { enum: Object.keys(LINK_TROUBLES) } }),
-      'Members whose links to it keep breaking, or take over a second for a round trip.',
+      'Members whose links to it keep breaking or take over a second for a round trip, or whose clocks run much slower than its own.',
     ),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),

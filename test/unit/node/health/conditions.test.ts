@@ -57,8 +57,24 @@ test('SlowDisk goes by most of the recent commits, and forgets them after an idl
   t.is(disk.commitMs, 0)
 })
 
+test('PoorLinks tells a fast clock from a slewed one, a jump and uneven delays', (t) => {
+  for (const speed of [0.5, 1, 1.2, 2, 5])
+    for (const jumpMs of [0, -3_600_000, 3_600_000])
+      for (const tripMs of [0, 400, 900]) {
+        const links = new PoorLinks()
+        const found = new Set<string>()
+        for (let trip = 0; trip < 12; trip++) {
+          const askedMs = 2_000 * trip
+          const readMs = askedMs + tripMs * (1 - (trip % 3) / 2)
+          links.roundTrip('peer', askedMs, askedMs + tripMs, readMs / speed + (trip > 4 ? jumpMs : 0))
+          for (const { trouble } of links.found) found.add(trouble)
+        }
+        t.deepEqual([...found], speed < 2 ? [] : ['drift'], JSON.stringify({ speed, jumpMs, tripMs }))
+      }
+})
+
 test('PoorLinks counts new connections to one process, and not restarts', (t) => {
-  const links = new PoorLinks({ ids: [] }, { isSlow: () => false })
+  const links = new PoorLinks()
   for (const boot of [1, 2, 3, 4]) {
     links.peerUp('restarts', { boot, clusterId: 'c' })
     links.peerUp('flaps', { boot: 1, clusterId: 'c' })
