@@ -12,7 +12,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   locks: ['atomic/locks', "turns of a lock among few and many workers, beside etcd's lock"],
   'page-view': [
     'page-view/main',
-    'an Express request with a session and a rate limit, beside Valkey or Redis',
+    'an Express request with a session and a rate limit, beside Redis and bare nodes',
   ],
   tails: ['tails/main', 'the slowest requests with a slow, returning or dead node'],
   'slow-disk': ['slow-disk', 'p99 of each kind of call beside one slow disk, in each durability mode'],

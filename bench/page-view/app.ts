@@ -1,8 +1,15 @@
-/** The application of the benchmark: Express with a rate limit and a session. Arguments: the store, the port, its servers. */
+/**
+ * The application of the benchmark: Express with a rate limit and a session, once for each store. They share a process,
+ * so that Express is equally warm for all. Its argument is a list of `Served`, as JSON.
+ */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { type BareLink, linkTo } from './bare-link.js'
 import { packages } from './packages.js'
+import type { Store } from './stores.js'
+
+export type Served = Store & { readonly port: number }
 
 interface Request extends IncomingMessage {
   readonly session: { user?: string; views?: number }
@@ -14,39 +21,73 @@ interface Application {
   listen(port: number, host: string): Server
 }
 
-const [store, port, servers, build] = process.argv.slice(2) as [string, string, string, string]
+type Adapters = Promise<{ sessions?: unknown; limits?: unknown }>
+type Callback = (error: unknown, value?: unknown) => void
+
 const { express, session, rateLimit, redis, connectRedis, rateLimitRedis } = await packages()
 
-async function stores(): Promise<{ sessions?: unknown; limits?: unknown }> {
-  if (store === 'memory') return {}
-  if (store === 'redis') {
-    const client = await redis.createClient({ url: servers }).connect()
-    const sendCommand = (...command: string[]) => client.sendCommand(command)
-    return {
-      sessions: new connectRedis.RedisStore({ client }),
-      limits: new rateLimitRedis.RedisStore({ sendCommand }),
-    }
+/** With replicas, each write is followed by a WAIT in the same packet. */
+async function onRedis({ ports }: Store): Adapters {
+  const client = await redis.createClient({ url: `redis://127.0.0.1:${ports[0]}` }).connect()
+  const replicated = async (write: Promise<unknown>) =>
+    ports.length === 1 ? write : (await Promise.all([write, client.sendCommand(['WAIT', '1', '0'])]))[0]
+  for (const name of ['set', 'expire'] as const) {
+    const write = client[name].bind(client)
+    client[name] = (...given) => replicated(write(...given))
   }
-  const load = (file: string) => import(pathToFileURL(join(resolve(build), 'dist/src', file)).href)
-  const db = await (await load('client/node.js')).connect(servers.split(','))
+  const sendCommand = (...command: string[]) => replicated(client.sendCommand(command))
+  return {
+    sessions: new connectRedis.RedisStore({ client }),
+    limits: new rateLimitRedis.RedisStore({ sendCommand }),
+  }
+}
+
+async function onBare({ ports }: Store): Adapters {
+  const links = await Promise.all(ports.map((port) => linkTo(port)))
+  const ask: BareLink = (call) => links[call.key.charCodeAt(call.key.length - 1) % links.length]!(call)
+  const unused = () => Promise.reject(new Error('the bare nodes only count up'))
+  return {
+    sessions: Object.assign(new session.Store(), {
+      get: async (key: string, done: Callback) => done(null, await ask({ kind: 'get', key })),
+      set: async (key: string, value: unknown, done: Callback) =>
+        done(null, await ask({ kind: 'put', key, value })),
+    }),
+    limits: {
+      increment: async (key: string) => ({
+        totalHits: await ask({ kind: 'increment', key }),
+        resetTime: new Date(),
+      }),
+      decrement: unused,
+      resetKey: unused,
+    },
+  }
+}
+
+async function onRotunda({ ports, build }: Store): Adapters {
+  const load = (file: string) => import(pathToFileURL(join(resolve(build!), 'dist/src', file)).href)
+  const db = await (await load('client/node.js')).connect(ports.map((port) => `http://127.0.0.1:${port}`))
   return {
     sessions: new (await load('adapters/sessions/express-session.js')).RotundaStore(db),
     limits: new (await load('adapters/rate-limits/express-rate-limit.js')).RotundaStore(db),
   }
 }
 
-const { sessions, limits } = await stores()
+const ADAPTERS = { memory: async (): Adapters => ({}), redis: onRedis, bare: onBare, rotunda: onRotunda }
 const userOf = ({ headers }: IncomingMessage) => headers['x-user'] as string
-const app: Application = express()
-app.use(
-  rateLimit({ ...(limits ? { store: limits } : {}), limit: 1e6, windowMs: 60_000, keyGenerator: userOf }),
-)
-const cookie = { maxAge: 3_600_000 }
-app.use(session({ store: sessions, secret: 'benchmark', resave: false, saveUninitialized: false, cookie }))
-app.get('/reads', ({ session }, response) => response.end(`${session.user} ${session.views}`))
-app.get('/changes', (request, response) => {
-  const { session } = request
-  Object.assign(session, { user: userOf(request), views: (session.views ?? 0) + 1 })
-  response.end(`${session.user} ${session.views}`)
-})
-app.listen(Number(port), '127.0.0.1').keepAliveTimeout = 0
+
+for (const served of JSON.parse(process.argv[2]!) as Served[]) {
+  const { sessions, limits } = await ADAPTERS[served.kind](served)
+  const app: Application = express()
+  app.use(
+    rateLimit({ ...(limits ? { store: limits } : {}), limit: 1e6, windowMs: 60_000, keyGenerator: userOf }),
+  )
+  const cookie = { maxAge: 3_600_000 }
+  app.use(session({ store: sessions, secret: 'benchmark', resave: false, saveUninitialized: false, cookie }))
+  app.get('/reads', ({ session }, response) => response.end(`${session.user} ${session.views}`))
+  app.get('/changes', (request, response) => {
+    const { session } = request
+    Object.assign(session, { user: userOf(request), views: (session.views ?? 0) + 1 })
+    response.end(`${session.user} ${session.views}`)
+  })
+  app.listen(served.port, '127.0.0.1').keepAliveTimeout = 0
+}

@@ -1,6 +1,6 @@
 /**
- * What a page view pays for its session and its rate limit: one Express application on its own memory, on Valkey or Redis with every
- * write synced, and on three nodes with their defaults. They take turns at a steady rate, and every answer is checked.
+ * What a page view pays for its session and its rate limit: one Express application on its own memory, on Redis, on
+ * bare nodes (bare-node.ts) and on Rotunda with its defaults. They take turns at a steady rate, and every answer is checked.
  */
 import assert from 'node:assert/strict'
 import { Agent, get } from 'node:http'
@@ -8,38 +8,43 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../test/cluster/free-ports.js'
-import { Cluster } from '../harness/cluster.js'
 import * as option from '../harness/options.js'
 import { figure, printTable, quantiles, ratio } from '../harness/report.js'
 import { freshDirectory, launch, options } from '../harness/run.js'
 import { cpuTime } from '../measure/cpu.js'
-import { inTurns } from '../measure/statistics.js'
+import { inTurns, median, ratioOfMedians } from '../measure/statistics.js'
 import { type Metrics, metricsOf } from '../overload/metrics.js'
-import { programOf, untilOpen } from '../peers/programs.js'
+import { untilOpen } from '../peers/programs.js'
 import { cpuTable, Profiler } from '../profiler.js'
+import type { Served } from './app.js'
 import { packages } from './packages.js'
+import { MEMORY, startBare, startRedis, startRotunda } from './stores.js'
+
+const PATHS = ['reads', 'changes'] as const
+type Path = (typeof PATHS)[number]
+const PEERS = { bare: startBare, 'redis-3': () => startRedis(3), redis: () => startRedis(1) }
+const PEER_NAMES = Object.keys(PEERS) as (keyof typeof PEERS)[]
 
 const given = options({
-  rate: option.whole(100, 'page views a second'),
+  rate: option.whole(100, 'page views a second at most, one at a time'),
   users: option.whole(200, 'users, who take turns'),
-  seconds: option.seconds(2),
-  rounds: option.rounds(6),
+  peers: option.someOf(PEER_NAMES, PEER_NAMES, 'the stores beside Rotunda'),
+  only: option.someOf(PATHS, PATHS, 'what a page view does with its session'),
+  seconds: option.seconds(0.5),
+  rounds: option.rounds(20),
   warmUp: option.whole(3_000, 'page views before the first window'),
   build: option.build,
   firstInspectorPort: option.whole(undefined, 'profiles a node too, through inspectors from this port on'),
 })
 
-const PATHS = ['reads', 'changes'] as const
-type Path = (typeof PATHS)[number]
 const APP = fileURLToPath(new URL('app.js', import.meta.url))
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const agent = new Agent({ keepAlive: true })
 const directory = freshDirectory()
 
 /** Counters of all nodes, for each page view. */
 const COUNTED = {
   requests: /^rotunda_websocket_requests_total\b/,
-  rounds: /^rotunda_atomic_rounds_total\b/,
+  'frames between nodes': /^rotunda_frames_received_total\b/,
   syncs: /^rotunda_storage_commits_total\b/,
 }
 
@@ -48,10 +53,7 @@ function totalOf(nodes: readonly Metrics[], pattern: RegExp): number {
 }
 
 class Site {
-  readonly name: string
-  readonly #port: number
-  readonly #serverPids: readonly number[]
-  readonly #nodePorts: readonly number[]
+  readonly #served: Served
   readonly #users = Array.from({ length: given.users }, () => ({
     cookie: '',
     views: 0,
@@ -59,53 +61,38 @@ class Site {
   }))
   #turn = 0
 
-  private constructor(
-    name: string,
-    port: number,
-    serverPids: readonly number[],
-    nodePorts: readonly number[],
-  ) {
-    this.name = name
-    this.#port = port
-    this.#serverPids = serverPids
-    this.#nodePorts = nodePorts
+  constructor(served: Served) {
+    this.#served = served
   }
 
-  /** `servers`: the application's arguments after the port. */
-  static async start(
-    name: string,
-    store: string,
-    servers: string[],
-    pids: readonly number[],
-    nodePorts: readonly number[] = [],
-  ) {
-    const [port] = await freePorts(1)
-    launch(process.execPath, [APP, store, `${port}`, ...servers], join(directory, `app-${port}.log`))
-    await untilOpen(port!)
-    const site = new Site(name, port!, pids, nodePorts)
-    for (let done = 0; done < Math.max(given.warmUp, given.users); done += 10) {
-      const path = Math.floor(done / given.users) % 2 === 0 ? 'changes' : 'reads'
-      await Promise.all(Array.from({ length: 10 }, () => site.#view(path)))
-    }
-    return site
+  async warmUp(): Promise<void> {
+    await untilOpen(this.#served.port)
+    for (let done = 0; done < Math.max(given.warmUp, given.users); done += 10)
+      await Promise.all(Array.from({ length: 10 }, () => this.#view('changes')))
   }
 
   async window(path: Path) {
     const views = Math.round(given.rate * given.seconds)
-    const before = await Promise.all(this.#nodePorts.map(metricsOf))
-    const [cpuUs, startMs] = [cpuTime(this.#serverPids).totalUs, performance.now()]
-    const asked: Promise<number>[] = []
-    for (let view = 0; view < views; view++) {
-      await sleep(Math.max(0, startMs + (view * 1_000) / given.rate - performance.now()))
-      asked.push(this.#view(path))
+    const cpuMs = (pids: readonly number[]) => cpuTime(pids).totalUs / 1_000 / views
+    const [servers, app] = [cpuMs(this.#served.pids), cpuMs(appPids)]
+    const latencies: number[] = []
+    while (latencies.length < views) {
+      const [ms] = await Promise.all([this.#view(path), sleep(1_000 / given.rate)])
+      latencies.push(ms)
     }
-    const latencies = quantiles(await Promise.all(asked))
-    const cpuMs = (cpuTime(this.#serverPids).totalUs - cpuUs) / 1_000 / views
-    const after = await Promise.all(this.#nodePorts.map(metricsOf))
-    const counts = Object.values(COUNTED).map(
-      (name) => (totalOf(after, name) - totalOf(before, name)) / views,
-    )
-    return { ...latencies, cpuMs, counts: after.length > 0 ? counts : counts.map(() => Number.NaN) }
+    const { p50 } = quantiles(latencies)
+    return { views, p50, servers: cpuMs(this.#served.pids) - servers, app: cpuMs(appPids) - app }
+  }
+
+  /** In a window of its own, since the nodes' metrics cost as much as many requests. */
+  async counts(path: Path): Promise<string> {
+    const before = await Promise.all(this.#served.ports.map(metricsOf))
+    const { views } = await this.window(path)
+    const after = await Promise.all(this.#served.ports.map(metricsOf))
+    const each = (pattern: RegExp) => figure([(totalOf(after, pattern) - totalOf(before, pattern)) / views])
+    return Object.entries(COUNTED)
+      .map(([name, pattern]) => `${each(pattern)} ${name}`)
+      .join(', ')
   }
 
   /** Resolves with the latency in ms. A user's views follow each other, so that each must show the count of all before it. */
@@ -117,7 +104,7 @@ class Site {
       const { cookie, body } = await this.#get(path, { 'x-user': `u${number}`, cookie: user.cookie })
       user.cookie ||= cookie ?? ''
       if (path === 'changes') user.views++
-      assert.equal(body, `u${number} ${user.views}`, `${this.name} gave a wrong answer`)
+      assert.equal(body, `u${number} ${user.views}`, `${this.#served.name} gave a wrong answer`)
     })
     await user.idle
     return performance.now() - startMs
@@ -125,7 +112,7 @@ class Site {
 
   #get(path: Path, headers: Record<string, string>): Promise<{ cookie: string | undefined; body: string }> {
     return new Promise((resolve, reject) => {
-      get({ host: '127.0.0.1', port: this.#port, path: `/${path}`, agent, headers }, (answer) => {
+      get({ host: '127.0.0.1', port: this.#served.port, path: `/${path}`, agent, headers }, (answer) => {
         let body = ''
         answer.on('data', (part) => {
           body += part
@@ -136,56 +123,53 @@ class Site {
   }
 }
 
-async function onRedis(): Promise<Site> {
-  let program: string
-  try {
-    program = programOf('valkey-server', '')
-  } catch {
-    program = programOf('redis-server', 'install it or valkey-server from Debian or conda-forge')
-  }
-  const [port] = await freePorts(1)
-  const synced = ['--appendonly', 'yes', '--appendfsync', 'always']
-  const args = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', directory, ...synced]
-  const { pid } = launch(program, args, join(directory, 'redis.log'))
-  await untilOpen(port!)
-  const name = program.includes('valkey') ? 'Valkey' : 'Redis'
-  return await Site.start(name, 'redis', [`redis://127.0.0.1:${port}`], [pid!])
-}
-
-async function onRotunda(build: string | undefined): Promise<Site> {
-  const firstInspectorPort = build === undefined ? given.firstInspectorPort : undefined
-  const { urls, pids, clientPorts } = await Cluster.start({ build, firstInspectorPort })
-  return await Site.start(build ?? 'Rotunda', 'rotunda', [urls.join(), build ?? ROOT], pids, clientPorts)
-}
-
 await packages()
-const sites = [await Site.start('memory', 'memory', [], []), await onRedis(), await onRotunda(undefined)]
-if (given.build !== undefined) sites.push(await onRotunda(given.build))
-const runs = PATHS.flatMap((path) => sites.map((site) => () => site.window(path)))
-const windows = await inTurns(given.rounds, runs)
+const rotunda = await startRotunda({ firstInspectorPort: given.firstInspectorPort })
+const stores = [MEMORY, rotunda]
+for (const name of given.peers) stores.push(await PEERS[name]())
+if (given.build !== undefined) stores.push(await startRotunda({ build: given.build }))
+const served = (await freePorts(stores.length)).map((port, at) => ({ ...stores[at]!, port }))
+const appPids = [launch(process.execPath, [APP, JSON.stringify(served)], join(directory, 'app.log')).pid!]
+const sites = served.map((one) => new Site(one))
+for (const site of sites) await site.warmUp()
 
-for (const [at, path] of PATHS.entries()) {
-  const [memory, ...stores] = windows.slice(at * sites.length, (at + 1) * sites.length)
-  const addedMs = stores.map((rounds) => rounds.map(({ p50 }, round) => p50 - memory![round]!.p50))
+const COLUMNS = [
+  ['p50', 'latency added'],
+  ['servers', "servers' CPU"],
+  ['app', 'CPU added to the application'],
+] as const
+
+for (const path of given.only) {
+  const [memory, ...others] = await inTurns(
+    given.rounds,
+    sites.map((site) => () => site.window(path)),
+  )
+  const added = (store: number, name: (typeof COLUMNS)[number][0]) => {
+    const onMemory = median(memory!.map((window) => window[name]))
+    return others[store]!.map((window) => window[name] - onMemory)
+  }
   printTable(
-    `A page view that ${path} its session, ${given.rate} a second`,
-    ['store', 'p50 added, ms', `× ${sites[1]!.name}`, 'p99, ms', "servers' CPU, ms", ...Object.keys(COUNTED)],
-    stores.map((rounds, store) => [
-      sites[store + 1]!.name,
-      figure(addedMs[store]!),
-      ratio(addedMs[store]!, addedMs[0]!),
-      figure(rounds.map(({ p99 }) => p99)),
-      figure(rounds.map(({ cpuMs }) => cpuMs)),
-      ...Object.keys(COUNTED).map((_, column) => figure(rounds.map(({ counts }) => counts[column]!))),
+    `A page view that ${path} its session, up to ${given.rate} a second`,
+    ['store', ...COLUMNS.flatMap(([, title]) => [`${title}, ms`, 'Rotunda × this'])],
+    stores.slice(1).map(({ name: title }, store) => [
+      title,
+      ...COLUMNS.flatMap(([name]) => {
+        const [own, theirs] = [added(0, name), added(store, name)]
+        // Noise can take a small difference below zero, and then rounds have no ratio.
+        const times = ratio(own, theirs) || figure([ratioOfMedians(own, theirs)])
+        return [figure([median(theirs)]), store === 0 ? '' : times]
+      }),
     ]),
   )
+  for (const [at, { kind, name }] of stores.entries())
+    if (kind === 'rotunda') console.log(`\n${name}, for each view: ${await sites[at]!.counts(path)}`)
 }
 
 if (given.firstInspectorPort !== undefined) {
   const profiler = await Profiler.attach(given.firstInspectorPort)
   await profiler.startCpu()
   let cpuMs = 0
-  for (let round = 0; round < given.rounds; round++) cpuMs += (await sites[2]!.window('changes')).cpuMs
+  for (let round = 0; round < given.rounds; round++) cpuMs += (await sites[1]!.window('changes')).servers
   const profile = await profiler.stopCpu(join(directory, 'cpuprofile'))
   console.log(cpuTable('one of three nodes', profile, (cpuMs * 1_000) / given.rounds / 3))
   profiler.detach()

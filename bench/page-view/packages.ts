@@ -1,8 +1,10 @@
-/** The application's packages. The benchmark installs them before it starts the applications, which only load them. */
+/** The application's packages. The benchmark installs them before it starts the application, which only loads them. */
 import { packageOf } from '../peers/programs.js'
 
 interface RedisClient {
   sendCommand(command: string[]): Promise<unknown>
+  set(...given: unknown[]): Promise<unknown>
+  expire(...given: unknown[]): Promise<unknown>
 }
 
 interface StoreModule {
@@ -10,7 +12,10 @@ interface StoreModule {
 }
 
 export async function packages() {
-  const session = (await packageOf('express-session', '1')) as (options: object) => unknown
+  const session = (await packageOf('express-session', '1')) as {
+    (options: object): unknown
+    Store: new () => object
+  }
   return {
     session,
     express: (await packageOf('express', '5')) as <Application>() => Application,
