@@ -155,12 +155,12 @@ export class RotundaNode implements Database {
   #hello: Hello
   #life = new LifeCycle()
   readonly #lasting: Lasting
-  /** While a run is being closed: what comes next. A stop takes the place of a start. */
-  #afterClose: (() => void) | undefined
+  readonly #whenClosed: (() => void)[] = []
+  /** The run is being closed after a loss of rows. A stop or a failure calls the next start off. */
+  #startsAgain = false
   /** Clients stay connected while the node starts again, and must not be told that their tokens are invalid. */
   #earlierTokens = new TokenSet()
   #isDraining = false
-  #hasFailed = false
   #networkUp = false
   #started: Started | undefined
   /** The id of the cluster that this node is switching to. */
@@ -244,8 +244,10 @@ export class RotundaNode implements Database {
     if (running === undefined || this.#life.phase === 'switching')
       return this.#fatal({ kind: 'fault', message: LOST_AT_START })
     this.#earlierTokens = this.tokenBook
-    this.stop(() => {
-      if (this.#hasFailed) return
+    this.#startsAgain = true
+    this.#endRun(() => {
+      if (!this.#startsAgain) return
+      this.#startsAgain = false
       running.leave()
       this.#running = undefined
       this.#life = new LifeCycle()
@@ -262,9 +264,12 @@ export class RotundaNode implements Database {
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
   stop(done: () => void): void {
-    const isClosing = this.#afterClose !== undefined
-    this.#afterClose = done
-    if (isClosing) return
+    this.#startsAgain = false
+    this.#endRun(done)
+  }
+
+  #endRun(done: () => void): void {
+    if (this.#whenClosed.push(done) > 1) return
     // First, so that the waiters can still leave their queues.
     this.locks.interrupt()
     this.#on('stop')
@@ -484,7 +489,8 @@ export class RotundaNode implements Database {
     const before = incarnation()
     const answer = (outcome: Repaired | Failure): void => {
       const isBehind = outcome.status === 'ok' && outcome.tables > 0 && incarnation() === before
-      if ((isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
+      const goesOn = this.#startsAgain || !this.#life.isOver
+      if (goesOn && (isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, () => answer(outcome))
       else done(outcome)
     }
@@ -907,8 +913,8 @@ export class RotundaNode implements Database {
   }
 
   #fatal(failure: StartFailure): void {
-    if (this.#life.phase === 'ended') return
-    this.#hasFailed = true
+    if (this.#life.phase === 'ended' && !(this.#startsAgain && failure.kind === 'stuck')) return
+    this.#startsAgain = false
     this.#on('end')
     this.#running?.stop()
     this.#ports.log[failure.kind === 'left' ? 'info' : 'error']('must-stop', { reason: failure.message })
@@ -920,10 +926,8 @@ export class RotundaNode implements Database {
     this.#running?.stop()
     const close = () =>
       this.#guard.close(() => {
-        const next = this.#afterClose!
-        this.#afterClose = undefined
         this.#networkUp = false
-        next()
+        for (const done of this.#whenClosed.splice(0)) done()
       })
     const save = () => {
       const running = this.#running

@@ -1,7 +1,9 @@
 /** One disk that goes back or loses rows, in whole clusters. */
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import type { Repaired } from '../../../../src/node/administration.js'
 import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/records.js'
+import { SimEngine } from '../../../sim/engine.js'
 import type { SimHost } from '../../../sim/host.js'
 import { Prng } from '../../../sim/prng.js'
 import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
@@ -129,6 +131,31 @@ test('a table repair keeps records and keys, and reports its loss, wherever a st
         [['kept'], ['damage'], 1, []],
       )
     }
+})
+
+test('a node ends if its engine hangs in the close that follows a repair', (t) => {
+  const { cluster, host, repair } = damagedAlone()
+  const failures: string[] = []
+  host.node!.onFatal = ({ kind }) => failures.push(kind)
+  repair()
+  cluster.timeline.runUntil(cluster.timeline.nowMs + 5_000, () => !host.disk.hasDamagedTable)
+  const { close } = SimEngine.prototype
+  SimEngine.prototype.close = () => {}
+  try {
+    cluster.wait(limits.storageCloseMs + 10_000)
+  } finally {
+    SimEngine.prototype.close = close
+  }
+  t.deepEqual(failures, ['stuck'])
+})
+
+test('each of two overlapping stops is answered', (t) => {
+  const cluster = ScriptedCluster.formed(1)
+  const host = cluster.hosts[0]!
+  const answered: number[] = []
+  for (const turn of [1, 2]) host.process!.enter('stop', () => host.node!.stop(() => answered.push(turn)))
+  cluster.wait(1_000)
+  t.deepEqual(answered, [1, 2])
 })
 
 test('with two owners, a row that both have lost is given up after the refill, named and reported', (t) => {
