@@ -19,7 +19,8 @@ export async function packages() {
   return {
     session,
     express: (await packageOf('express', '5')) as <Application>() => Application,
-    rateLimit: (await packageOf('express-rate-limit', '8')) as (options: object) => unknown,
+    rateLimit: ((await packageOf('express-rate-limit', '8')) as { rateLimit(options: object): unknown })
+      .rateLimit,
     redis: (await packageOf('redis', '5')) as {
       createClient(options: object): { connect(): Promise<RedisClient> }
     },
