@@ -40,6 +40,9 @@ const COMPILER_ONLY = [
   'TermsOf',
 ]
 
+/** Their members are described once. A type that inherits them only names them. */
+const SHARED = ['ClientOptions', 'RangeOptions', 'CallOptions', 'Marked']
+
 /** Descriptions of members that have no doc comment. */
 const NOTES: Readonly<Record<string, string>> = {
   'CallOptions.timeoutMs': "The time limit of this call. Default: the client's `timeoutMs`.",
@@ -118,6 +121,13 @@ function fieldRow(member: Member): string {
   return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
 }
 
+function inheritedFrom(owners: readonly string[], members: readonly Member[]): string {
+  const links = members
+    .filter(({ owner }) => owners.includes(owner))
+    .map(({ owner, name }) => link(owner, name))
+  return links.length === 0 ? '' : `Also: ${links.join(', ')}.`
+}
+
 class ReferencePage {
   readonly #exported: readonly Declaration[]
   readonly #others: readonly Declaration[]
@@ -189,7 +199,8 @@ class ReferencePage {
     if (kind === 'alias')
       return paragraphs(heading, comment, fenced(alias(texts[0]!)), this.#links(texts, name))
     const base = /^class \S+(?: = \w+>)? extends (\w+Error)/.exec(texts[0]!)?.[1]
-    const shown = members.filter((member) => member.owner !== base && member.name !== 'name')
+    const shared = SHARED.filter((owner) => owner !== name)
+    const shown = members.filter((one) => ![base, ...shared].includes(one.owner) && one.name !== 'name')
     const foreign = /^[^{]* extends (ReadonlyMap<.*?>|AsyncIterableIterator<.*?>|Error\b)/.exec(
       texts[0]!,
     )?.[1]
@@ -198,6 +209,7 @@ class ReferencePage {
       comment,
       base || foreign ? `It also has the members of ${base ? link(base) : `\`${foreign}\``}.` : '',
       ['| member | type | meaning |', '| --- | --- | --- |', ...shown.map(fieldRow)].join('\n'),
+      inheritedFrom(shared, members),
       this.#links(
         shown.flatMap((member) => member.texts),
         name,
