@@ -190,7 +190,7 @@ for (const cores of [...inFullRun(1), 2])
       t.like(await run('acknowledge-loss', 'n1'), { code: 0 })
       t.deepEqual(await wrong(n1, [...keys, 'later']), [])
       t.like(await run('backup', `${night}-3`), { code: 0 })
-      t.notRegex(`${(await run('doctor')).stdout}`, /damaged table|be lost/)
+      t.notRegex(`${(await run('doctor')).stdout}`, /damaged table|be lost|members|the others/)
     },
   )
 

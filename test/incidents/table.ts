@@ -171,7 +171,11 @@ export const INCIDENTS: Readonly<Record<string, Incident>> = {
     status: { says: [/secrets differ/], never: /clock|stopped cleanly/ },
     alerts: ['MemberAway'],
     logs: {
-      says: [began('n3', 'not-ready', 'n3'), began('n3', 'member-unreachable', 'n1', '.*secrets differ')],
+      says: [
+        /n3 ready: this node has started, and listens/,
+        began('n3', 'not-ready', 'n3'),
+        began('n3', 'member-unreachable', 'n1', '.*secrets differ'),
+      ],
       never: /serves clients|clocks-disagree/,
     },
     afterwards: { says: [ended('n1', 'member-unreachable', 'n3')] },

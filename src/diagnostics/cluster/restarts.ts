@@ -29,14 +29,14 @@ export const restartLoops: Check = ({ members }) => {
 
 function loopFinding(name: string, { starts, crashes, lastSeconds }: RestartsJson): Finding {
   const isGoingOn = lastSeconds < GOING_ON_SECONDS
-  const how = crashes === 0 ? '' : `, ${crashes} of them after a crash or kill`
+  const how = crashes === 0 ? '' : `, ${crashes} of them after a crash or kill or a loss of rows`
   return {
     urgency: isGoingOn ? 'now' : 'soon',
     members: [name],
     problem: `${name} ${isGoingOn ? 'keeps' : 'kept'} restarting: ${starts} times in the last hour${how}, last ${duration(lastSeconds)} ago`,
     remedy:
       crashes >= CRASHES
-        ? 'Read its log before each start. If it ends abruptly, it was killed: look at its memory limit (dmesg, OOMKilled) and its liveness probe'
+        ? 'Read its log before each start. If it ends abruptly, it was killed: look at its memory limit (dmesg, OOMKilled) and its liveness probe. If it has storage-mended or storage-fenced, look at its disk'
         : 'Unless you restarted it, find out what stops it: a liveness probe, a supervisor or a deployment',
   }
 }

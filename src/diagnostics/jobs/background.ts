@@ -17,7 +17,7 @@ const hintsNearLimit = perMember(({ name }, { hints: { bytes, limitBytes } }) =>
       urgency: 'soon',
       problem: `${name} keeps ${bytesText(bytes)} of hints for others; its limit is ${bytesText(limitBytes)}`,
       remedy:
-        'Bring back the members that are down, and keep its directory: hints may be the only copies of writes',
+        'Its log names these members at hints-waiting: see that they are up and can write. Keep its directory: hints may be the only copies of writes',
     }
   )
 })

@@ -16,7 +16,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   QUORUM_UNMET: {
     words: 'refused for lack of a quorum',
     remedy:
-      'If members are still down or cannot write, bring them back; "rotunda explain BUCKET KEY" asks each replica',
+      'Too few replicas could read or write. Look for the cause in the other findings, and in the logs at condition-began; "rotunda explain BUCKET KEY" asks each replica',
   },
   TIMEOUT: {
     words: 'timed out',

@@ -186,7 +186,7 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
       urgency: 'now',
       problem: `${name} has a damaged table: it serves no listings, and takes no part in anti-entropy`,
       remedy:
-        'Start the members that are down: table repair then continues. If it does not with all members up: docs/recovery.md#a-lost-disk',
+        'It repairs the table itself once the other members are up. If it does not: docs/recovery.md#a-lost-disk',
     }
   const refill = refillOf(processes)
   if (incomplete)
