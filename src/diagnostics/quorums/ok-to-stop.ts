@@ -157,14 +157,14 @@ function makesUpFor(
   return kind === 'slow-disk' ? slowMs(staying) > ALIKE_RATIO * slowMs(going) : !kinds.includes(kind)
 }
 
-/** A member beyond a network partition cannot be asked, and its clients may depend on those that stop. */
+/** A member beyond a network partition or a poor link cannot be asked, and its clients may depend on those that stop. */
 function unseenClients({ going, staying }: Stop): Refusal {
   const mayReach = (one: SurveyedMember, other: SurveyedMember) =>
     one.report === undefined
-      ? one.absence !== 'stopped' && other.absence !== 'stopped' && !isUp(one)
+      ? one.absence !== 'stopped' && other.absence !== 'stopped' && isSilent(one)
       : one.report.misses.every(({ id }) => id !== other.id)
   const reasons = staying
-    .filter((member) => !isUp(member) && member.address !== '')
+    .filter((member) => isSilent(member) && member.address !== '')
     .flatMap((member) => {
       const needed = going.find((one) => mayReach(one, member))
       return needed
@@ -217,12 +217,15 @@ function namesOf({ members: wanted, zones }: StopRequest, { members }: ClusterJs
   return [...new Set([...named, ...zoned])].sort()
 }
 
+/** The first release cannot be asked through another member, so only its probes count. */
+function isSilent(member: SurveyedMember): boolean {
+  return member.report === undefined && (!isUp(member) || supportsMemberProxy(member))
+}
+
 function whyNotUp(member: SurveyedMember): string | undefined {
   const { liveness, report } = member
   if (liveness === 'down') return 'is down'
-  // The first release cannot be asked through another member.
-  const isSilent = report === undefined && (liveness === 'suspected' || supportsMemberProxy(member))
-  if (isSilent) return 'does not answer'
+  if (isSilent(member)) return 'does not answer'
   const reasons = report?.condition?.reasons ?? []
   return reasons.length === 0 ? undefined : `is not ready: ${reasons.join(', and ')}`
 }

@@ -118,6 +118,12 @@ for (const [reason, own] of Object.entries(IMPAIRED))
     t.true((await judge(['b'], { own })).okToStop)
   })
 
+test('a member may not stop while one that it reaches is up, but cannot be asked', async (t) => {
+  t.deepEqual((await judge(['a'], { own: { e: null } })).reasons, [
+    'e cannot be asked, and may serve clients with the help of a',
+  ])
+})
+
 test('a member may stop if all disks are full', async (t) => {
   t.true((await judge(['a'], { own: { a: FULL, b: FULL, c: FULL, d: FULL, e: FULL } })).okToStop)
 })

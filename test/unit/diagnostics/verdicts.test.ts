@@ -3,11 +3,18 @@ import test from 'ava'
 import { sized } from '../../full-run.js'
 import { judge } from '../../verdicts/judge.js'
 
-test.serial('the verdicts are right about a fast clock beside a slightly slow disk', async (t) => {
-  const { story, errors } = await judge(20072)
-  t.regex(story.join('; '), /^clock-drift .* 5; pause .*; slow-disk .* 50$/)
-  t.deepEqual(errors, [])
-})
+/** States in which a verdict was wrong. The pattern shows that the seed still draws that state. */
+const FOUND = [
+  ['a fast clock beside a slightly slow disk', 20072, /^clock-drift .* 5; pause .*; slow-disk .* 50$/],
+  ['a member that is up, but cannot be asked', 51461, /^partition-bridge .*; damaged-frames/],
+] as const
+
+for (const [what, seed, faults] of FOUND)
+  test.serial(`the verdicts are right about ${what}`, async (t) => {
+    const { story, errors } = await judge(seed)
+    t.regex(story.join('; '), faults)
+    t.deepEqual(errors, [])
+  })
 
 for (let seed = 1; seed <= sized(12, 100); seed++)
   test.serial(`ok-to-stop, the doctor and the dashboard are right about state ${seed}`, async (t) => {
