@@ -3,7 +3,8 @@
  * three, or all processes of one machine. Distant ones are left out first, and the others in turn.
  * Late ones come before all, even this node.
  *
- * All are asked while one may be behind: if it is down, refills or has just come back, or while their partitions move.
+ * Only late ones are left out while another member may be behind: if it is down, refills or has just come back. All are
+ * asked while this node refills, or while their partitions move.
  */
 import type { ListTask } from '../../protocol/coordinator/list.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
@@ -39,18 +40,14 @@ export class SpareMembers {
     const others = members.filter((member) => member !== self)
     if (others.length === 0 || isMoving(scope) || own.incomplete) return members
     const late = members.filter(peers.late.has)
-    // A late member may be down too, and then counts for no majority.
     const isAble = (member: string) =>
-      member === self || (peers.upForMs(member, nowMs) > 0 && !factsOf(state, member)?.incomplete)
-    if (!late.every(isAble)) return members
-    const mayBeBehind = (member: string, leastUpMs: number) =>
-      !late.includes(member) &&
-      (peers.upForMs(member, nowMs) <= leastUpMs ||
-        holdsHintsFor(member) ||
-        factsOf(state, member)?.incomplete)
-    // To have just come back is only a sign of being behind, and no reason to wait for a late member.
-    if (others.some((member) => mayBeBehind(member, steadyMs)))
-      return others.some((member) => mayBeBehind(member, 0)) ? members : without(late, { members, voters })
+      member === self ||
+      (peers.upForMs(member, nowMs) > 0 &&
+        !factsOf(state, member)?.incomplete &&
+        (late.includes(member) || !holdsHintsFor(member)))
+    // To have just come back is only a sign of being behind, so such a member still counts for a majority.
+    const isSteady = (member: string) => late.includes(member) || peers.upForMs(member, nowMs) > steadyMs
+    if (!others.every(isAble) || !others.every(isSteady)) return without(late, { members, voters }, isAble)
     const near = peers.near(others)
     const choices = near.length < others.length ? others.filter((member) => !near.includes(member)) : near
     const first = choices[this.#turn++ % choices.length]!
@@ -62,13 +59,18 @@ export class SpareMembers {
   }
 }
 
-/** Leaves out as many as it can, in this order. */
-function without(choices: readonly string[], { members, voters }: Asked): string[] {
+/** Leaves out as many as it can, in this order. Only members that are able count for a majority. */
+function without(
+  choices: readonly string[],
+  { members, voters }: Asked,
+  isAble = (_: string) => true,
+): string[] {
   const asked = new Set(members)
   for (const member of new Set(choices)) {
     asked.delete(member)
     const owned = voters.filter((owners) => owners.includes(member))
-    if (shortfallOf(owned, 'quorum', (owner) => asked.has(owner)) !== undefined) asked.add(member)
+    if (shortfallOf(owned, 'quorum', (owner) => asked.has(owner) && isAble(owner)) !== undefined)
+      asked.add(member)
   }
   return [...asked]
 }

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
-import type { Failure } from '../../../../src/node/requests.js'
+import type { Failure, Listed } from '../../../../src/node/requests.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { inFullRun } from '../../../full-run.js'
 import type { SimHost } from '../../../sim/host.js'
@@ -115,6 +115,35 @@ test('gets avoid an owner whose reads are slow, even if it coordinates them', (t
   t.true(Math.max(...latencies(30)) < 200)
   t.true(Math.max(...latencies(30)) < 25)
 })
+
+for (const [zones, n] of [
+  ['aabc', 3],
+  ['aabbc', 3],
+  ['abcde', 5],
+] as const)
+  test(`listings go on with one member down and one disk hung if majorities are left (${zones}, n=${n})`, (t) => {
+    for (const [down, zone] of [...zones].entries())
+      for (const hung of [...zones].keys()) {
+        // With three copies, only members of one zone share no partition.
+        if (hung === down || (n === 3 ? zones[hung] !== zone : hung !== down + 1)) continue
+        const cluster = ScriptedCluster.inSites(zones, 0, { n, partitions: 8 })
+        const others = cluster.hosts.toSpliced(down, 1)
+        for (const key of 'abcdefgh') cluster.write(others[0]!, 'put', key)
+        cluster.kill([cluster.hosts[down]!])
+        cluster.hosts[hung]!.disk.holdRead = () => {}
+        for (const host of others) {
+          const request = { bucket: BUCKET, prefix: NOTHING, after: undefined, limit: 9, values: true }
+          const page = cluster.ask<Listed>(host, (node, deadlineMs, done) =>
+            node.list({ ...request, deadlineMs }, done),
+          )
+          t.is(
+            page.status === 'ok' ? `${Buffer.concat(page.keys)}` : page.code,
+            'abcdefgh',
+            `n${down + 1} down, n${hung + 1} hung, through ${host.name}`,
+          )
+        }
+      }
+  })
 
 test('forwarded writes avoid an owner whose reads are slow', (t) => {
   const cluster = ScriptedCluster.formed(4, { partitions: 8 })
