@@ -9,6 +9,9 @@ export const V8_FLAGS: readonly string[] = [
   // With a small heap, V8 would collect fully after every 8 MiB of buffers: once a second under load. This raises the
   // threshold to five times the heap, which costs about 60 MiB at most.
   '--heap-growing-percent=400',
+  // After one burst of listings, V8 would take their rows for long-lived and allocate all later ones in the old
+  // generation. That doubles a node's memory, and costs a tenth of a page's CPU.
+  '--no-allocation-site-pretenuring',
   // A node collects after a long rest, and near its memory limit.
   '--expose-gc',
 ]
