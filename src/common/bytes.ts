@@ -22,6 +22,7 @@ export function latin1(bytes: Uint8Array): string {
 
 /** Like `Buffer.compare`. A loop is cheaper than that native call for keys and digests. */
 export function compareShort(one: Uint8Array, other: Uint8Array): number {
+  if (one === other) return 0
   const length = Math.min(one.length, other.length)
   for (let at = 0; at < length; at++) if (one[at] !== other[at]) return one[at]! - other[at]!
   return one.length - other.length

@@ -133,14 +133,15 @@ export class Reader {
 
   /** LEB128 in its shortest form, at most 2^53 - 1. */
   varint(): number {
-    let number = 0
-    let scale = 1
-    for (let bytes = 1; bytes <= MAX_VARINT_BYTES; bytes++) {
+    let number = this.byte()
+    if (number < 0x80) return number
+    number &= 0x7f
+    for (let bytes = 2, scale = 128; bytes <= MAX_VARINT_BYTES; bytes++) {
       const byte = this.byte()
       number += (byte & 0x7f) * scale
       scale *= 128
       if (byte >= 0x80) continue
-      if ((byte === 0 && bytes > 1) || number > Number.MAX_SAFE_INTEGER) break
+      if (byte === 0 || number > Number.MAX_SAFE_INTEGER) break
       return number
     }
     return this.fail('A number is too long')

@@ -40,7 +40,8 @@ export function makeRowKeys(bucket: Uint8Array, keys: readonly Uint8Array[], byG
       return sealed
     }
     const rowKey = unsealedRowKey(bucket, key)
-    rowKey.writeUInt16BE(sealed.readUInt16BE())
+    rowKey[0] = sealed[0]!
+    rowKey[1] = sealed[1]!
     return rowKey
   })
 }

@@ -222,7 +222,8 @@ export class KeyLister implements Service {
       const digest = Buffer.allocUnsafe(DIGEST_BYTES)
       if (isExact) objectDigest(object, digest)
       else versionDigest(object, digest)
-      return { key, live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
+      const values = liveCount(visible)
+      return { key, live: values > 0, conflict: values > 1 && showsConflict(visible), digest }
     }
   }
 

@@ -80,11 +80,16 @@ interface Candidate {
   position: Uint8Array
   /** Its position in the members' pages. */
   readonly foundAt: Uint8Array
-  /** What each page has of it, in the order of the pages. */
-  readonly by: readonly (KeyState | undefined)[]
   /** Undefined until a read has decided. */
   isListed: boolean | undefined
   object: Uint8Array | undefined
+}
+
+/** How far the merge has come in a member's page. */
+interface Cursor {
+  readonly member: string
+  readonly page: KeyPage
+  at: number
 }
 
 /** The owner that sends a key's value with its page: the asker if it can, which costs no traffic. */
@@ -97,11 +102,11 @@ export function senderOf(
   return owners.find((owner) => !skipped.includes(owner))
 }
 
-/**
- * What the owners hold of a key, if enough of them have answered and all of those agree. `held` has an item for each of
- * them, undefined where it lacks the key.
- */
-export function agreedState(held: readonly (KeyState | undefined)[], needed: number): KeyState | undefined {
+/** A key's state at each owner that has answered, undefined where it lacks the key. */
+type Held = readonly (KeyState | undefined)[]
+
+/** What the owners hold of a key, if enough of them have answered and all of those agree. */
+export function agreedState(held: Held, needed: number): KeyState | undefined {
   const [first] = held
   if (first === undefined || first.digest.length === 0 || held.length < needed) return undefined
   // A digest of versions omits expiry times: an owner that missed a touch sees the same versions as expired.
@@ -132,8 +137,6 @@ export class ListMachine {
   readonly deadlineMs: number
   #task: ListTask
   readonly #pages = new Map<string, KeyPage>()
-  /** By member, the place of its page among them. */
-  readonly #places = new Map<string, number>()
   readonly #awaited: Set<string>
   readonly #candidates: Candidate[] = []
   /** The candidates that need a quorum read, by `latin1`, and those whose read has not started. */
@@ -235,7 +238,7 @@ export class ListMachine {
   }
 
   #gather(out: ListEffect[]): void {
-    const { members, voters: asked, r, limit, conflicts, query } = this.#task
+    const { members, voters: asked, r, limit, conflicts, query, partitionOf } = this.#task
     const recounted = this.#recount()
     if (recounted !== undefined) this.#task = { ...this.#task, ...recounted }
     const failure = recounted === undefined && members.every(this.#counts) ? undefined : this.#failure()
@@ -247,13 +250,26 @@ export class ListMachine {
     const taken = query && new Set<string>()
     let [room, last] = [limit, horizon]
     this.#next = horizon
-    for (const candidate of this.#merge(horizon)) {
+    const cursors = [...this.#pages].map(([member, page]) => ({ member, page, at: 0 }))
+    for (let position = this.#firstOf(cursors); position !== undefined; position = this.#firstOf(cursors)) {
+      if (horizon !== undefined && this.#order(position, horizon) > 0) break
       if (room === 0) {
         this.#next = last
         break
       }
-      last = candidate.position
-      if (taken !== undefined && taken.size === taken.add(latin1(candidate.key)).size) continue
+      last = position
+      const key = query ? keyAt(position) : position
+      const owners = this.#task.voters[partitionOf(key)]!
+      const held = advance(cursors, position, owners)
+      if (taken !== undefined && taken.size === taken.add(latin1(key)).size) continue
+      const candidate: Candidate = {
+        key,
+        position,
+        foundAt: position,
+        isListed: undefined,
+        object: undefined,
+      }
+      this.#decide(candidate, owners, held)
       this.#take(candidate)
       // Deleted keys take no room.
       if (candidate.isListed !== false || conflicts !== undefined) room--
@@ -278,7 +294,6 @@ export class ListMachine {
   }
 
   #take(candidate: Candidate): void {
-    this.#decide(candidate)
     this.#candidates.push(candidate)
     if (candidate.isListed !== undefined) return
     this.#undecided.set(latin1(candidate.key), candidate)
@@ -293,45 +308,19 @@ export class ListMachine {
     return ends.sort(this.#order)[0]
   }
 
-  /** Merges no more than is taken. */
-  *#merge(horizon: Uint8Array | undefined): Generator<Candidate> {
-    for (const member of this.#pages.keys()) this.#places.set(member, this.#places.size)
-    const heads = Array.from(this.#pages.values(), ({ keys }) => ({ keys, at: 0 }))
-    for (;;) {
-      const key = this.#firstOf(heads)
-      if (key === undefined || (horizon !== undefined && this.#order(key, horizon) > 0)) return
-      const by = heads.map((head) => {
-        const state = head.keys[head.at]
-        return state !== undefined && compareShort(state.key, key) === 0 ? head.keys[head.at++] : undefined
-      })
-      yield {
-        key: this.#task.query ? keyAt(key) : key,
-        position: key,
-        foundAt: key,
-        by,
-        isListed: undefined,
-        object: undefined,
-      }
-    }
-  }
-
-  #firstOf(
-    heads: readonly { readonly keys: KeyPage['keys']; readonly at: number }[],
-  ): Uint8Array | undefined {
+  #firstOf(cursors: readonly Cursor[]): Uint8Array | undefined {
     let first: Uint8Array | undefined
-    for (const { keys, at } of heads) {
-      const key = keys[at]?.key
+    for (const { page, at } of cursors) {
+      const key = page.keys[at]?.key
       if (key !== undefined && (first === undefined || this.#order(key, first) < 0)) first = key
     }
     return first
   }
 
   /** Decides by the pages, if they suffice. */
-  #decide(candidate: Candidate): void {
-    const { conflicts, visible, voters, r, partitionOf } = this.#task
+  #decide(candidate: Candidate, owners: readonly string[], held: Held): void {
+    const { conflicts, visible, r } = this.#task
     if (conflicts?.areMarked === false) return
-    const owners = voters[partitionOf(candidate.key)]!
-    const held = owners.filter(this.#counts).map((owner) => candidate.by[this.#places.get(owner)!])
     const agreed = agreedState(held, quorumOf(r, owners.length))
     if (agreed === undefined) return
     const isListed = conflicts === undefined ? agreed.live : agreed.conflict === true
@@ -373,6 +362,18 @@ export class ListMachine {
     this.#closed = true
     out.push({ kind: 'done', conversation: this.id, outcome })
   }
+}
+
+/** Moves the cursors past a position. Only the complete pages of its owners count for the result. */
+function advance(cursors: readonly Cursor[], position: Uint8Array, owners: readonly string[]): Held {
+  const held: (KeyState | undefined)[] = []
+  for (const cursor of cursors) {
+    const state = cursor.page.keys[cursor.at]
+    const hasIt = state !== undefined && compareShort(state.key, position) === 0
+    if (hasIt) cursor.at++
+    if (!cursor.page.incomplete && owners.includes(cursor.member)) held.push(hasIt ? state : undefined)
+  }
+  return held
 }
 
 /** True if the member is not expected to answer. */

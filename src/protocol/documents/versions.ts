@@ -129,7 +129,7 @@ export function showsConflict(object: Uint8Array): boolean {
  * document of which a delete has left nothing is hidden.
  */
 export function visibleVersions(stored: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
-  if (siblingCount(stored) < 2) return visibleObject(stored, nowMs, newest)
+  if (siblingCount(stored) < 2) return visibleObject(stored, nowMs, false)
   const object = withExpiredAsRemains(withSharedExpiry(stored), nowMs)
   const visible = visibleObject(object, nowMs, newest)
   const chosen = decodeObject(visible).siblings.find(isDocument)

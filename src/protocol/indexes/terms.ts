@@ -84,10 +84,9 @@ export function isOneTerm({ low, high }: TermRange): boolean {
 /** The part of a position before the key. The bytes 0 and 1 in a text become 1 1 and 1 2, which keeps the order. */
 export function filedAs(term: string): string {
   if (term[0] !== TEXT) return term
-  return `${term
-    .slice(0, 1 + limits.indexTermBytes)
-    .replaceAll('\x01', '\x01\x02')
-    .replaceAll('\0', '\x01\x01')}\0`
+  const cut = term.slice(0, 1 + limits.indexTermBytes)
+  const isPlain = !cut.includes('\0') && !cut.includes('\x01')
+  return `${isPlain ? cut : cut.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`
 }
 
 /** The positions at which keys with these terms stand. Long texts outside the range may stand there too. */

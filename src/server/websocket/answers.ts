@@ -83,8 +83,9 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
 
 /** Text where the key is UTF-8. */
 export function textOrBytes(key: Uint8Array): string | Uint8Array {
-  const buffer = asBuffer(key)
-  return isUtf8(buffer) ? buffer.toString('utf8') : key
+  const text = asBuffer(key).toString()
+  // Invalid bytes are decoded as U+FFFD, so other keys need no second native call.
+  return !text.includes('\ufffd') || isUtf8(key) ? text : key
 }
 
 /** The bytes of an answer's values, plus `overhead` for each. */
