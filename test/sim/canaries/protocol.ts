@@ -338,7 +338,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'forgets-deadlines',
     description: 'A request that cannot be finished is never answered.',
     breaks: ['A5'],
-    focus: plus(CROWD, ['harsh-network', 'slow-disk', 'clog']),
+    // A member that fails is soon suspected, which ends a request too. Slow links keep it open.
+    focus: plus(CROWD, ['clog'], { isSmall: true, nodes: 4, linkMs: 600, clogsAll: true, spanMs: 12_000 }),
     patches: [
       { file: 'src/node/peers/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
     ],
