@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -22,12 +22,13 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const TEXT =
   /\.(ts|cts|mts|js|cjs|mjs|rs|toml|json|md|yml|yaml|sh)$|(^|\/)(\.ci\/run|\.gitignore|\.npmrc|LICENSE)$/
 
-/** Generated folders, to skip in a copy without git. */
+/** Generated folders, to skip without git. */
 const MADE = new Set(['.git', 'node_modules', 'dist', 'target', 'build', 'prebuilds'])
 
 /** Reads all files that git tracks or does not ignore. Binary files come without their content. */
 export function repositorySources(): Source[] {
-  const files = existsSync(path.join(ROOT, '.git')) ? filesKnownToGit() : filesBelow('')
+  const hasGit = existsSync(path.join(ROOT, '.git')) && spawnSync('git', ['--version']).status === 0
+  const files = hasGit ? filesKnownToGit() : filesBelow('')
   return files
     .filter((file) => existsSync(path.join(ROOT, file)))
     .sort()
