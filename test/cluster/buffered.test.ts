@@ -1,7 +1,8 @@
 /** Writes acknowledged from memory. With `buffered` one copy is on a disk by then; with `memory` none need be. */
 import { Agent } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
-import { thinkTime } from '../full-run.js'
+import { sized, thinkTime } from '../full-run.js'
+import { needing } from '../needing.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
@@ -74,15 +75,15 @@ async function notShown(
 const isWhole = async (node: TestNode): Promise<boolean> =>
   (await node.json<Cluster>('/v1/cluster')).members.every(({ incomplete }) => !incomplete)
 
-/** Each node is killed under load, when the one before it is whole again. */
+/** Nodes are killed under load, each when the one before it is whole again. */
 async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Promise<void> {
   const cluster = await TestCluster.start(t, { flags })
   let isRefilling = false
   const { keys, end, missing } = load(t, cluster, () => isRefilling)
   const begunMs = performance.now()
-  await until('some hundred writes are acknowledged', () => keys.length > 500)
+  await until('some hundred writes are acknowledged', () => keys.length > sized(200, 500))
   t.log(`${Math.round((keys.length * 1000) / (performance.now() - begunMs))} puts a second`)
-  for (const node of cluster.nodes) {
+  for (const node of cluster.nodes.slice(0, sized(2, 3))) {
     const before = keys.length
     await node.kill()
     await until('writes go on without it', () => keys.length > before + 50)
@@ -96,7 +97,7 @@ async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Prom
     await until('it is filled again', () => isWhole(node))
     isRefilling = false
     const refilled = keys.length
-    await until('the load is at full speed again', () => keys.length > refilled + 200)
+    await until('the load is at full speed again', () => keys.length > refilled + sized(100, 200))
   }
   await end()
   t.deepEqual(await missing(), [])
@@ -112,20 +113,22 @@ test.serial(
   (t) => killedInTurn(t, MEMORY),
 )
 
-const underTracer = canTrace() ? test.serial : test.serial.skip
+const underTracer = needing('strace', canTrace(), test.serial)
 
 underTracer('memory: writes do not wait for disks that are slow', async (t) => {
   const cluster = await TestCluster.start(t, { flags: MEMORY })
   const tracers = await Promise.all(cluster.nodes.map((node) => Tracer.slowSyncs(node.pid, SLOW_MS)))
   t.teardown(() => Promise.all(tracers.map((tracer) => tracer.abandon())))
-  const keys = Array.from({ length: 30 }, (_, number) => `key-${number}`)
-  const beganMs = performance.now()
-  for (const [number, key] of keys.entries()) {
-    const node = cluster.nodes[number % 3]!
-    t.is((await http('PUT', kv(node.url, 'slow', key), { body: key })).status, 204)
-  }
-  const tookMs = performance.now() - beganMs
-  t.true(tookMs < (keys.length * SLOW_MS) / 3, `thirty writes took ${Math.round(tookMs)} ms`)
+  const commits = () => Promise.all(cluster.nodes.map((node) => node.metric('storage_commits_total')))
+  const keys: string[] = []
+  // A write that waits for a disk is never acknowledged before some node has counted another commit.
+  for (const node of cluster.nodes)
+    await until(`${node.setup.name} acknowledges a write between two commits`, async () => {
+      const [key, before] = [`key-${keys.length}`, await commits()]
+      t.is((await http('PUT', kv(node.url, 'slow', key), { body: key })).status, 204)
+      keys.push(key)
+      return `${await commits()}` === `${before}`
+    })
   for (const [number, key] of keys.entries()) {
     const node = cluster.nodes[(number + 1) % 3]!
     t.is((await http('GET', kv(node.url, 'slow', key))).body.toString(), key)

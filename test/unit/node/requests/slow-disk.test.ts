@@ -175,6 +175,13 @@ test('a late member is chosen again once its disk has recovered', (t) => {
   t.deepEqual([lateAt(first), durableAt()], [0, true])
 })
 
+test('memory writes wait for no disk when all disks are slow', (t) => {
+  const cluster = formed(3, 'memory')
+  for (const { disk } of cluster.hosts) disk.slowSyncMs = SLOW_MS
+  const slowestMs = Math.max(...play(cluster, cluster.hosts, 'puts and deletes', 30).flat())
+  t.true(slowestMs < SLOW_MS / 3, `${slowestMs} ms`)
+})
+
 test('buffered writes go on when all disks are slow', (t) => {
   const cluster = formed(3, 'buffered')
   for (const { disk } of cluster.hosts) disk.slowSyncMs = SLOW_MS
