@@ -15,17 +15,20 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
     'a frozen member that a copy has replaced',
     'a snapshot of a single node with two cores',
   ],
+  'cluster/cli': ['keys that are hard on shells and URLs'],
   'cluster/client-faults': ['with one node left, calls of a bucket'],
   'cluster/cores': [
     'all processes of a member answer at its ports by TLS',
     'clients wait for no process that is gone',
     'a member drains once, also where',
     'a member that stops refuses nothing',
+    'clients of other members notice nothing when one stops',
   ],
   'cluster/dev': [
     'also at other ports: the nodes find each other',
     'when npm, which started dev, is told to stop',
   ],
+  'cluster/document-pairs': ['a document that began from a put is restored into'],
   'cluster/going-back': [
     'each process of a node is reached after a listing',
     'killed, a backup goes on with the newest values',
@@ -47,8 +50,12 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
     'a node with another secret stays outside',
   ],
   'cluster/settled': ['the steps for a site that is gone for good'],
-  'cluster/storage-cluster': ['a member without room costs nobody a write'],
+  'cluster/storage-cluster': [
+    'a member without room costs nobody a write',
+    'a replica that lost rows counts for no read until',
+  ],
   'cluster/storage-reclaim': ['RocksDB compacts after a restart'],
   'cluster/storage-repair': ['a table damaged under a running node'],
   'cluster/zones': ['weights 1, 1, 2, 4, 8 in three zones'],
+  'sim/simulation': ['the command line plants a canary'],
 }

@@ -1,5 +1,6 @@
 /** Hinted handoff with real processes: most of a cluster dies, writes go on, and all hints are replayed. */
 import test from 'ava'
+import { sized } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
@@ -18,7 +19,7 @@ interface Explained {
   }[]
 }
 
-const KEYS = 60
+const KEYS = sized(20, 60)
 
 async function sees(node: TestNode, up: readonly TestNode[]): Promise<boolean> {
   const { members } = await node.json<Cluster>('/v1/cluster')

@@ -11,8 +11,7 @@ const [LONG_KEY, LONG_TERM] = [`${'k'.repeat(1_023)}/`, '\0'.repeat(300)]
 
 for (const setup of [
   '--cores 2',
-  '--engine lmdb',
-  ...inFullRun('--engine log', '--engine memory', '--engine mysql'),
+  ...inFullRun('--engine lmdb', '--engine log', '--engine memory', '--engine mysql'),
 ]) {
   const declare = setup.endsWith('mysql') && MYSQLD === undefined ? test.serial.skip : test.serial
   declare(`with ${setup}, an index is built, queried, kept and dropped`, async (t) => {

@@ -1,6 +1,6 @@
 /** Load on a cluster of real processes whose members or partitions change meanwhile. */
 import type { ExecutionContext } from 'ava'
-import { thinkTime } from '../full-run.js'
+import { sized, thinkTime } from '../full-run.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -89,8 +89,8 @@ export async function untilRebalanced(nodes: readonly TestNode[], names: readonl
 export async function readsBack(t: ExecutionContext, nodes: readonly TestNode[], load: Load): Promise<void> {
   t.deepEqual(load.failures, [], 'no request failed, and none went back in time')
   t.true(load.requests > 100)
-  for (const node of nodes)
-    for (let i = 0; i < KEYS; i++)
+  for (let i = 0; i < KEYS; i++)
+    for (const node of sized([nodes[i % nodes.length]!], nodes))
       t.is((await http('GET', kv(node.url, 'b', `k${i}`))).body.toString(), `v${i}`)
   for (const [key, value] of load.acknowledged)
     t.is((await http('GET', kv(nodes[0]!.url, 'load', key))).body.toString(), value, key)

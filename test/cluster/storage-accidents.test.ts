@@ -2,7 +2,7 @@
  * Each file of each engine meets each accident: after a clean stop, after a kill, and under the running node.
  *
  * One of three nodes may never give an old answer. A single node may, if it reports the loss. No start deletes an intact
- * file. The full run plays all cases, and other runs a draw. ACCIDENTS=PATTERN plays those whose names match.
+ * file. The full run plays all cases, and other runs a draw on RocksDB. ACCIDENTS=PATTERN plays those whose names match.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -15,7 +15,7 @@ import { Prng } from '../sim/prng.js'
 import { until } from './until.js'
 
 const PATTERN = process.env.ACCIDENTS ?? (IS_FULL ? '' : undefined)
-const DRAWN = 3
+const DRAWN = 1
 /** Every run plays these. */
 const KNOWN = /^stop rows\/MANIFEST-\d+ last-byte-cut$|^running rows older$/
 
@@ -142,8 +142,8 @@ function kindOf(file: string): string {
   return file.replace(/\d[\da-f]*/g, 'N')
 }
 
-for (const engine of ['rocksdb', 'log', 'lmdb', 'mysql'])
-  for (const nodes of PATTERN !== undefined || engine === 'rocksdb' ? [1, 3] : [1]) {
+for (const engine of PATTERN === undefined ? ['rocksdb'] : ['rocksdb', 'log', 'lmdb', 'mysql'])
+  for (const nodes of [1, 3]) {
     const canRun = process.platform !== 'win32' && (engine !== 'mysql' || MYSQLD !== undefined)
     const title = `${engine}, ${nodes === 1 ? 'alone' : 'one of three'}: no accident of a file passes in silence`
     ;(canRun ? test.serial : test.serial.skip)(title, async (t) => {

@@ -56,7 +56,6 @@ async function metric(node: StartedNode, name: string): Promise<number> {
   return Number(lines.find((line) => line.startsWith(`rotunda_${name} `))?.split(' ')[1])
 }
 
-/** A join copies all that earlier tests have written, about 40 MB, and all nodes share this process. */
 async function untilFormed(): Promise<void> {
   for (const node of nodes)
     await until(
@@ -285,6 +284,28 @@ test.serial(
   },
 )
 
+// A join copies all that earlier tests have written, so this one stands before those that write 40 MB.
+test.serial('a member that joins and leaves neither restarts a watch nor shows its keys again', async (t) => {
+  const keys = numbered(200)
+  await bucket('n').setMany(
+    keys.map((key) => [key, '1']),
+    { w: 'all' },
+  )
+  const told = await watch(t, { bucket: 'n', initial: false })
+  await told.until('ready')
+  const joined = await start('n4', { join: [nodes[0]!.peerAddress] })
+  nodes.push(joined)
+  await untilFormed()
+  await bucket('n').set('joined', '1', { w: 'all' })
+  await told.until('joined=1')
+  await fetch(`${nodes[0]!.url}/v1/cluster/leave`, { method: 'POST', body: '{"member":"n4"}' })
+  await nodes.pop()!.ended
+  await untilFormed()
+  await bucket('n').set('left', '1')
+  await told.until('left=1')
+  t.deepEqual(told.news, ['ready', 'joined=1', 'left=1'])
+})
+
 test.serial(
   'a closed window holds the newest states, and beyond the bound falls back on the logs',
   async (t) => {
@@ -454,27 +475,6 @@ test.serial(
     t.false(told.story.includes('restart'))
   },
 )
-
-test.serial('a member that joins and leaves neither restarts a watch nor shows its keys again', async (t) => {
-  const keys = numbered(200)
-  await bucket('n').setMany(
-    keys.map((key) => [key, '1']),
-    { w: 'all' },
-  )
-  const told = await watch(t, { bucket: 'n', initial: false })
-  await told.until('ready')
-  const joined = await start('n4', { join: [nodes[0]!.peerAddress] })
-  nodes.push(joined)
-  await untilFormed()
-  await bucket('n').set('joined', '1', { w: 'all' })
-  await told.until('joined=1')
-  await fetch(`${nodes[0]!.url}/v1/cluster/leave`, { method: 'POST', body: '{"member":"n4"}' })
-  await nodes.pop()!.ended
-  await untilFormed()
-  await bucket('n').set('left', '1')
-  await told.until('left=1')
-  t.deepEqual(told.news, ['ready', 'joined=1', 'left=1'])
-})
 
 test.serial('a watch needs the scope read, and ends with its token', async (t) => {
   const run = async (args: string, env = {}) =>

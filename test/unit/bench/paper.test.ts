@@ -55,7 +55,7 @@ function held(partitioning: Partitioning): Float64Array {
 
 for (const name of NAMES) {
   test(`${STRATEGIES[name]}: arcs cover the ring, each has distinct owners`, (t) => {
-    for (let seed = 1; seed <= 5; seed++) {
+    for (let seed = 1; seed <= cases(5); seed++) {
       const made = partitioningOf(name, SMALL, seeded(seed))
       t.is(made.ends.at(-1), CELLS)
       t.true(made.ends.every((end, arc) => arc === 0 || end > made.ends[arc - 1]!))

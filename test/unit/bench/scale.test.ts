@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { cells, grouped, HEAD, SIZES } from '../../../bench/scale/report.js'
 import { measure } from '../../../bench/scale/run.js'
+import { inFullRun } from '../../full-run.js'
 
 const PAGE = readFileSync(new URL('../../../../docs/internals/scale.md', import.meta.url), 'utf8')
 
@@ -19,8 +20,8 @@ function rowOf(size: number): string[] {
   )
 }
 
-test('ten and thirty nodes give the rows of the page', (t) => {
-  for (const size of [10, 30]) t.deepEqual(cells(measure(size)), rowOf(size))
+test('the smallest clusters give the rows of the page', (t) => {
+  for (const size of [10, ...inFullRun(30)]) t.deepEqual(cells(measure(size)), rowOf(size))
 })
 
 test('a change takes few hops, and nodes in great number send no more than a hundred have to', (t) => {

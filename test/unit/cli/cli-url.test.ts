@@ -4,6 +4,7 @@ import test from 'ava'
 import { unreachable } from '../../../src/cli/remote/http.js'
 import { NO_SUCH_ROUTE } from '../../../src/common/errors.js'
 import { rotunda } from '../../cluster/run.js'
+import { inFullRun } from '../../full-run.js'
 import { isOneLine, json, node } from './answering-server.js'
 
 test('something else at the URL, which knows every path or none', async (t) => {
@@ -13,7 +14,12 @@ test('something else at the URL, which knows every path or none', async (t) => {
       headers: { 'Content-Type': 'text/html' },
       body: status === 204 ? '' : '<html>\n</html>',
     })
-    for (const words of ['get b k', 'put b k v', 'delete b k', 'list b', 'status', 'ring', 'leave n1']) {
+    for (const words of [
+      'get b k',
+      'put b k v',
+      'status',
+      ...inFullRun('delete b k', 'list b', 'ring', 'leave n1'),
+    ]) {
       isOneLine(
         t,
         await rotunda([...words.split(' '), '--url', url]),
@@ -28,7 +34,11 @@ test("a member that is not there: the node's own words, and where to look", asyn
   const message = 'No present member is named n9.'
   const body = JSON.stringify({ error: { code: 'NOT_FOUND', message } })
   const { url } = await node({ status: 404, headers: json, body })
-  for (const words of ['leave n9', 'remove n9', 'weight n9 2', 'zone n9 z', 'ring plan leave n9'])
+  for (const words of [
+    'leave n9',
+    ...inFullRun('remove n9', 'weight n9 2', 'zone n9 z'),
+    'ring plan leave n9',
+  ])
     isOneLine(
       t,
       await rotunda([...words.split(' '), '--url', url]),
@@ -42,10 +52,7 @@ test('a node at the URL, but not at that path of it', async (t) => {
   const { url } = await node({ status: 404, headers: json, body })
   for (const words of [
     'get b k',
-    'get b k --versions',
-    'put b k v',
-    'delete b k',
-    'list b',
+    ...inFullRun('get b k --versions', 'put b k v', 'delete b k', 'list b'),
     'leave n1',
     'status',
   ])
@@ -67,7 +74,7 @@ test('a URL that goes on where the commands begin', async (t) => {
       body: JSON.stringify({ error: { code, message } }),
     }
   })
-  for (const path of ['/v1', '/v1/kv', '/v1/kv/b/k'])
+  for (const path of ['/v1', ...inFullRun('/v1/kv'), '/v1/kv/b/k'])
     for (const words of ['get b k', 'put b k v', 'status'])
       isOneLine(
         t,

@@ -90,6 +90,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
   } // biome-ignore format: one table
   for (const each of COMMANDS) {
     const operands = each.operands.filter(({ optional }) => !optional).map(({ name }) => name)
+    const untouched = resolved(`${each.name} ${operands.join(' ')}`).settings
     for (const key of each.settings.filter((one) => one !== 'config' && one !== 'cluster')) {
       const { flag, shape, longName = flag } = setting(key)
       const sample = samples[key]!
@@ -105,7 +106,6 @@ test('every setting can be given as flag, as variable and as key, and means the 
       if (each.flagsOnly?.includes(key)) for (const { given } of ways.splice(1)) t.false(given.has(key), key)
       for (const { settings, given } of ways) {
         t.is(JSON.stringify(settings[key]), JSON.stringify(ways[0]!.settings[key]), key)
-        const untouched = resolved(`${each.name} ${operands.join(' ')}`).settings
         t.not(JSON.stringify(settings[key]), JSON.stringify(untouched[key]), key)
         t.true(given.has(key))
       }

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
+import { inFullRun } from '../../../full-run.js'
 import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
 
@@ -61,7 +62,7 @@ test('a refill gets each row once', (t) => {
 
 test('a refill that is interrupted does not fetch its finished partitions again', (t) => {
   for (const [loss, interruption] of [
-    ['database', 'crash'],
+    ...inFullRun(['database', 'crash']),
     ['directory', 'crash'],
     ['directory', 'join'],
   ] as const) {

@@ -6,6 +6,7 @@ import { type Change, checkChange, type JsonObject } from '../../../../src/proto
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DOCUMENT_TYPE } from '../../../../src/protocol/documents/origins.js'
 import { showDocuments, showsConflict, visibleVersions } from '../../../../src/protocol/documents/versions.js'
+import { sized } from '../../../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 
 /** Two replicas that share a first change. */
@@ -355,14 +356,16 @@ test('a node that restarts without a majority takes over no totals', (t) => {
 
 test('a document stays small through restarts and removals', (t) => {
   const { a, b, joined } = pair()
-  for (let count = 0; count < 6_000; count++) {
+  const changes = sized(1_500, 6_000)
+  for (let count = 0; count < changes; count++) {
     const side = count % 3 === 0 ? a : b
     if (count % 40 === 0) side.restart()
     const set = { [`item ${count}`]: 1, [`item ${count - 1}`]: null }
     side.change({ increment: { [`n${count % 5}`]: 1 }, set }, `op ${count}`)
     exchange(a, b)
   }
-  t.deepEqual(joined(), { n0: 1_200, n1: 1_200, n2: 1_200, n3: 1_200, n4: 1_200, 'item 5999': 1 })
+  const each = changes / 5
+  t.deepEqual(joined(), { n0: each, n1: each, n2: each, n3: each, n4: each, [`item ${changes - 1}`]: 1 })
   const { value } = a.versions[0]!
   t.is(decodeDocument(value).writers.length, 2)
   t.true(value.length <= 2 * a.texts[0]!.length + 4_096, `${value.length} bytes`)

@@ -9,7 +9,7 @@ import type { Field } from '../../../../src/protocol/documents/fields.js'
 import { joinDocuments as join } from '../../../../src/protocol/documents/join.js'
 import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'
-import { cases } from '../../../full-run.js'
+import { cases, inFullRun } from '../../../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 
 const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
@@ -191,7 +191,7 @@ function play(steps: readonly Step[], keptNames: number): void {
 }
 
 // With few names, increments go into totals at once, as they do in a long partition.
-for (const keptNames of [1, 2, 4, 256]) {
+for (const keptNames of [1, ...inFullRun(2, 4), 256]) {
   test(`counters and sets show exactly what no removal had seen, with ${keptNames} names kept`, (t) => {
     const made = fc.record({ field: name, amount: fc.option(fc.integer({ min: -2, max: 9 }), { freq: 8 }) })
     const property = fc.property(history(made, 120), (steps) => play(steps, keptNames))

@@ -2,6 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
+import { sized } from '../../../full-run.js'
 import { DocumentReplica } from '../../../model/document-replica.js'
 
 const ONE = { increment: { n: 1 } }
@@ -24,8 +25,9 @@ function change(replica: DocumentReplica, times: number): void {
 
 test('a repeat never counts twice, and is refused only after as many changes as are remembered', (t) => {
   const keptNames = 20
+  const counts = sized([0, 1, 19, 20, 21, 39, 40, 41, 44], [...Array(45).keys()])
   for (const before of [0, 41])
-    for (let between = 0; between < 45; between++)
+    for (const between of counts)
       for (const isApplied of [true, false]) {
         const replica = new DocumentReplica('a', { keptNames })
         change(replica, before)
