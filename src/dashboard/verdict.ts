@@ -117,8 +117,8 @@ function risksOf(
     if (impaired.length === 0) continue
     const counts = ring.members.map(({ id }) => !refilling.has(id) && impaired.every((one) => one.id !== id))
     const isShort = ring.partitions.some((owners) => !isMajority(owners, (index) => counts[index]!))
-    // Calls go around a member that refuses them, but some wait for one that is only slow.
-    const delays = impaired.some(({ kind }) => kind === 'slow-disk' || kind === 'poor-link')
+    // Calls go around a member that refuses them, but some wait for one that is only slow. An unknown one may be.
+    const delays = impaired.some(({ kind }) => ['slow-disk', 'poor-link', 'unknown'].includes(kind))
     const isUnready = Boolean(coordinator.report?.condition?.reasons.length)
     if (isShort || isMoving || delays || isUnready) return impaired.map(({ text }) => text)
   }

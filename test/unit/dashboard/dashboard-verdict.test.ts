@@ -97,7 +97,10 @@ test('it has no good news for clients while their requests fail, or would', (t) 
   /** n2 is away, n0 is well, and n1 has this condition. */
   const meaning = (condition: object | undefined) => {
     const [cluster, ring] = seen([true, true, false], 3)
-    const reports = [{}, condition].map((own) => own && { condition: { reasons: [], storage, ...own } })
+    const misses = cluster.members.slice(2)
+    const reports = [{}, condition].map(
+      (own) => own && { misses, condition: { reasons: [], storage, ...own } },
+    )
     const members = cluster.members.map((member, index) => ({ ...member, report: reports[index] }))
     return verdictOf(cluster, ring, [], { asked: 'n0', members } as unknown as Survey).meaning
   }

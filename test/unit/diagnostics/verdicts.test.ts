@@ -7,6 +7,7 @@ import { judge } from '../../verdicts/judge.js'
 const FOUND = [
   ['a fast clock beside a slightly slow disk', 20072, /^clock-drift .* 5; pause .*; slow-disk .* 50$/],
   ['a member that is up, but cannot be asked', 51461, /^partition-bridge .*; damaged-frames/],
+  ['a full disk that only another member reaches', 53534, /^partition-bridge .*; full-disk/],
 ] as const
 
 for (const [what, seed, faults] of FOUND)
