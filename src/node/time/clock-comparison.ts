@@ -6,7 +6,6 @@ import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
 import { WIRE_OF_CLUSTER_TIME } from '../../wire/versions.js'
-import type { PoorLinks } from '../health/poor-links.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
@@ -21,7 +20,7 @@ export interface ClockComparisonDeps {
   readonly clock: ClusterClock
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly peers: Pick<Peers, 'ids' | 'isUp'>
-  readonly poorLinks: Pick<PoorLinks, 'roundTrip'>
+  readonly poorLinks: { roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void }
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
   wireWith(peer: string): number
