@@ -44,6 +44,12 @@ function usOf(path: string, threads: readonly string[]): number {
   return line === undefined ? 0 : Math.max(TICK_US * ticksOfStat(line), exactNs / 1_000)
 }
 
+/** For short windows in which no thread ends. Once one has ended, `cpuTime` counts in steps of 10 ms. */
+export function liveThreadsUs(pids: readonly number[]): number {
+  if (process.platform !== 'linux') return Number.NaN
+  return pids.flatMap(threadsOf).reduce((sum, thread) => sum + schedstatOf(thread).runNs / 1_000, 0)
+}
+
 /** The part of `cpuTime` that a JVM's compiler threads have used. V8 compiles on the threads of its collector. */
 export function compilerUs(pids: readonly number[]): number {
   return pids

@@ -11,7 +11,7 @@ import { freePorts } from '../../test/cluster/free-ports.js'
 import * as option from '../harness/options.js'
 import { figure, printTable, quantiles, ratio } from '../harness/report.js'
 import { freshDirectory, launch, options } from '../harness/run.js'
-import { cpuTime } from '../measure/cpu.js'
+import { liveThreadsUs } from '../measure/cpu.js'
 import { inTurns, median, ratioOfMedians } from '../measure/statistics.js'
 import { type Metrics, metricsOf } from '../overload/metrics.js'
 import { untilOpen } from '../peers/programs.js'
@@ -73,7 +73,7 @@ class Site {
 
   async window(path: Path) {
     const views = Math.round(given.rate * given.seconds)
-    const cpuMs = (pids: readonly number[]) => cpuTime(pids).totalUs / 1_000 / views
+    const cpuMs = (pids: readonly number[]) => liveThreadsUs(pids) / 1_000 / views
     const [servers, app] = [cpuMs(this.#served.pids), cpuMs(appPids)]
     const latencies: number[] = []
     while (latencies.length < views) {
