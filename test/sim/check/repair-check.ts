@@ -136,10 +136,11 @@ export class RepairCheck {
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
     const mayWarn = (world.config.mixed && losesData(world.config)) || world.hasLostJoin
     // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
-    // With two owners it is removed if the other lacks the key, and may have been a write with `w=one`.
+    // Nor can it tell whether a row that it removes or leaves behind, since no other owner has it, was acknowledged.
     const { counts } = this.#deps.counters
     const mayLackRow =
       counts.has('log row-given-up') ||
+      counts.has('log rows-left-behind') ||
       (world.copies.mayHaveLostWrite() && counts.has('log storage-row-unreadable'))
     for (const { name, byDisks, byDamage } of this.#reports())
       if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none' && !mayLackRow))
