@@ -14,7 +14,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
-import { IS_FULL, thinkTime } from '../full-run.js'
+import { thinkTime } from '../full-run.js'
 import { Certificates, type Pair } from '../model/certificates.js'
 import type { Told } from './client-child.js'
 import { TestCluster } from './cluster.js'
@@ -151,8 +151,6 @@ test('from clear to TLS, node by node, while clients go on', async (t) => {
       const { address, tls } = members.find(({ name }) => name === setup.name)!
       t.is(`${tls ? 'https' : 'http'}://${address}`, url)
     }
-    // The first backup already meets members with and without TLS.
-    if (!IS_FULL && node !== nodes[0]) continue
     const status = await rotunda([
       'backup',
       made.path(`backup-${node.setup.name}`),
