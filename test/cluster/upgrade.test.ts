@@ -52,6 +52,7 @@ const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_LIV
 const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
+const WITH_LEAVES = RELEASES.find(({ version }) => version === '0.7.0')!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -235,6 +236,36 @@ async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: strin
     })
   return keys
 }
+
+testWith(WITH_LEAVES, 'gets and pages that carry Merkle leaves are answered', async (t) => {
+  const cluster = await TestCluster.prepare(t, { flags: ['--cache-bytes', '0'] })
+  const mixed = new MixedCluster(t, cluster, WITH_LEAVES)
+  mixed.nodes[2] = as(mixed.nodes[2]!)
+  await mixed.start()
+  const urlAt = (index: number, query = '') => kv(mixed.nodes[index]!.url, 'orders@grouped', 'ann/1', query)
+  const write = async (body: string) => (await http('PUT', urlAt(2, '?replace=true'), { body })).status
+  await until('groups are in use', async () => (await write('0')) === 204)
+  const get = async (index: number) => [String((await http('GET', urlAt(index))).body)]
+  const list = async (index: number) => {
+    const path = '/v1/kv/orders@grouped?prefix=ann/&values=true'
+    const { entries } = await mixed.nodes[index]!.json<{ entries: { versions: { value: string }[] }[] }>(path)
+    return entries.flatMap(({ versions }) => versions.map(({ value }) => atob(value)))
+  }
+  let round = 0
+  for (const read of [get, list]) {
+    // n1 asks n2 and n3 in turn, and only n2 counts the leaves that it gets.
+    const confirmed = () => mixed.nodes[1]!.metric('reads_confirmed_total')
+    const before = await confirmed()
+    await until('n1 has sent leaves', async () => {
+      t.is(await write(String(++round)), 204)
+      for (const index of [0, 0, 0, 1, 2]) t.deepEqual(await read(index), [String(round)])
+      await thinkTime()
+      return (await confirmed()) > before + 5
+    })
+  }
+  t.is(await mixed.nodes[2]!.metric('frames_malformed_total'), 0)
+  t.deepEqual(mixed.faults, [])
+})
 
 for (const release of MIXED)
   testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {
