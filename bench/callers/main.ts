@@ -1,5 +1,5 @@
 /** A light caller beside each of five faulty ones: its reads, and whether the operator is told who does it. */
-import type { ActivityJson } from '../../src/common/activity-json.js'
+import type { ActivityJson } from '../../src/common/status/activity-json.js'
 import * as option from '../harness/options.js'
 import { figure, printRow, printTable } from '../harness/report.js'
 import { fail, options, withCleanup } from '../harness/run.js'

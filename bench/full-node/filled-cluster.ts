@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { RingJson } from '../../src/common/cluster-json.js'
+import type { RingJson } from '../../src/common/status/cluster-json.js'
 import type { Cluster } from '../harness/cluster.js'
 import { type Filling, fillBelow } from './fill.js'
 

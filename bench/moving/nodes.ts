@@ -1,6 +1,6 @@
 /** Questions to running nodes, and waiting for their answers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, RingJson } from '../../src/common/cluster-json.js'
+import type { ClusterJson, RingJson } from '../../src/common/status/cluster-json.js'
 import type { Cluster } from '../harness/cluster.js'
 
 const ANSWER_MS = 30_000

@@ -1,8 +1,8 @@
 /** The composition root: wires a node to the real ports and to the client server. No other file knows all of them. */
 import { statSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { coreAddress } from '../common/core-address.js'
 import { limits } from '../common/limits.js'
+import { coreAddress } from '../common/network/core-address.js'
 import { VERSION } from '../common/version.js'
 import { exposure, type NodeConfig } from '../config/node-config.js'
 import { hostPortText } from '../config/parsers.js'

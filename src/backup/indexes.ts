@@ -1,6 +1,6 @@
 /** Reads the definitions of indexes for a backup, and creates those that a cluster lacks. Entries are never copied. */
 
-import type { IndexDefinitionJson } from '../common/cluster-json.js'
+import type { IndexDefinitionJson } from '../common/status/cluster-json.js'
 import { Fault, UsageError } from '../config/errors.js'
 import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_INDEXES } from '../wire/versions.js'
 import type { Members } from './members.js'

@@ -1,6 +1,6 @@
 /** What backup and restore need of a running cluster. The command implements it over HTTP (cli/remote/http-members.ts). */
 
-import type { ClusterJson, LastBackupJson, MemberJson } from '../common/cluster-json.js'
+import type { ClusterJson, LastBackupJson, MemberJson } from '../common/status/cluster-json.js'
 
 export type Member = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 

@@ -1,5 +1,5 @@
 /** The Platform for browsers, workers and other runtimes with a global `WebSocket`. */
-import { encoder } from '../common/msgpack.js'
+import { encoder } from '../common/encoding/msgpack.js'
 import { concatBytes } from './codecs.js'
 import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 

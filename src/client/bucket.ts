@@ -1,6 +1,6 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
-import { decoder } from '../common/msgpack.js'
-import { isPromise } from '../common/realms.js'
+import { decoder } from '../common/encoding/msgpack.js'
+import { isPromise } from '../common/values/realms.js'
 import type { Caller, CallOptions } from './client.js'
 import { CODECS } from './codecs.js'
 import type { Deadline } from './deadline.js'

@@ -10,8 +10,8 @@ import {
   MsgpackWriter,
   PORTABLE_TEXTS,
   type Texts,
-} from '../common/msgpack.js'
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/realms.js'
+} from '../common/encoding/msgpack.js'
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/values/realms.js'
 
 /** An error thrown by a codec becomes the cause of a CodecError. */
 export interface Codec<Value = unknown> {

@@ -1,6 +1,6 @@
 /** Timeouts and abort signals. A Deadline covers a whole call: queueing, all attempts, and the application's callbacks. */
 
-import { isPromise } from '../common/realms.js'
+import { isPromise } from '../common/values/realms.js'
 import { RotundaError } from './errors.js'
 import { checkOption } from './options/arguments.js'
 import type { CapturedContext, Platform, Timer } from './platform.js'

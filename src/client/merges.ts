@@ -3,7 +3,7 @@
  * any order and however often they merge. (`newest` achieves this by comparing time, then value.)
  */
 
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/realms.js'
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/values/realms.js'
 import { jsonText } from './codecs.js'
 import type { Version } from './errors.js'
 

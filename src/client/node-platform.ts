@@ -1,7 +1,7 @@
 /** The Platform for Node.js. A pending call keeps the process alive; sockets and background timers do not. */
 
-import { coreIn, coreProtocol } from '../common/core-address.js'
-import { isSlowName, probeName, sharedLookup } from '../common/name-lookup.js'
+import { coreIn, coreProtocol } from '../common/network/core-address.js'
+import { isSlowName, probeName, sharedLookup } from '../common/network/name-lookup.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { bound } from './async-context.js'
 import { badArgument, checkOption } from './options/arguments.js'

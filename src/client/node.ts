@@ -1,6 +1,6 @@
 /** `rotunda/client` in Node. */
 
-import { wasSlowLookup } from '../common/name-lookup.js'
+import { wasSlowLookup } from '../common/network/name-lookup.js'
 import type { Client, ClientOptions } from './client.js'
 import { type ClientTls, nodePlatform, nodePlatformWith } from './node-platform.js'
 import { normalUrl, openOn, untilConnected } from './open.js'

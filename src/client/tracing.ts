@@ -1,5 +1,5 @@
 /** Traces the program's calls, each in its caller's context. A call is traced once, whichever requests it makes or shares. */
-import { isBytes } from '../common/realms.js'
+import { isBytes } from '../common/values/realms.js'
 import type { Platform, TracedCall } from './platform.js'
 
 /** Runs `work` as one traced call. */

@@ -1,5 +1,5 @@
 /** Sizes, durations and times as people type them. Every flag of these kinds is read here; parsers.ts adds its bounds. */
-import { parseTime } from '../common/iso-time.js'
+import { parseTime } from '../common/encoding/iso-time.js'
 
 const AMOUNT = String.raw`\d{1,15}(?:\.\d{1,6})?`
 const SIZE = new RegExp(`^(${AMOUNT}) ?(?:([kmgtp])(i?))?b?$`, 'i')

@@ -1,6 +1,6 @@
 /** Who uses the cluster: the tables of `rotunda top`. */
 
-import type { ActivityJson } from '../common/activity-json.js'
+import type { ActivityJson } from '../common/status/activity-json.js'
 import { type ActivityTable, activityNotes, activityTables } from '../diagnostics/load/activity.js'
 import { ApiError, ask } from './api.js'
 import { type Child, columnHead, html } from './dom.js'

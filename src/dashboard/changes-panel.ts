@@ -3,8 +3,8 @@
  * once confirmed. Progress is shown by rebalance-panel.ts.
  */
 
-import type { ClusterJson, PlanJson, ShareJson } from '../common/cluster-json.js'
-import { zoneCopiesText } from '../common/zone-copies.js'
+import type { ClusterJson, PlanJson, ShareJson } from '../common/status/cluster-json.js'
+import { zoneCopiesText } from '../common/status/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'

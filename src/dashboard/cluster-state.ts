@@ -1,6 +1,6 @@
 /** What the page knows of the cluster, put together from the events that its node pushes. */
 
-import type { ClusterEventJson, ClusterJson, RingJson } from '../common/cluster-json.js'
+import type { ClusterEventJson, ClusterJson, RingJson } from '../common/status/cluster-json.js'
 import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/jobs/rebalance.js'

@@ -6,7 +6,7 @@
  * it hears of a newer one. A stream begins with the complete state, so nobody misses anything by that. When the stream
  * ends or falls silent, each window opens its own again.
  */
-import type { ClusterEventJson } from '../common/cluster-json.js'
+import type { ClusterEventJson } from '../common/status/cluster-json.js'
 import { ApiError, askEvents, NoAnswerError, token } from './api.js'
 import type { ClusterState } from './cluster-state.js'
 

@@ -2,7 +2,7 @@
  * Moves the dashboard to another reachable member when its node is down. Nodes do not allow cross-origin reads, so the
  * browser has to navigate there. It can still check beforehand that the member answers.
  */
-import type { MemberJson } from '../common/cluster-json.js'
+import type { MemberJson } from '../common/status/cluster-json.js'
 import { urlOf } from '../diagnostics/members.js'
 import { token } from './api.js'
 import type { Snapshot } from './cluster-state.js'

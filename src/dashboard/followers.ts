@@ -6,7 +6,7 @@
  * the cost depends neither on the size of the bucket nor on the rate of writes.
  */
 import { RotundaError } from '../client/errors.js'
-import type { IndexJson } from '../common/cluster-json.js'
+import type { IndexJson } from '../common/status/cluster-json.js'
 import { type Explained, lettered } from '../diagnostics/storage/replicas.js'
 import {
   type Bucket,

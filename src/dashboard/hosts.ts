@@ -1,7 +1,7 @@
 /** The API lists a multi-core member once for each process. This groups the processes and their partitions by host. */
 
-import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
+import type { ClusterJson, MemberJson, RingJson } from '../common/status/cluster-json.js'
 import { refillOf } from '../diagnostics/jobs/refill.js'
 import { isUp, processesByHost } from '../diagnostics/members.js'
 

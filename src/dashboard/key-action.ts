@@ -2,7 +2,7 @@
  * An edit, merge or deletion that waits for the user. It belongs to the state of the key that the user saw when it
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
  */
-import { isJson, withoutSpaces } from '../common/json-scan.js'
+import { isJson, withoutSpaces } from '../common/encoding/json-scan.js'
 import { timeText } from '../diagnostics/storage/replicas.js'
 import { button, type Child, html } from './dom.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'

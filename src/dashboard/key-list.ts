@@ -1,6 +1,6 @@
 /** A page of a bucket's keys in the key browser, and the form that narrows it to a range or a query. */
 
-import type { IndexJson } from '../common/cluster-json.js'
+import type { IndexJson } from '../common/status/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { fieldLabel, indexStateText } from '../diagnostics/storage/indexes.js'
 import { button, html } from './dom.js'

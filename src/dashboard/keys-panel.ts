@@ -1,5 +1,5 @@
 /** The key browser. It shows a key's siblings and the replicas that hold them as they change, and lets the user resolve them. */
-import type { ClusterJson } from '../common/cluster-json.js'
+import type { ClusterJson } from '../common/status/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import {
   answerText,

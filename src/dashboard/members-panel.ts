@@ -1,6 +1,6 @@
 /** The table of members: this node's view of them, and each member's own report. */
 
-import type { MemberJson } from '../common/cluster-json.js'
+import type { MemberJson } from '../common/status/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import { refillText } from '../diagnostics/jobs/refill.js'
 import { copiesByZone, currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'

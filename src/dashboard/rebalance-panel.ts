@@ -3,7 +3,7 @@
  * it.
  */
 
-import type { ClusterJson } from '../common/cluster-json.js'
+import type { ClusterJson } from '../common/status/cluster-json.js'
 import { barText, blockingDisks, shareMoved } from '../diagnostics/jobs/rebalance.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'

@@ -4,7 +4,7 @@
  * selected one is highlighted.
  */
 
-import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
+import type { ClusterJson, MemberJson, RingJson } from '../common/status/cluster-json.js'
 import { count } from '../diagnostics/amounts.js'
 import { isAway, isUp } from '../diagnostics/members.js'
 import { type Child, html, show, svg } from './dom.js'

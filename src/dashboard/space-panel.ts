@@ -1,6 +1,6 @@
 /** What takes the space: a bar for each bucket, member and index. */
 
-import type { UsageJson } from '../common/cluster-json.js'
+import type { UsageJson } from '../common/status/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { bucketLabel, indexLabel, sizeText, usageNotes } from '../diagnostics/load/usage.js'
 import { ask } from './api.js'

@@ -1,5 +1,5 @@
 /** Computes a member's request rates and latency percentiles from two readings of its counters. */
-import type { KeyRequestsJson } from '../common/cluster-json.js'
+import type { KeyRequestsJson } from '../common/status/cluster-json.js'
 
 /** A member's counters at one time. */
 export interface Reading extends KeyRequestsJson {

@@ -1,7 +1,7 @@
 /** Words the dashboard's headline: the cluster's health, and its effect on clients. */
 
-import type { ClusterJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
+import type { ClusterJson, RingJson } from '../common/status/cluster-json.js'
 import { count } from '../diagnostics/amounts.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { blockingDisks } from '../diagnostics/jobs/rebalance.js'

@@ -1,6 +1,6 @@
 /** Formats sizes, durations and counts. */
 
-export { bytesText } from '../common/bytes-text.js'
+export { bytesText } from '../common/encoding/bytes-text.js'
 
 export function duration(seconds: number): string {
   const whole = Math.max(1, Math.round(seconds))

@@ -1,4 +1,4 @@
-import type { ConditionJson } from '../common/cluster-json.js'
+import type { ConditionJson } from '../common/status/cluster-json.js'
 import { isUp, joinNames, processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 

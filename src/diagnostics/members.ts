@@ -3,9 +3,9 @@
  * all of them by n1.
  */
 
-import type { MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
-import { zoneCopies, zoneCopiesText } from '../common/zone-copies.js'
+import type { MemberJson, RingJson } from '../common/status/cluster-json.js'
+import { zoneCopies, zoneCopiesText } from '../common/status/zone-copies.js'
 
 /** The member is the node whose view this is, or answers it. */
 export function isUp({ liveness }: Pick<MemberJson, 'liveness'>): boolean {

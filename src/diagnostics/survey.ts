@@ -10,7 +10,7 @@ import type {
   RefusedNode,
   StallJson,
   ViewJson,
-} from '../common/cluster-json.js'
+} from '../common/status/cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 import { currentMembers, isAway } from './members.js'
 

@@ -2,7 +2,7 @@
 import type { Transport } from '../client/client.js'
 import { RotundaError } from '../client/errors.js'
 import type { Fields, Lost, Reply, Stream, Target } from '../client/transport/target.js'
-import { isBytes } from '../common/realms.js'
+import { isBytes } from '../common/values/realms.js'
 import type { Api } from '../server/api.js'
 
 /** Bytes are copied in both directions, because the sender may reuse its buffer. */

@@ -5,7 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
-import { asBuffer } from '../common/bytes.js'
+import { asBuffer } from '../common/encoding/bytes.js'
 
 /** Why a file is of no use, to follow its name in a sentence: "does not exist". */
 export class TextFileError extends Error {

@@ -4,7 +4,7 @@
  */
 
 import { loadKernel } from '#native'
-import { MAX_VARINT_BYTES } from '../common/varint.js'
+import { MAX_VARINT_BYTES } from '../common/encoding/varint.js'
 
 /** The core fills any Uint8Array where the generated types say Buffer. */
 type Widened<T> = T extends Buffer ? Uint8Array : T

@@ -3,7 +3,7 @@
  * This file decodes clocks, objects and attributes, and wraps the core's merging, expiry and digests
  * (crates/kernel/src: clock, object, digest.rs).
  */
-import { encodeVarint, writeVarint } from '../common/varint.js'
+import { encodeVarint, writeVarint } from '../common/encoding/varint.js'
 import { binding, KernelError, outcome, Reader, wholeNumber } from './binding.js'
 
 /** Bytes of an actor: 8 of an incarnation, 6 that count up within it. */

@@ -4,7 +4,7 @@
  *
  * crates/kernel/src/placement/changes.rs describes the packed form of the changes.
  */
-import { encodeVarint } from '../common/varint.js'
+import { encodeVarint } from '../common/encoding/varint.js'
 import { binding, KernelError, Reader, wholeNumber } from './binding.js'
 
 /** Names a change. */

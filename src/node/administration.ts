@@ -3,7 +3,8 @@
  * requests.ts, failures are values and `done` is called once.
  */
 
-import type { ActivityJson, ActivitySummary } from '../common/activity-json.js'
+import type { Failure } from '../common/errors.js'
+import type { ActivityJson, ActivitySummary } from '../common/status/activity-json.js'
 import type {
   HotSpotJson,
   IndexJson,
@@ -11,8 +12,7 @@ import type {
   Pace,
   PlanJson,
   UsageJson,
-} from '../common/cluster-json.js'
-import type { Failure } from '../common/errors.js'
+} from '../common/status/cluster-json.js'
 import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { BackupNews } from '../protocol/backups/last-backup.js'

@@ -8,7 +8,7 @@ import type {
   HotSpotJson,
   MemberJson,
   MoveJson,
-} from '../common/cluster-json.js'
+} from '../common/status/cluster-json.js'
 import type { RefillEstimate } from '../wire/standing.js'
 import type { SupportedVersions } from '../wire/versions.js'
 

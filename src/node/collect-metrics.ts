@@ -1,7 +1,7 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
 
-import { JOBS, PACES } from '../common/cluster-json.js'
 import { limits } from '../common/limits.js'
+import { JOBS, PACES } from '../common/status/cluster-json.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
 import { lastBackupOf } from '../protocol/backups/last-backup.js'

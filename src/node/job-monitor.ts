@@ -3,10 +3,10 @@
  * room, and keeps what they tell, so that any node can show a stall and check a change. Nothing is saved or passed on.
  */
 
-import type { StallJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { limits } from '../common/limits.js'
-import { stallCauses } from '../common/stall-causes.js'
+import type { StallJson } from '../common/status/cluster-json.js'
+import { stallCauses } from '../common/status/stall-causes.js'
 import type { Log } from '../ports/log.js'
 import type { Membership } from '../protocol/membership/membership.js'
 import { type ClusterState, factsOf } from '../protocol/membership/state.js'

@@ -1,9 +1,9 @@
 /** A node's entry points for the server. It also starts, joins and stops, as its life cycle (protocol/life-cycle.ts) decides. */
 
-import type { RequestKind, ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode } from '../common/errors.js'
 import { groupOfKey, isGroupedBucket } from '../common/groups.js'
 import { limits } from '../common/limits.js'
+import type { RequestKind, ShortageJson } from '../common/status/cluster-json.js'
 import { keyHash, splitRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'

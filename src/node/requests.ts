@@ -4,9 +4,9 @@
  * never exceptions. `done` is called exactly once, possibly before the call returns.
  */
 
-import type { RequestKind, ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
-import type { LockClaim, LockValue } from '../common/lock-value.js'
+import type { RequestKind, ShortageJson } from '../common/status/cluster-json.js'
+import type { LockClaim, LockValue } from '../common/values/lock-value.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
 import type { IndexQuery } from '../protocol/indexes/query.js'

@@ -1,8 +1,8 @@
 /** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
-import type { GroupsJson } from '../common/cluster-json.js'
 import { isGroupedBucket } from '../common/groups.js'
 import { limits } from '../common/limits.js'
+import type { GroupsJson } from '../common/status/cluster-json.js'
 import { bucketNameJson } from '../protocol/atomic/key-space.js'
 import { lastBackupOf } from '../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'

@@ -1,5 +1,5 @@
 /** Messages between nodes: ordered, checked and bounded, on connections that may break at any time. */
-import type { Hello } from '../common/hello.js'
+import type { Hello } from '../common/network/hello.js'
 
 export type { Hello }
 

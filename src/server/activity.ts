@@ -5,11 +5,12 @@
  * Time is cut into periods. The first requests of a period are all counted. After them small requests are sampled, so
  * that most cost only a few comparisons. Large ones are always counted.
  */
-import type { ActivitySummary, CallerJson } from '../common/activity-json.js'
-import { asBuffer, isUtf8 } from '../common/bytes.js'
-import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/cluster-json.js'
+
+import { asBuffer, isUtf8 } from '../common/encoding/bytes.js'
 import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
+import type { ActivitySummary, CallerJson } from '../common/status/activity-json.js'
+import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/status/cluster-json.js'
 import { ActivityTally, dominantIn } from '../node/activity/tally.js'
 import type { ActivitySource, ThreadLoad } from '../node/administration.js'
 import type { Clock } from '../ports/clock.js'

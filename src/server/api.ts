@@ -1,8 +1,8 @@
 /** The entry point of the server: puts HTTP, WebSocket and TLS together, listens, and closes. */
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
-import { takeConnection } from '../common/accept-connection.js'
 import { RotundaError } from '../common/errors.js'
+import { takeConnection } from '../common/network/accept-connection.js'
 import { OWNER } from './access.js'
 import { familiesOf } from './http/routes/metrics.js'
 import { closeServer, newServer, registerRoutes } from './http/server.js'

@@ -3,7 +3,7 @@
  * encode its result. What lies between is here.
  */
 
-import { asBuffer } from '../common/bytes.js'
+import { asBuffer } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'

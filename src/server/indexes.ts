@@ -1,5 +1,5 @@
 /** The parameters of indexes and queries, for HTTP and WebSocket alike. */
-import { latin1 } from '../common/bytes.js'
+import { latin1 } from '../common/encoding/bytes.js'
 import { groupOfKey } from '../common/groups.js'
 import { limits } from '../common/limits.js'
 import type { ListRequest } from '../node/requests.js'

@@ -1,8 +1,14 @@
 /** Locks, for HTTP and WebSocket alike: the handlers of their operations. */
-import { keptCopy } from '../common/bytes.js'
+import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import { DEFAULT_LEASE_MS, isGrantedTo, isLease, type LockValue, lockIn } from '../common/lock-value.js'
+import {
+  DEFAULT_LEASE_MS,
+  isGrantedTo,
+  isLease,
+  type LockValue,
+  lockIn,
+} from '../common/values/lock-value.js'
 import type { LockName } from '../node/requests.js'
 import type { AtomicOperation, AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'

@@ -11,8 +11,8 @@
  * but not where values are to be kept or spared: there a document is put, and an atomic write has a condition.
  */
 
+import { STRING_OR_NUMBER } from '../common/encoding/json-scan.js'
 import { type Failure, RotundaError } from '../common/errors.js'
-import { STRING_OR_NUMBER } from '../common/json-scan.js'
 import { limits } from '../common/limits.js'
 import { nextTurn } from '../common/real-timers.js'
 import {

@@ -1,5 +1,5 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
-import { keptCopy } from '../common/bytes.js'
+import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import type { Watch, WatchEvent } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'

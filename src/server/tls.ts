@@ -8,7 +8,7 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { createServer, type SecureContextOptions, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { readFirstBytes } from '../common/accept-connection.js'
+import { readFirstBytes } from '../common/network/accept-connection.js'
 import { clearTimeout, setTimeout } from '../common/real-timers.js'
 import { clientCertificateOf } from './access.js'
 import { CertifiedConnections } from './certified-connections.js'

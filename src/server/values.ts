@@ -1,7 +1,7 @@
 /** Reading and writing values, for HTTP and WebSocket alike: contexts, the write request, versions and expiry. */
 
+import { LAST_TIME_MS, parseTime } from '../common/encoding/iso-time.js'
 import { RotundaError } from '../common/errors.js'
-import { LAST_TIME_MS, parseTime } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
 import {
   type Attributes,

@@ -1,7 +1,7 @@
 /** Messages for atomic keys (types 130 to 135 and 140, wire version 12), and their codecs. */
-import { LAST_TIME_MS } from '../common/iso-time.js'
+import { LAST_TIME_MS } from '../common/encoding/iso-time.js'
 import { limits } from '../common/limits.js'
-import { isLease, type LockClaim, type LockStep } from '../common/lock-value.js'
+import { isLease, type LockClaim, type LockStep } from '../common/values/lock-value.js'
 import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from './atomic-operation.js'
 import {
   asFlag,

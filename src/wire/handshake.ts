@@ -15,8 +15,8 @@
  * Each message opens with 'R' 'H', the handshake's version and its own type. Integers little endian.
  */
 
-import type { GcMark, Hello, HelloMarks, PeerView } from '../common/hello.js'
 import { limits } from '../common/limits.js'
+import type { GcMark, Hello, HelloMarks, PeerView } from '../common/network/hello.js'
 import type { Channel } from '../ports/network.js'
 import { ByteReader, ByteWriter, readChoice, WireError } from './bytes.js'
 import { choice, record, u53 } from './layout.js'

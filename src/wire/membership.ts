@@ -1,6 +1,6 @@
 /** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
 
-import type { Progress } from '../common/hello.js'
+import type { Progress } from '../common/network/hello.js'
 import { type Digest64, WireError, writeSentence } from './bytes.js'
 import {
   bytes,

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import test from 'ava'
-import type { ClusterJson } from '../../src/common/cluster-json.js'
+import type { ClusterJson } from '../../src/common/status/cluster-json.js'
 import { TestCluster } from './cluster.js'
 import { untilRebalanced } from './load.js'
 import { rotunda } from './run.js'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import test from 'ava'
 import { connect } from '../../src/client/node.js'
-import type { ActivityJson } from '../../src/common/activity-json.js'
+import type { ActivityJson } from '../../src/common/status/activity-json.js'
 import { TestCluster } from './cluster.js'
 import { untilRebalanced } from './load.js'
 import { rotunda } from './run.js'

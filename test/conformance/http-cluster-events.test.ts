@@ -1,7 +1,7 @@
 /** `GET /v1/cluster` as a stream of events: what it sends, what it costs, and when it ends. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
-import type { ClusterEventJson } from '../../src/common/cluster-json.js'
+import type { ClusterEventJson } from '../../src/common/status/cluster-json.js'
 import { TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import { until } from '../cluster/until.js'

@@ -2,7 +2,7 @@
 import { connect } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../src/common/limits.js'
-import { MAX_QUEUED } from '../../src/common/lock-value.js'
+import { MAX_QUEUED } from '../../src/common/values/lock-value.js'
 import { until } from '../cluster/until.js'
 import { TestServer } from '../model/test-server.js'
 import { connected, urlOf } from './client-world.js'

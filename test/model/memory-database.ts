@@ -4,9 +4,9 @@
  */
 
 import { randomBytes as bytes } from 'node:crypto'
-import type { ShortageJson } from '../../src/common/cluster-json.js'
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
+import type { ShortageJson } from '../../src/common/status/cluster-json.js'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import {
   applyWrite,

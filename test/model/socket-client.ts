@@ -1,6 +1,6 @@
 /** A client of rotunda.v1 that sends exactly what a test tells it, in either subprotocol. */
 import { WebSocket } from 'ws'
-import { MsgpackReader, MsgpackWriter } from '../../src/common/msgpack.js'
+import { MsgpackReader, MsgpackWriter } from '../../src/common/encoding/msgpack.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: tests look into messages of any form
 export type Said = Record<string, any>

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import fc from 'fast-check'
 import { type Column, toColumns, toTable } from '../../src/cli/commands/import-export/table-sink.js'
-import { isJson } from '../../src/common/json-scan.js'
+import { isJson } from '../../src/common/encoding/json-scan.js'
 import { read } from '../unit/cli/read-records.js'
 
 const RUNS = { numRuns: 200, seed: 1 }

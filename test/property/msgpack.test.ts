@@ -1,7 +1,12 @@
 /** MessagePack: what is written comes back, in the bytes that others write too, and reading is total. */
 import test from 'ava'
 import fc from 'fast-check'
-import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../src/common/msgpack.js'
+import {
+  MsgpackError,
+  MsgpackReader,
+  MsgpackWriter,
+  PORTABLE_TEXTS,
+} from '../../src/common/encoding/msgpack.js'
 import { NODE_TEXTS } from '../../src/server/websocket/formats.js'
 import { cases } from '../full-run.js'
 

@@ -1,6 +1,6 @@
 /** The requests for the keys of a bucket with indexes. Each write goes into the states of its checker. */
 
-import { latin1 } from '../../src/common/bytes.js'
+import { latin1 } from '../../src/common/encoding/bytes.js'
 import { writtenOf } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
 import { encodeAttributes, makeRowKey } from '../../src/kernel/index.js'

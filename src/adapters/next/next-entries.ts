@@ -7,7 +7,7 @@
 import type { Bucket } from '../../client/bucket.js'
 import { CODECS, concatBytes } from '../../client/codecs.js'
 import { limits } from '../../common/limits.js'
-import { isBytes, isMap } from '../../common/realms.js'
+import { isBytes, isMap } from '../../common/values/realms.js'
 import { anyKey } from '../keys.js'
 import { Turns } from '../turns.js'
 import type { Line } from './next-line.js'

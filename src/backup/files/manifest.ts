@@ -6,7 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { IndexDefinitionJson, LossJson } from '../../common/cluster-json.js'
+import type { IndexDefinitionJson, LossJson } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import { writeDurably } from '../../io/durable-file.js'
 import { isFile } from '../../io/files.js'

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { makeRowKey, splitRowKey } from '../../kernel/index.js'
 import { atomicBucketName, isAtomicBucket } from '../../protocol/atomic/key-space.js'

@@ -3,8 +3,8 @@
  * (merge-target.ts) loses nothing newer. With --overwrite or --into the rows become new writes (overwrite-target.ts).
  */
 
-import type { IndexDefinitionJson } from '../../common/cluster-json.js'
 import { forEachConcurrently } from '../../common/concurrency.js'
+import type { IndexDefinitionJson } from '../../common/status/cluster-json.js'
 import type { Settings } from '../../config/settings.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'

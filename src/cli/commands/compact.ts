@@ -1,7 +1,7 @@
 /** `rotunda compact`: has members rewrite their databases, and follows them. */
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { MemberUsageJson } from '../../common/cluster-json.js'
+import type { MemberUsageJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { compactionNotes, sizeText } from '../../diagnostics/load/usage.js'

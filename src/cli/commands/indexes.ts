@@ -1,9 +1,9 @@
 /** `rotunda index create`, `list` and `drop`. A query is `rotunda list --index`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
-import type { IndexDefinitionJson, IndexJson } from '../../common/cluster-json.js'
 import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
 import { lacksParameter } from '../../common/older-answers.js'
+import type { IndexDefinitionJson, IndexJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { bucketLabel, indexLabel } from '../../diagnostics/load/usage.js'

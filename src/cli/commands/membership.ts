@@ -1,11 +1,11 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { bytesText } from '../../common/bytes-text.js'
-import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
+import { bytesText } from '../../common/encoding/bytes-text.js'
 import { NO_CANCEL } from '../../common/needs-upgrade.js'
 import { reasonOf } from '../../common/older-answers.js'
+import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'

@@ -1,8 +1,8 @@
 /** `rotunda ok-to-stop`: asks whether the cluster can do without some members now. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RingJson, StopVerdictJson } from '../../common/cluster-json.js'
 import { RotundaError } from '../../common/errors.js'
 import { isPlainNotFound, lacksParameter, reasonOf } from '../../common/older-answers.js'
+import type { RingJson, StopVerdictJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames, urlOf } from '../../diagnostics/members.js'

@@ -1,5 +1,5 @@
 /** `rotunda pace`: shows how fast data may move, or sets it for all members. */
-import type { PaceSetJson } from '../../common/cluster-json.js'
+import type { PaceSetJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { PACE_MEANINGS, paceRow, pacesOf, paceText } from '../../diagnostics/jobs/pace.js'

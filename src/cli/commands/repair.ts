@@ -1,7 +1,8 @@
 /** `rotunda repair`: lets each process of a member give up the rows that it cannot read. */
-import type { ClusterJson } from '../../common/cluster-json.js'
+
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import type { ClusterJson } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'

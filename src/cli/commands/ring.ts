@@ -1,5 +1,5 @@
-import type { PlanJson, RingJson, ShareJson } from '../../common/cluster-json.js'
-import { zoneCopiesText } from '../../common/zone-copies.js'
+import type { PlanJson, RingJson, ShareJson } from '../../common/status/cluster-json.js'
+import { zoneCopiesText } from '../../common/status/zone-copies.js'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-json.js'
 import { isCoreName } from '../../common/core-names.js'
+import type { ClusterJson, MemberJson, RingJson } from '../../common/status/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks, placement } from '../../diagnostics/cluster/configuration.js'

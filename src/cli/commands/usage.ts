@@ -1,5 +1,5 @@
 /** `rotunda usage`: the size of each bucket and index, and of each member's database. */
-import type { UsageJson } from '../../common/cluster-json.js'
+import type { UsageJson } from '../../common/status/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
 import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/load/usage.js'
 import { askAboutSpace } from '../remote/newer-routes.js'

@@ -1,5 +1,5 @@
 /** What belongs to a bucket but not to its keys: properties, indexes and tokens. A copy names what it does not carry. */
-import type { IndexDefinitionJson } from '../../common/cluster-json.js'
+import type { IndexDefinitionJson } from '../../common/status/cluster-json.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { indexLabel } from '../../diagnostics/load/usage.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'

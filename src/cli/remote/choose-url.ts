@@ -1,7 +1,7 @@
 /** Chooses the node that a command asks, if --url names several. */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { wasSlowLookup } from '../../common/name-lookup.js'
+import { wasSlowLookup } from '../../common/network/name-lookup.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { ask } from './http.js'
 

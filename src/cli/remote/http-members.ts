@@ -5,7 +5,7 @@ import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
-import type { ClusterJson, LastBackupJson, RingJson } from '../../common/cluster-json.js'
+import type { ClusterJson, LastBackupJson, RingJson } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import {
   WIRE_OF_ATOMIC_KEYS,

@@ -6,7 +6,7 @@
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { sharedLookup, wasSlowLookup } from '../../common/name-lookup.js'
+import { sharedLookup, wasSlowLookup } from '../../common/network/name-lookup.js'
 import { type AnsweredError, isPlainNotFound, reasonOf, wroteNothing } from '../../common/older-answers.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'

@@ -9,9 +9,9 @@
 
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
-import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
-import { coreIn } from '../../common/core-address.js'
+import { coreIn } from '../../common/network/core-address.js'
 import { lacksParameter } from '../../common/older-answers.js'
+import type { ClusterJson, MemberJson } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'

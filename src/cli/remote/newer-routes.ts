@@ -1,6 +1,7 @@
 /** Requests for routes that earlier releases lack. They throw Fault. */
-import type { ActivityJson } from '../../common/activity-json.js'
+
 import { reasonOf } from '../../common/older-answers.js'
+import type { ActivityJson } from '../../common/status/activity-json.js'
 import { Fault } from '../../config/errors.js'
 import { ask, errorBody, type HttpRequest, type HttpResponse, json } from './http.js'
 import { view } from './member-routes.js'

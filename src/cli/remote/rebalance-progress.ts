@@ -1,5 +1,5 @@
 /** Waits for a rebalance and shows its progress: a bar on a terminal, otherwise lines. */
-import type { ClusterJson, MoveJson } from '../../common/cluster-json.js'
+import type { ClusterJson, MoveJson } from '../../common/status/cluster-json.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,

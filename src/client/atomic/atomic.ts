@@ -1,5 +1,5 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
-import { lockIn } from '../../common/lock-value.js'
+import { lockIn } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
 import { CODECS } from '../codecs.js'

@@ -1,5 +1,6 @@
 /** The requests for a lock where the node is of 0.2.0: the client takes each step itself, by a conditional write. */
 import { backoffMs } from '../../common/backoff.js'
+import { encoder } from '../../common/encoding/msgpack.js'
 import {
   afterStep,
   isGrantedTo,
@@ -7,8 +8,7 @@ import {
   type LockStep,
   lockIn,
   lockText,
-} from '../../common/lock-value.js'
-import { encoder } from '../../common/msgpack.js'
+} from '../../common/values/lock-value.js'
 import { ttlField } from '../bucket.js'
 import type { Deadline } from '../deadline.js'
 import { type AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'

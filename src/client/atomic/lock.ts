@@ -2,12 +2,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * A lock as its caller has it: the request that waits for it, then the renewals of its lease. The node decides each
- * step (src/common/lock-value.ts), unless it is of 0.2.0 (lock-by-writes.ts).
+ * step (src/common/values/lock-value.ts), unless it is of 0.2.0 (lock-by-writes.ts).
  *
  * A lease is counted from before its request was sent, so it ends here before it ends on the nodes.
  */
-import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/lock-value.js'
-import { encoder } from '../../common/msgpack.js'
+
+import { encoder } from '../../common/encoding/msgpack.js'
+import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField } from '../bucket.js'
 import type { CallOptions } from '../client.js'
 import { type Deadline, onAbort } from '../deadline.js'

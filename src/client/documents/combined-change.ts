@@ -13,7 +13,7 @@
  * A combination that the node refuses does no harm, since the queue then sends its parts. But it must never succeed
  * where one of its parts would have been refused.
  */
-import { isRemoval } from '../../common/removals.js'
+import { isRemoval } from '../../common/values/removals.js'
 import { jsonText } from '../codecs.js'
 import { canonicalText } from '../merges.js'
 import { isObject, OPERATORS, type Operator } from './document-change.js'

@@ -1,8 +1,8 @@
 /** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
 
-import { arrayEdit } from '../../common/array-edit.js'
-import { STRING_OR_NUMBER } from '../../common/json-scan.js'
-import { decoder } from '../../common/msgpack.js'
+import { STRING_OR_NUMBER } from '../../common/encoding/json-scan.js'
+import { decoder } from '../../common/encoding/msgpack.js'
+import { arrayEdit } from '../../common/values/array-edit.js'
 import { jsonText } from '../codecs.js'
 import { CodecError } from '../errors.js'
 import { canonicalText } from '../merges.js'

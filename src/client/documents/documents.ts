@@ -1,9 +1,9 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
 
-import { md5Hex } from '../../common/md5.js'
-import { decoder, encoder } from '../../common/msgpack.js'
+import { md5Hex } from '../../common/encoding/md5.js'
+import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
-import { isRemoval } from '../../common/removals.js'
+import { isRemoval } from '../../common/values/removals.js'
 import {
   type BucketOptions,
   type OfClient,

@@ -6,7 +6,7 @@
  *
  * Changes are parsed JSON here. Each function returns a Refusal where the change would do something else than it says.
  */
-import { keepsValue } from '../../common/same-value.js'
+import { keepsValue } from '../../common/values/same-value.js'
 import { issuePath, issueText, jsonText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice } from '../schemas/converted-reads.js'
 import { mapGaps } from '../schemas/gaps.js'

@@ -4,8 +4,8 @@
  *
  * So the client first reads a few values of the field. It then asks in their form, or refuses the query.
  */
-import { decoder } from '../../common/msgpack.js'
-import { isDate } from '../../common/realms.js'
+import { decoder } from '../../common/encoding/msgpack.js'
+import { isDate } from '../../common/values/realms.js'
 import type { Caller } from '../client.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'

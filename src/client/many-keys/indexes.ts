@@ -1,7 +1,7 @@
 /** An index of a bucket: its creation, and queries, which are listings. */
 
-import type { IndexJson } from '../../common/cluster-json.js'
-import { isDate } from '../../common/realms.js'
+import type { IndexJson } from '../../common/status/cluster-json.js'
+import { isDate } from '../../common/values/realms.js'
 import type { ReadOptions } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
 import type { Deadline } from '../deadline.js'

@@ -1,6 +1,6 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
-import { encoder } from '../../common/msgpack.js'
+import { encoder } from '../../common/encoding/msgpack.js'
 import { NO_RANGES } from '../../common/needs-upgrade.js'
 import { lacksRanges } from '../../common/older-answers.js'
 import type { Caller, CallOptions } from '../client.js'

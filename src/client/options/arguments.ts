@@ -1,5 +1,5 @@
 /** Argument checks. They run before a call takes any resource. */
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 import { RotundaError } from '../errors.js'
 import type { Fields } from '../transport/target.js'
 import { FOREIGN_TO_WRITES, type ForeignOption } from './foreign-options.js'

@@ -20,7 +20,7 @@
  * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
  */
 import { backoffMs } from '../../common/backoff.js'
-import { isPromise } from '../../common/realms.js'
+import { isPromise } from '../../common/values/realms.js'
 import { boundInTurns, boundOnce } from '../async-context.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'

@@ -6,8 +6,8 @@
  *     returned   { name: 'porch', interval: 5000, unit: 'C' }
  *     written    { name: 'porch', interval: 5,    site: 'Bonn' }
  */
-import { STRING_OR_NUMBER } from '../../common/json-scan.js'
-import { decoder, encoder } from '../../common/msgpack.js'
+import { STRING_OR_NUMBER } from '../../common/encoding/json-scan.js'
+import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { jsonText } from '../codecs.js'
 import { sourcesOf, type View } from './elements.js'
 import { counterparts, fieldOf, isFields, isSame, mapFields } from './trees.js'

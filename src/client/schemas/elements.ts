@@ -6,7 +6,7 @@
  * So while the function runs, such an object has a symbol that leads to its stored form. `{ ...element }` copies the
  * symbol, as it would copy the hidden fields themselves.
  */
-import { keepsValue } from '../../common/same-value.js'
+import { keepsValue } from '../../common/values/same-value.js'
 import { counterparts, fieldOf, fingerprint, identifierOf, isFields, isSame, origins } from './trees.js'
 
 const STORED = Symbol('rotunda')

@@ -3,8 +3,8 @@
  * Programs hold its output, and Standard Schema has no way back. So a few likely inputs are read back on trial, and
  * the first that gives the wanted value is written.
  */
-import { isBytes, isDate, isMap, isSet } from '../../common/realms.js'
-import { keepsValue } from '../../common/same-value.js'
+import { isBytes, isDate, isMap, isSet } from '../../common/values/realms.js'
+import { keepsValue } from '../../common/values/same-value.js'
 import { type Codec, issueText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice, type EarlierRead } from './converted-reads.js'
 import { type Deviation, mapDeviations, withEdits } from './edits.js'

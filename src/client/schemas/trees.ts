@@ -1,5 +1,5 @@
 /** Values as trees: plain objects and arrays are the branches, and everything else is a leaf. */
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../common/realms.js'
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../common/values/realms.js'
 
 export type Fields = Record<string, unknown>
 

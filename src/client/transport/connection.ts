@@ -2,7 +2,7 @@
  * One multiplexed WebSocket to a node, with its liveness probes and latency. The requests of one event loop turn share
  * a frame.
  */
-import { MsgpackReader, MsgpackWriter } from '../../common/msgpack.js'
+import { MsgpackReader, MsgpackWriter } from '../../common/encoding/msgpack.js'
 import { concatBytes } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import type { Platform, PlatformSocket, Timer } from '../platform.js'

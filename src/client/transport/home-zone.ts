@@ -6,8 +6,8 @@
  * `local` may also be a property of a bucket, which a client does not know. So the calls of one key begin in one zone.
  */
 
-import { md5Top32 } from '../../common/md5.js'
-import { encoder } from '../../common/msgpack.js'
+import { md5Top32 } from '../../common/encoding/md5.js'
+import { encoder } from '../../common/encoding/msgpack.js'
 import type { Fields } from './target.js'
 
 export interface Placed {

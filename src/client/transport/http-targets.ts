@@ -3,9 +3,9 @@
  * workers and edge functions.
  */
 
+import { md5Top32 } from '../../common/encoding/md5.js'
+import { encoder } from '../../common/encoding/msgpack.js'
 import type { ErrorCode } from '../../common/errors.js'
-import { md5Top32 } from '../../common/md5.js'
-import { encoder } from '../../common/msgpack.js'
 import { isPlainNotFound } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 import { concatBytes } from '../codecs.js'

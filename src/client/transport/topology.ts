@@ -1,8 +1,8 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
 import { ATOMIC_PREFIX } from '../../common/atomic-prefix.js'
+import { md5Top32 } from '../../common/encoding/md5.js'
+import { encoder } from '../../common/encoding/msgpack.js'
 import { groupOfKey, groupOfRange, isGroupedBucket } from '../../common/groups.js'
-import { md5Top32 } from '../../common/md5.js'
-import { encoder } from '../../common/msgpack.js'
 
 export interface Member {
   readonly id: string

@@ -5,7 +5,7 @@
  * at `ready` the keys that were not shown again. A state that is shown twice changes nothing, so a value stays the same
  * object until it is written.
  */
-import { isPromise } from '../../common/realms.js'
+import { isPromise } from '../../common/values/realms.js'
 import { bound } from '../async-context.js'
 import type { CallOptions } from '../client.js'
 import { answerTimer } from '../deadline.js'

@@ -1,7 +1,7 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
-import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../../common/cluster-json.js'
 import { hostName, isCoreName } from '../../common/core-names.js'
+import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../../common/status/cluster-json.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { PROBES_ONLY_REMEDY } from '../load/requests.js'

@@ -1,5 +1,5 @@
 /** Finds members that keep starting. */
-import type { RestartsJson } from '../../common/cluster-json.js'
+import type { RestartsJson } from '../../common/status/cluster-json.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { processesByHost } from '../members.js'

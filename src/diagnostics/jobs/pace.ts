@@ -1,5 +1,5 @@
 /** Says how fast data may move, and why. */
-import type { Pace, PaceInEffectJson, PaceJson } from '../../common/cluster-json.js'
+import type { Pace, PaceInEffectJson, PaceJson } from '../../common/status/cluster-json.js'
 import { WIRE_OF_REGISTER } from '../../wire/versions.js'
 import { bytesText } from '../amounts.js'
 import { isUp, processesByHost } from '../members.js'

@@ -1,5 +1,5 @@
 /** Measures the progress of a rebalance, and formats it for `rotunda status` and progress bars. */
-import type { MoveJson } from '../../common/cluster-json.js'
+import type { MoveJson } from '../../common/status/cluster-json.js'
 import { bytesText, count, duration } from '../amounts.js'
 import { diskTrouble } from '../load/resources.js'
 import { processesByHost } from '../members.js'

@@ -1,5 +1,5 @@
 /** Formats the progress of a member's refill, for `rotunda status`, the doctor and the dashboard. */
-import type { MemberJson, RefillJson } from '../../common/cluster-json.js'
+import type { MemberJson, RefillJson } from '../../common/status/cluster-json.js'
 import { bytesText, duration } from '../amounts.js'
 
 /** The refill of a member, from those of its processes. Undefined if none is refilled, or one does not tell. */

@@ -1,8 +1,8 @@
 /** Describes the jobs that stand still, for `rotunda status`, the doctor and the dashboard. */
 
-import type { StallJson } from '../../common/cluster-json.js'
 import { hostName, isCoreName } from '../../common/core-names.js'
-import { stallCauses } from '../../common/stall-causes.js'
+import type { StallJson } from '../../common/status/cluster-json.js'
+import { stallCauses } from '../../common/status/stall-causes.js'
 import { missingMembers } from '../cluster/reachability.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

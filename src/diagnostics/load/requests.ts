@@ -1,6 +1,7 @@
 /** Checks of what requests get, which probes do not show: failures at clients, and members that do not answer peers. */
-import type { ClientsJson } from '../../common/cluster-json.js'
+
 import { hostName } from '../../common/core-names.js'
+import type { ClientsJson } from '../../common/status/cluster-json.js'
 import { count, duration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
 import { joinNames, processesByHost } from '../members.js'

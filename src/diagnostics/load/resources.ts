@@ -1,8 +1,8 @@
 /** Checks of each host: open files, network exposure, memory, CPU, disk and certificates. */
 
-import type { ConditionJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import type { ConditionJson } from '../../common/status/cluster-json.js'
 import { bytesText, duration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
 import { refillOf, refillText } from '../jobs/refill.js'

@@ -5,7 +5,7 @@ import type {
   IndexDefinitionJson,
   MemberUsageJson,
   UsageJson,
-} from '../../common/cluster-json.js'
+} from '../../common/status/cluster-json.js'
 import { bytesText } from '../amounts.js'
 import { joinNames } from '../members.js'
 import { fieldLabel } from '../storage/indexes.js'

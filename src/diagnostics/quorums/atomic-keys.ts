@@ -1,6 +1,7 @@
 /** Checks that atomic keys have a majority of owners that vote. */
-import type { AtomicBlocker, AtomicKeysJson } from '../../common/cluster-json.js'
+
 import { hostName } from '../../common/core-names.js'
+import type { AtomicBlocker, AtomicKeysJson } from '../../common/status/cluster-json.js'
 import type { Check, Finding } from '../finding.js'
 import { joinNames } from '../members.js'
 import { share } from '../storage/losses.js'

@@ -2,8 +2,9 @@
  * Tells which buckets could not be served by some of the members. A majority of owners is not enough for a bucket that
  * asks for more, or for certain zones. The rules are those of src/protocol/coordinator/quorum.ts.
  */
-import type { MemberJson } from '../../common/cluster-json.js'
+
 import { hostName } from '../../common/core-names.js'
+import type { MemberJson } from '../../common/status/cluster-json.js'
 import { count } from '../amounts.js'
 
 /**

@@ -4,9 +4,10 @@
  *
  * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
  */
-import type { ClusterJson, MemberJson, StopVerdictJson } from '../../common/cluster-json.js'
+
 import { hostName } from '../../common/core-names.js'
 import { RotundaError } from '../../common/errors.js'
+import type { ClusterJson, MemberJson, StopVerdictJson } from '../../common/status/cluster-json.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from '../survey.js'

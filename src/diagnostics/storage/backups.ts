@@ -1,5 +1,5 @@
 /** Notices that backups have stopped, in a cluster that has had one, was restored from one, or has a job for them. */
-import type { LastBackupJson } from '../../common/cluster-json.js'
+import type { LastBackupJson } from '../../common/status/cluster-json.js'
 import { duration } from '../amounts.js'
 import type { Check } from '../finding.js'
 import type { Survey } from '../survey.js'

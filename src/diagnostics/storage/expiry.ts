@@ -1,6 +1,7 @@
 /** The check of expired values that stay on the disks, and of the keys that they leave while a member is away. */
-import type { ConditionJson, ExpiryJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
+import type { ConditionJson, ExpiryJson } from '../../common/status/cluster-json.js'
 import { bytesText, count, duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { joinNames, processesByHost, withReason } from '../members.js'

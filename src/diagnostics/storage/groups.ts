@@ -1,6 +1,7 @@
 /** Groups that are too large, and buckets that are not grouped despite their names. */
-import type { BucketNameJson } from '../../common/cluster-json.js'
+
 import { GROUPED_SUFFIX } from '../../common/groups.js'
+import type { BucketNameJson } from '../../common/status/cluster-json.js'
 import { bytesText, count } from '../amounts.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

@@ -4,7 +4,7 @@ import type {
   IndexFieldJson,
   IndexJson,
   UnbuiltIndexJson,
-} from '../../common/cluster-json.js'
+} from '../../common/status/cluster-json.js'
 import { duration } from '../amounts.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

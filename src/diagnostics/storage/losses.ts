@@ -5,7 +5,7 @@ import type {
   LossJson,
   MajorityLossJson,
   PartitionShareJson,
-} from '../../common/cluster-json.js'
+} from '../../common/status/cluster-json.js'
 import { count } from '../amounts.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

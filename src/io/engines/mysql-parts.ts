@@ -7,7 +7,7 @@
  *     the pointer, 1       …
  */
 import { createHash } from 'node:crypto'
-import { asBuffer, latin1 } from '../../common/bytes.js'
+import { asBuffer, latin1 } from '../../common/encoding/bytes.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import type { MysqlSession } from './mysql-session.js'
 

@@ -7,7 +7,7 @@
  * commit.
  */
 
-import { asBuffer, latin1 } from '../../common/bytes.js'
+import { asBuffer, latin1 } from '../../common/encoding/bytes.js'
 import { performance, setImmediate } from '../../common/real-timers.js'
 import type { Space } from '../../ports/disk.js'
 import {

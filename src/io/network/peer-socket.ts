@@ -1,9 +1,9 @@
 import { connect, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import { coreOf } from '../../common/core-address.js'
 import { limits } from '../../common/limits.js'
-import { sharedLookup } from '../../common/name-lookup.js'
+import { coreOf } from '../../common/network/core-address.js'
+import { sharedLookup } from '../../common/network/name-lookup.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
 import { bindingOf, dialEncrypted } from './tls.js'
 

@@ -7,7 +7,7 @@
 import { generateKeyPairSync, sign } from 'node:crypto'
 import type { LookupFunction, Socket } from 'node:net'
 import { createSecureContext, connect as dial, type SecureContext, TLSSocket } from 'node:tls'
-import { coreProtocol } from '../../common/core-address.js'
+import { coreProtocol } from '../../common/network/core-address.js'
 
 const VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const
 /** The cheapest one first: both ends are ours. */

@@ -1,6 +1,6 @@
 /** Asks every process of the cluster what its clients do, and adds it up. */
-import type { ActivitySummary } from '../../common/activity-json.js'
-import type { HotSpotJson } from '../../common/cluster-json.js'
+import type { ActivitySummary } from '../../common/status/activity-json.js'
+import type { HotSpotJson } from '../../common/status/cluster-json.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { WIRE_OF_ACTIVITY } from '../../wire/versions.js'

@@ -10,14 +10,15 @@
  * A cut takes the same amount from k + 1 rows, so no row ever loses more than 1/(k + 1) of the total. Merely keeping
  * the largest would not do: a caller that comes late would be dropped each time before it has caught up.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   CALLER_FIGURES,
   type CallerFigure,
   type CallerJson,
   type HotKeyJson,
   KEY_FIGURES,
-} from '../../common/activity-json.js'
-import { limits } from '../../common/limits.js'
+} from '../../common/status/activity-json.js'
 
 type Figures = Partial<Record<CallerFigure, number>>
 

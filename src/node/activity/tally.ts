@@ -1,13 +1,14 @@
 /** What clients have done in some period at some processes. Tallies add up, over time and over the cluster alike. */
+
+import { limits } from '../../common/limits.js'
 import {
   type ActivitySummary,
   CALLER_FIGURES,
   type CallerJson,
   type HotKeyJson,
   type SlowRequestJson,
-} from '../../common/activity-json.js'
-import type { HotSpotJson } from '../../common/cluster-json.js'
-import { limits } from '../../common/limits.js'
+} from '../../common/status/activity-json.js'
+import type { HotSpotJson } from '../../common/status/cluster-json.js'
 import { byLoad, heavyCallers, heavyKeys, loadOf } from './heavy-hitters.js'
 
 export class ActivityTally {

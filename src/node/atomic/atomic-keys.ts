@@ -4,7 +4,7 @@
  * forward the rest.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'

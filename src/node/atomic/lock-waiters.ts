@@ -1,11 +1,11 @@
 /**
- * The requests that wait for locks at this node. A lock's key has the order of all waiters (src/common/lock-value.ts).
+ * The requests that wait for locks at this node. A lock's key has the order of all waiters (src/common/values/lock-value.ts).
  * This class takes the steps for its own: it joins the queue, takes an offer, and leaves when a wait ends.
  *
  * It learns a lock's state from the results of those steps, and from one watch of the key that all waiters share.
  * What it has learnt only suggests the next step, which a round decides. So an outdated state only costs a step.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import {
   isGrantedTo,
@@ -14,7 +14,7 @@ import {
   lockIn,
   MAX_QUEUED,
   placesIn,
-} from '../../common/lock-value.js'
+} from '../../common/values/lock-value.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'

@@ -11,7 +11,7 @@
  * that it uses such keys.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { decodeObject, joinObjects, liveCount, splitRowKey } from '../../kernel/index.js'

@@ -1,5 +1,5 @@
 /** Finds the buckets with a grouped name of which this node has rows or hints. */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { splitRowKey } from '../../kernel/index.js'

@@ -3,10 +3,10 @@
  * bytes the hash trees count anyway. A range beyond a limit is read until one group has filled a part of that limit,
  * which gives the name. The size is that of the range, so it includes the few other keys with the same 16 bits.
  */
-import { compareShort } from '../../common/bytes.js'
-import type { LargeGroupJson } from '../../common/cluster-json.js'
+import { compareShort } from '../../common/encoding/bytes.js'
 import { groupOfKey } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
+import type { LargeGroupJson } from '../../common/status/cluster-json.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { startOfRange, type Trees } from '../../protocol/anti-entropy/trees.js'
 import { bucketNameJson } from '../../protocol/atomic/key-space.js'

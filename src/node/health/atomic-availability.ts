@@ -2,7 +2,7 @@
  * Tells the doctor and the metrics which atomic keys this node cannot serve, and why. The membership state has all
  * reasons but one: a member with durability `os` never votes, and says so once on each connection.
  */
-import type { AtomicBlocker, AtomicKeysJson } from '../../common/cluster-json.js'
+import type { AtomicBlocker, AtomicKeysJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import { unservedPartitions } from '../../protocol/atomic/availability.js'
 import { floorOf, usesAtomicKeys } from '../../protocol/atomic/floor.js'

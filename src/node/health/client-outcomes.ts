@@ -1,7 +1,8 @@
 /** What this node's clients get: their requests for keys, counted by kind and by cause of failure. */
-import type { ClientsJson, FloodJson, RequestKind, ShortageJson } from '../../common/cluster-json.js'
+
 import type { ErrorCode } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import type { ClientsJson, FloodJson, RequestKind, ShortageJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Service } from '../service.js'
 

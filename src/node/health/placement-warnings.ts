@@ -1,6 +1,7 @@
 /** Warns of surprises of placement: flags that a restart ignores, a zone too small for its share, and fewer members than N. */
-import type { PlacementWarning } from '../../common/cluster-json.js'
+
 import { isCoreName } from '../../common/core-names.js'
+import type { PlacementWarning } from '../../common/status/cluster-json.js'
 import type { Log } from '../../ports/log.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, weightAndZone } from '../../protocol/membership/state.js'

@@ -1,5 +1,5 @@
 /** Finds links over which calls fail or time out, although their peers count as up. */
-import type { PoorLinkJson } from '../../common/cluster-json.js'
+import type { PoorLinkJson } from '../../common/status/cluster-json.js'
 import type { Hello } from '../../ports/network.js'
 import type { PeerUnavailable, Service } from '../service.js'
 

@@ -1,6 +1,6 @@
 /** Tells whether this process reaches enough members for a quorum. A member counts once, however many processes it has. */
 
-import type { WithoutMajorityJson } from '../../common/cluster-json.js'
+import type { WithoutMajorityJson } from '../../common/status/cluster-json.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'

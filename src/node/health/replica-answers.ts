@@ -2,8 +2,9 @@
  * Finds members that answer probes but not requests. Probes are small and have a socket of their own, so they pass a
  * link that drops large packets. Quorums hide such a member from clients until a second one fails.
  */
-import type { UnansweredJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
+import type { UnansweredJson } from '../../common/status/cluster-json.js'
 import type { Hello } from '../../ports/network.js'
 import type { Peers } from '../peers/peers.js'
 import type { PeerUnavailable, Service } from '../service.js'

@@ -5,8 +5,9 @@
  * stop was not clean. So they are known while the member is down, and if it has lost its disk. The node's own restarts
  * are in a record on its disk, because a single node has no witness.
  */
-import type { RestartsJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
+import type { RestartsJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Membership } from '../../protocol/membership/membership.js'

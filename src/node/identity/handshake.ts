@@ -1,5 +1,5 @@
 /** Answers a peer's hello: gathers the facts, decides by protocol/identity/handshake-cases.ts, then performs the actions. */
-import type { Hello } from '../../common/hello.js'
+import type { Hello } from '../../common/network/hello.js'
 import { decideHandshake, type HandshakeDecision } from '../../protocol/identity/handshake-cases.js'
 import type { IdentityService } from './identity-service.js'
 import type { RollbackCheck } from './rollback-check.js'

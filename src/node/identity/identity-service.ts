@@ -2,11 +2,12 @@
  * Runs the identity rules (protocol/identity/identity.ts) on a node. It supplies their part of a handshake, looks for
  * removed members that still serve, and words the conflicts for the operator.
  */
-import type { RefusedNode } from '../../common/cluster-json.js'
-import { primaryAddress } from '../../common/core-address.js'
+
 import { hostName, isCoreName } from '../../common/core-names.js'
-import type { ClusterSummary, Hello } from '../../common/hello.js'
 import { limits } from '../../common/limits.js'
+import { primaryAddress } from '../../common/network/core-address.js'
+import type { ClusterSummary, Hello } from '../../common/network/hello.js'
+import type { RefusedNode } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { NamedPeer, Network } from '../../ports/network.js'

@@ -2,7 +2,7 @@
  * Keeps this directory's GC mark and what the other members have told of their progress, on the disk, and tells them
  * its own. protocol/identity/rollback.ts explains why.
  */
-import type { GcMark, Progress } from '../../common/hello.js'
+import type { GcMark, Progress } from '../../common/network/hello.js'
 import {
   decodeProgressRecord,
   encodeProgressRecord,

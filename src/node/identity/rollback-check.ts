@@ -2,7 +2,7 @@
  * Compares progress in each handshake (protocol/identity/rollback.ts). It advises peers that are old copies, and acts if
  * this node's own directory has gone back. Who gets a link is decided in protocol/identity/handshake-cases.ts.
  */
-import type { Hello, HelloMarks } from '../../common/hello.js'
+import type { Hello, HelloMarks } from '../../common/network/hello.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { HandshakeAction, RollbackFacts } from '../../protocol/identity/handshake-cases.js'

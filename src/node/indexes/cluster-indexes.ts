@@ -1,7 +1,8 @@
 /** Creates and drops indexes, and asks all processes how far they have built them. */
-import type { IndexBuildJson, IndexJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
 import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
+import type { IndexBuildJson, IndexJson } from '../../common/status/cluster-json.js'
 import { keyHash } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import {

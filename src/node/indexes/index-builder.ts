@@ -2,7 +2,7 @@
  * Keeps this process's builds (replica/index-builds.ts) in line with the definitions. It builds new indexes and sweeps
  * old entries, one step at a time and in turns, with the share of time that the pace gives to moving data.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'

@@ -1,5 +1,5 @@
 /** One step of a build, and one of a sweep. index-builder.ts decides when they run. */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { filedTerms } from '../../protocol/indexes/extract.js'

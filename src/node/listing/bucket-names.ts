@@ -3,7 +3,7 @@
  * key of every bucket. Where the owners agree that the very first is live, the bucket needs no listing to prove it.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { agreedState } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'

@@ -1,6 +1,6 @@
 /** A member's side of listings, including this node's own: its next keys of a range, and the names of its buckets. */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { DIGEST_BYTES, liveCount, makeRowKeys, objectDigest, versionDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'

@@ -6,8 +6,9 @@
  * They are kept outside the membership state, whose format earlier builds must still read. There is at most one for
  * each removed member, and a limited number for disks.
  */
-import type { LossJson, UnsyncedLossJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
+import type { LossJson, UnsyncedLossJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { usesAtomicKeys } from '../../protocol/atomic/floor.js'

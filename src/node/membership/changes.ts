@@ -11,9 +11,9 @@
  * removed together or not at all.
  */
 
-import type { LossForecastJson, PlacementWarning } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import { NO_CANCEL } from '../../common/needs-upgrade.js'
+import type { LossForecastJson, PlacementWarning } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { type AgreedRemovals, majorityLossText, otherRemovalText } from '../../protocol/atomic/removals.js'

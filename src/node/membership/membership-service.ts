@@ -3,9 +3,9 @@
  * all members.
  */
 
-import type { RefusedNode } from '../../common/cluster-json.js'
 import { hostName, isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import type { RefusedNode } from '../../common/status/cluster-json.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'

@@ -3,7 +3,7 @@
  * Liveness is this node's own opinion and is never gossiped.
  */
 
-import type { Absence } from '../../common/cluster-json.js'
+import type { Absence } from '../../common/status/cluster-json.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'

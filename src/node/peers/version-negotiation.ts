@@ -1,7 +1,7 @@
 /** Tracks the wire and storage versions in use, and the nodes refused for their version or cluster. */
 
-import type { RefusedNode } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
+import type { RefusedNode } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'

@@ -6,7 +6,7 @@
  * is close, because hashing spreads keys evenly, unless a few keys hold most of the bytes.
  */
 
-import { zoneCopies } from '../../common/zone-copies.js'
+import { zoneCopies } from '../../common/status/zone-copies.js'
 import { type Act, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { areJoining, partitionsLosingMajority } from '../../protocol/atomic/removals.js'

@@ -7,7 +7,7 @@
  * kept for clients. On a large disk it is at most eight times the floor.
  */
 
-import { bytesText } from '../../common/bytes-text.js'
+import { bytesText } from '../../common/encoding/bytes-text.js'
 import { limits } from '../../common/limits.js'
 import type { Space } from '../../ports/disk.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'

@@ -3,7 +3,7 @@
  * that it has nothing of. It also recovers single rows that are unreadable or were written over unreadable
  * ones. Where other owners have lost rows too, it reports what that may have cost.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { TreeRefill } from '../../protocol/anti-entropy/refill.js'

@@ -8,7 +8,7 @@
  * *Suspects* go before it and faster: listings are slow until the tables of an earlier run are verified, and writes
  * pile up until the cause of a failing compaction is found.
  */
-import type { TablesJson } from '../../common/cluster-json.js'
+import type { TablesJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { ScrubStep, ScrubTarget, TableHealth } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'

@@ -3,7 +3,7 @@
  * other start the rows are counted again while commits go on, in the way that trees are built (trees.ts).
  */
 
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 import { type ScannedPage, type ScanRequest, TreeScan } from '../../protocol/anti-entropy/trees.js'
 import { BucketTally } from '../../protocol/replica/bucket-tally.js'
 import { ByteWriter } from '../../wire/bytes.js'

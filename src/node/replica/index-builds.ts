@@ -6,7 +6,7 @@
  * an unknown id are swept. So nothing ever has to be repaired in place.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { groupOfKey } from '../../common/groups.js'
 import { rowObject } from '../../kernel/index.js'
 import { definitionOf } from '../../protocol/indexes/definitions.js'

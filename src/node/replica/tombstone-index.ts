@@ -7,7 +7,7 @@
  * Entries that went stale under one of them are removed by the pass after the next start.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { StorageGuard } from '../storage/index.js'
 

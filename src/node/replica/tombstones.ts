@@ -8,9 +8,9 @@
  * those that other nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 import { clockActors, isLiveRow, rowObject, siblingCount, unusedEntries } from '../../kernel/index.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'

@@ -7,7 +7,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'

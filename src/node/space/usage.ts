@@ -3,9 +3,9 @@
  * process for its size, and finds those that can count. In a second, each gives its part of one copy of each bucket.
  */
 
-import type { CompactionJson, IndexUsageJson, MemberUsageJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import type { CompactionJson, IndexUsageJson, MemberUsageJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { definitionJson, definitionOf } from '../../protocol/indexes/definitions.js'

@@ -14,7 +14,7 @@
  *   x [end, u48][row key]             the expiry index: the row's earliest version has expired by then
  */
 
-import { asBuffer } from '../../common/bytes.js'
+import { asBuffer } from '../../common/encoding/bytes.js'
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import type { EntryChanges, Lost, RecordSpace, RowRead, WriteOperation } from './types.js'

@@ -9,7 +9,7 @@
  * that nothing was ever acknowledged, and does not report a total loss.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'

@@ -9,7 +9,7 @@
  *
  * Keys are latin1 strings, which sort like their bytes.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import { isIndexKey } from './format.js'

@@ -8,7 +8,7 @@
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'

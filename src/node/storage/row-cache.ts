@@ -21,7 +21,7 @@
  * Rows too large for segments go to `LargeRows`, which has an eighth of the budget.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import type { RowMemory } from '../../protocol/replica/row-memory.js'
 
 const MIN_SEGMENTS = 32

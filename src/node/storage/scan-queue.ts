@@ -6,7 +6,7 @@
  * as damaged.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { checkRow, makeRowKey, ROW_FLAGS, rowCommit, rowFlags } from '../../kernel/index.js'
 import type { ScanRange, ScanResult, ScanRow } from '../../ports/engine.js'

@@ -1,4 +1,4 @@
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { QueuedWrite } from './commit-queue.js'
 import { bytesOf } from './format.js'

@@ -2,8 +2,9 @@
  * The clock of a node and its server. Its wall time is the cluster's (protocol/time/cluster-time.ts), so no code that
  * reads it depends on this host's clock alone. It notices a jump of that clock when it is read.
  */
-import type { TimeJson } from '../../common/cluster-json.js'
+
 import { limits } from '../../common/limits.js'
+import type { TimeJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { LeaseClock } from '../../protocol/atomic/decide.js'

@@ -2,7 +2,7 @@
  * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The client
  * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
  */
-import { keptCopy } from '../../common/bytes.js'
+import { keptCopy } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 
 /** A state to show. All watchers of the topic get the same one. */

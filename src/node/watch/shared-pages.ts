@@ -5,7 +5,7 @@
  * watcher that has taken all the topic's states since before the read. It leaves out the keys that the topic has shown
  * since, because those watchers have them.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { type Change, sizeOf } from './backlog.js'

@@ -1,5 +1,5 @@
 /** The conditions that a node logs. They come from the facts that it reports to the doctor (docs/monitoring.md). */
-import { ABSENCES, LINK_TROUBLES } from '../../common/cluster-json.js'
+import { ABSENCES, LINK_TROUBLES } from '../../common/status/cluster-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Trouble } from '../health/condition-log.js'
 import { partitionsWithoutMajority } from '../health/quorum-reach.js'

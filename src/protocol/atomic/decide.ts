@@ -2,7 +2,7 @@
  * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
  * linearizable. One decision has at most one write: a put, a delete, all increments, or all steps of a lock.
  */
-import { afterStep, type LockStep, lockIn, lockText } from '../../common/lock-value.js'
+import { afterStep, type LockStep, lockIn, lockText } from '../../common/values/lock-value.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
 import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
 import { ByteWriter } from '../../wire/bytes.js'

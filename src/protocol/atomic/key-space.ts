@@ -4,8 +4,8 @@
  */
 
 import { ATOMIC_PREFIX as PREFIX } from '../../common/atomic-prefix.js'
-import { isUtf8 } from '../../common/bytes.js'
-import type { BucketNameJson } from '../../common/cluster-json.js'
+import { isUtf8 } from '../../common/encoding/bytes.js'
+import type { BucketNameJson } from '../../common/status/cluster-json.js'
 
 const BUCKET_LENGTH_AT = 2
 const BUCKET_AT = 3

@@ -2,8 +2,9 @@
  * The latest writes of an atomic key, oldest first: `[id, 8][version, varint]` for each. They stay encoded, because
  * every write passes them on, and objects for them would take more time than the rest of its decision.
  */
+
+import { varintLength, writeVarint } from '../../common/encoding/varint.js'
 import { limits } from '../../common/limits.js'
-import { varintLength, writeVarint } from '../../common/varint.js'
 import { Reader } from '../../kernel/index.js'
 
 export type Names = Uint8Array

@@ -18,8 +18,9 @@
  * doubt and no second count. This is the scheme of Liskov, Shrira and Wroclawski, "Efficient at-most-once messages
  * based on synchronized clocks" (1991). Only a key that has lost all its receipts takes both marks from the clock.
  */
+
+import { varintLength, writeVarint } from '../../common/encoding/varint.js'
 import { limits } from '../../common/limits.js'
-import { varintLength, writeVarint } from '../../common/varint.js'
 import { KernelError, Reader } from '../../kernel/index.js'
 import { decodeResult, encodeResult, type Ticket } from '../../wire/atomic.js'
 import type { AtomicResult } from '../../wire/atomic-operation.js'

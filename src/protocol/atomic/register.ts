@@ -7,7 +7,7 @@
  * The kernel's merge keeps the highest promise and the newest state. So transfers, anti-entropy, refills and backups
  * carry both without knowing of them.
  */
-import { varintLength, writeVarint } from '../../common/varint.js'
+import { varintLength, writeVarint } from '../../common/encoding/varint.js'
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
 import type { AtomicValue } from '../../wire/atomic-operation.js'
 import { type Names, NO_NAMES, readNames } from './names.js'

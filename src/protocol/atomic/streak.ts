@@ -8,7 +8,7 @@
  * Each accept derives from the state that a majority accepted last. It raises the promise only to its own ballot, so
  * the rows stay settled and a read needs no round. A promise made in advance, as in Multi-Paxos, would spoil that.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Digest64 } from '../../wire/bytes.js'
 import { sameDigest } from '../membership/ring.js'

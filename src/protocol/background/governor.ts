@@ -23,7 +23,7 @@
  * take here, disk included, so the share holds on any hardware. The operator's pace can lift or remove the share.
  */
 
-import type { Pace } from '../../common/cluster-json.js'
+import type { Pace } from '../../common/status/cluster-json.js'
 
 export const TASKS = [
   'handoff',

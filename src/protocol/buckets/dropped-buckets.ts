@@ -17,7 +17,7 @@
  * The horizon is a reserved register, which earlier builds carry without obeying it. It is raised only when all
  * members obey it, and a member can still be downgraded afterwards.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { WIRE_OF_FREED_BUCKETS } from '../../wire/versions.js'
 import { type ClusterState, isAwaited, presentMembers } from '../membership/state.js'

@@ -5,7 +5,7 @@
  * register under a reserved name says which words they stand for. It counts only while both have the same stamp and
  * author, so any later setting by any build ends it.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { digestOf } from '../../kernel/index.js'
 import { atomicBucket } from '../atomic/key-space.js'
 import { isSiteQuorum, type QuorumChoice } from '../coordinator/quorum.js'

@@ -15,7 +15,7 @@
  * once, and its value says whether it is listed, and where. An owner that does not send the position disagrees.
  */
 
-import { compareShort, latin1 } from '../../common/bytes.js'
+import { compareShort, latin1 } from '../../common/encoding/bytes.js'
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { checkObject, liveCount } from '../../kernel/index.js'

@@ -1,8 +1,9 @@
 /** Applies a change to a document: it drops the cells that it replaces, and adds cells with its own dot. */
-import { arrayEdit } from '../../common/array-edit.js'
+
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { onlyRemoves } from '../../common/removals.js'
+import { arrayEdit } from '../../common/values/array-edit.js'
+import { onlyRemoves } from '../../common/values/removals.js'
 import { type Change, fieldName, isObject, type Json, type JsonObject, type Mirror } from './change.js'
 import {
   type ChangeDot,

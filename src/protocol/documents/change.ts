@@ -1,6 +1,7 @@
 /** A change of a document as clients send it, and its check against the limits. */
+
+import { parseTime } from '../../common/encoding/iso-time.js'
 import { RotundaError } from '../../common/errors.js'
-import { parseTime } from '../../common/iso-time.js'
 import { limits } from '../../common/limits.js'
 import { ExactNumber, isFloat, stringifyExact } from './encoding/exact-numbers.js'
 

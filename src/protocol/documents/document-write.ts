@@ -3,10 +3,10 @@
  * whole, recognised as a repeat, found to have nothing to do, or refused, independently of the others.
  */
 
+import { md5Hex } from '../../common/encoding/md5.js'
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { md5Hex } from '../../common/md5.js'
-import { isRemoval } from '../../common/removals.js'
+import { isRemoval } from '../../common/values/removals.js'
 import {
   CODES,
   clockOf,

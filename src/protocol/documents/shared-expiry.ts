@@ -5,7 +5,7 @@
  * A version that has missed a delete is of an earlier life, and extends nothing. If the delete leaves nothing of it, it is
  * dropped: it would show again when the others have expired.
  */
-import { LAST_TIME_MS } from '../../common/iso-time.js'
+import { LAST_TIME_MS } from '../../common/encoding/iso-time.js'
 import {
   decodeObject,
   earliestExpiryMs,

@@ -17,7 +17,7 @@
  *
  * Stage and marks are the stamps of reserved entries among the bucket properties, which earlier builds carry too.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'

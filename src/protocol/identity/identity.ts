@@ -25,8 +25,8 @@
  */
 
 import { isCoreName } from '../../common/core-names.js'
-import type { Hello, PeerView } from '../../common/hello.js'
 import { limits } from '../../common/limits.js'
+import type { Hello, PeerView } from '../../common/network/hello.js'
 import type { Membership } from '../membership/membership.js'
 import { turnoutOf } from '../membership/removal-vote.js'
 import {

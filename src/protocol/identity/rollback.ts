@@ -20,7 +20,7 @@
  * A crash takes back neither number: both are told only once they are durable. With durability `os` a power cut can take
  * back commits, but no mark, which is always synced.
  */
-import type { GcMark, HelloMarks, Progress } from '../../common/hello.js'
+import type { GcMark, HelloMarks, Progress } from '../../common/network/hello.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { PROGRESS } from '../../wire/membership.js'
 import type { Ring } from '../membership/ring.js'

@@ -2,9 +2,9 @@
  * Which indexes exist. A definition is a bucket, a field and whether it is grouped. It has no name that could be redefined.
  * Each is an entry of a gossiped register of their own, so concurrent creations all hold. The last create or drop of one wins.
  */
-import { latin1 } from '../../common/bytes.js'
-import type { IndexDefinitionJson } from '../../common/cluster-json.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
+import type { IndexDefinitionJson } from '../../common/status/cluster-json.js'
 import { bucketNameJson } from '../atomic/key-space.js'
 import { type Entry, RegisterFormat } from '../membership/register.js'
 

@@ -5,7 +5,7 @@
  * rows. A merge can reveal a version that has expired or is not the newest, and a value of a document that has lost to a
  * concurrent one. What is filed depends on no clock and no property of the bucket, so a row always gives the same entries.
  */
-import { asBuffer, isUtf8 } from '../../common/bytes.js'
+import { asBuffer, isUtf8 } from '../../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import {

@@ -1,5 +1,5 @@
 /** A query as a listing (coordinator/list.ts): which positions the members scan, and where a value is listed. */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { shownTerms } from './extract.js'
 import { filedAs, firstMatch, GROUP, isOneTerm, positionsOf, type TermRange } from './terms.js'
 

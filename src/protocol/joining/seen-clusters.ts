@@ -3,8 +3,8 @@
  * a node of another. A node that meets two cannot know which one is meant, so it joins neither.
  */
 
-import type { Hello } from '../../common/hello.js'
 import { limits } from '../../common/limits.js'
+import type { Hello } from '../../common/network/hello.js'
 
 /** A member counts this long after its link is gone. Otherwise a restart would decide which cluster is joined. */
 const REMEMBER_MS = 60_000

@@ -12,7 +12,7 @@
  * A and B are a majority in one of the two ways, whatever each has heard. An asker that reads from the new list knows
  * that it is complete, and counts its members even if they have not heard so yet.
  */
-import { asBuffer } from '../../common/bytes.js'
+import { asBuffer } from '../../common/encoding/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { type QuorumChoice, quorumOf } from '../coordinator/quorum.js'
 import { sameNodes } from './moves.js'

@@ -10,7 +10,7 @@
  * - Buckets beyond the limit share slots, by the hash of their name. A slot goes by the name that has most of its
  *   bytes (Boyer and Moore's majority vote), so a large bucket still shows among a million small ones.
  */
-import { asBuffer } from '../../common/bytes.js'
+import { asBuffer } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { crc32c, rowObject, rowValues, type ValueSummary } from '../../kernel/index.js'
 import type { ByteReader, ByteWriter } from '../../wire/bytes.js'

@@ -3,7 +3,7 @@
  * it. Then it is given an end in the past, which retires it (tokens.ts): it leaves the gossip, and stays on the disks
  * among the latest retired records, where it still beats an old copy of the token. Earlier builds treat it the same way.
  */
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { RETIRED_AFTER_MS, type TokenRecord } from './tokens.js'
 

@@ -8,7 +8,7 @@
  * - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the
  *   disk, because the clock may be wrong.
  */
-import { keptCopy } from '../../common/bytes.js'
+import { keptCopy } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 

@@ -5,16 +5,17 @@
  * of the cluster. It asks up to two more that disagree with this node on who is up, and all when a member comes or
  * goes. A viewer that is behind is skipped, and gets the complete state once it reads again.
  */
+
+import type { Failure } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
 import type {
   ClusterEventJson,
   ClusterJson,
   MemberJson,
   RingJson,
   ViewJson,
-} from '../../common/cluster-json.js'
-import type { Failure } from '../../common/errors.js'
-import { limits } from '../../common/limits.js'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
+} from '../../common/status/cluster-json.js'
 import type { Viewed } from '../../node/administration.js'
 import type { ClusterView } from '../../node/cluster-view.js'
 import type { ServerState } from '../state.js'

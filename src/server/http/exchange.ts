@@ -4,7 +4,7 @@
  */
 
 import type { ServerResponse } from 'node:http'
-import { latin1 } from '../../common/bytes.js'
+import { latin1 } from '../../common/encoding/bytes.js'
 import {
   ERRORS,
   type ErrorCode,

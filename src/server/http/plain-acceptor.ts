@@ -4,7 +4,7 @@
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
-import { readFirstBytes } from '../../common/accept-connection.js'
+import { readFirstBytes } from '../../common/network/accept-connection.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { SocketHandoff } from '../../ports/network.js'
 import type { ServerState } from '../state.js'

@@ -4,7 +4,7 @@
  */
 
 import type { ServerResponse } from 'node:http'
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 
 /** Bytes as they are, or a value that is written as base64. */
 export type BodyPart = Uint8Array | { readonly base64Of: Uint8Array }

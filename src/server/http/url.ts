@@ -4,9 +4,9 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { coreIn } from '../../common/core-address.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { coreIn } from '../../common/network/core-address.js'
 import { QUORUM_WORDS, quorumSyntax, quorumWord } from '../../common/quorum-words.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'

@@ -1,6 +1,6 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
 import { isUtf8 } from 'node:buffer'
-import { asBuffer } from '../../common/bytes.js'
+import { asBuffer } from '../../common/encoding/bytes.js'
 import { type Failure, failedWrite, messageOfRead, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import { decodeObject, type Sibling } from '../../kernel/index.js'

@@ -1,10 +1,10 @@
 /** The two subprotocols: how frames become requests, and answers become frames. */
 
 import { isUtf8 } from 'node:buffer'
-import { asBuffer } from '../../common/bytes.js'
+import { asBuffer } from '../../common/encoding/bytes.js'
+import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/encoding/msgpack.js'
 import { limits } from '../../common/limits.js'
-import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/msgpack.js'
-import { isBytes } from '../../common/realms.js'
+import { isBytes } from '../../common/values/realms.js'
 import { isObject, OPERATORS } from '../../protocol/documents/change.js'
 import { parseExact } from '../../protocol/documents/encoding/exact-numbers.js'
 import type { Answer } from './answers.js'

@@ -3,7 +3,6 @@
  * checks and adds the `id`. Start at `perform`.
  */
 
-import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-json.js'
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import {
@@ -12,7 +11,8 @@ import {
   type OperationEntry,
   type OperationName,
 } from '../../common/operations.js'
-import { isBytes } from '../../common/realms.js'
+import type { ClusterJson, MemberJson, RingJson } from '../../common/status/cluster-json.js'
+import { isBytes } from '../../common/values/realms.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Database } from '../../node/database.js'
 import type { Written } from '../../node/requests.js'

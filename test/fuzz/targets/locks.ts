@@ -1,7 +1,7 @@
 /** The value of a lock's key, which any client can write. */
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/common/limits.js'
-import { afterStep, type LockStep, lockIn, lockText } from '../../../src/common/lock-value.js'
+import { afterStep, type LockStep, lockIn, lockText } from '../../../src/common/values/lock-value.js'
 import type { Target } from '../target.js'
 
 const STEPS: readonly LockStep[] = [

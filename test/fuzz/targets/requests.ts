@@ -1,10 +1,14 @@
 /** Fuzzes the parsers of client requests. */
 import { isDeepStrictEqual } from 'node:util'
-
-import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../src/common/core-address.js'
+import {
+  MsgpackError,
+  MsgpackReader,
+  MsgpackWriter,
+  PORTABLE_TEXTS,
+} from '../../../src/common/encoding/msgpack.js'
 import { RotundaError } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
-import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/common/msgpack.js'
+import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../src/common/network/core-address.js'
 import { allowsOrigin, hostOfAuthority } from '../../../src/server/access.js'
 import { negotiateListFormat } from '../../../src/server/http/accept.js'
 import { matchesIfNoneMatch } from '../../../src/server/http/representation.js'

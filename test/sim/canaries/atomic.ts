@@ -234,7 +234,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
       file: 'unit/common/lock-value',
       title: 'an abandoned attempt frees its own grant, and none that a repeat was told of',
     },
-    patches: [patch('src/common/lock-value.js', 'step.attempt !== holder.attempt', 'false')],
+    patches: [patch('src/common/values/lock-value.js', 'step.attempt !== holder.attempt', 'false')],
   },
   canary(
     'take-leaves-value',

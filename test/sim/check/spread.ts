@@ -6,7 +6,7 @@
  *
  * Hints do not suffice if a node has lost data meanwhile, or an owner that took the write has been replaced.
  */
-import { latin1 } from '../../../src/common/bytes.js'
+import { latin1 } from '../../../src/common/encoding/bytes.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
 import type { Written } from '../../../src/node/requests.js'
 import { fallbackKey } from '../fallback-reader.js'

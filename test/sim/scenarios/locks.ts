@@ -1,6 +1,6 @@
 /** Workers that take turns at one lock through any node. They hang up, lose answers, repeat requests and die. */
 import { limits } from '../../../src/common/limits.js'
-import { isGrantedTo, lockIn } from '../../../src/common/lock-value.js'
+import { isGrantedTo, lockIn } from '../../../src/common/values/lock-value.js'
 import type { Database } from '../../../src/node/database.js'
 import type { AtomicDone, Failure, LockSeen } from '../../../src/node/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { ClusterJson, MemberJson } from '../../../src/common/cluster-json.js'
+import type { ClusterJson, MemberJson } from '../../../src/common/status/cluster-json.js'
 import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
 import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
 import { rotunda } from '../../cluster/run.js'

@@ -2,7 +2,7 @@
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
-import type { MoveJson } from '../../../src/common/cluster-json.js'
+import type { MoveJson } from '../../../src/common/status/cluster-json.js'
 import { barText, TransferMeter } from '../../../src/diagnostics/jobs/rebalance.js'
 import { rotunda } from '../../cluster/run.js'
 

@@ -6,7 +6,7 @@ import { mapDeviations, withEdits, withStoredDigits } from '../../../src/client/
 import { markElements, unmarkElements } from '../../../src/client/schemas/elements.js'
 import { followsEdit, gapPaths, newDefaults, withoutPath } from '../../../src/client/schemas/gaps.js'
 import { snapshotOf } from '../../../src/client/schemas/trees.js'
-import { isRemoval } from '../../../src/common/removals.js'
+import { isRemoval } from '../../../src/common/values/removals.js'
 
 type Element = Record<string, unknown>
 

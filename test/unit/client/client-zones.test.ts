@@ -5,7 +5,7 @@ import type { ClientOptions } from '../../../src/client/client.js'
 import { openOn } from '../../../src/client/open.js'
 import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
-import { MsgpackReader, MsgpackWriter } from '../../../src/common/msgpack.js'
+import { MsgpackReader, MsgpackWriter } from '../../../src/common/encoding/msgpack.js'
 
 const ZONES = ['a', 'b', 'c']
 const KEYS = Array.from({ length: 24 }, (_, at) => `k${at}`)

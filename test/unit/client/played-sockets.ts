@@ -1,7 +1,7 @@
 /** A platform whose sockets are played by the test, in virtual time. Nothing runs by itself. */
 import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
-import { MsgpackReader, MsgpackWriter } from '../../../src/common/msgpack.js'
+import { MsgpackReader, MsgpackWriter } from '../../../src/common/encoding/msgpack.js'
 import { Timeline } from '../node/storage/scripted-engine.js'
 
 const LIMITS = { maxFrameBytes: 2 ** 21, maxValueBytes: 2 ** 20, maxInFlight: 1_024 }

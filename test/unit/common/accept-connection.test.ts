@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
-import { takeConnection } from '../../../src/common/accept-connection.js'
+import { takeConnection } from '../../../src/common/network/accept-connection.js'
 
 async function listening(t: ExecutionContext): Promise<Server> {
   const server = createServer()

@@ -9,7 +9,7 @@ import {
   coreProtocol,
   hasRoutingBytes,
   requestedCore,
-} from '../../../src/common/core-address.js'
+} from '../../../src/common/network/core-address.js'
 
 /** Captures a TLS ClientHello. */
 async function hello(protocols: readonly string[]): Promise<Buffer> {

@@ -7,7 +7,7 @@ import {
   lockIn,
   lockText,
   placesIn,
-} from '../../../src/common/lock-value.js'
+} from '../../../src/common/values/lock-value.js'
 import { decide } from '../../../src/protocol/atomic/decide.js'
 import { NO_REGISTER, type Register } from '../../../src/protocol/atomic/register.js'
 

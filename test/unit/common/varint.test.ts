@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { encodeVarint, varintLength, writeVarint } from '../../../src/common/varint.js'
+import { encodeVarint, varintLength, writeVarint } from '../../../src/common/encoding/varint.js'
 import { Reader } from '../../../src/kernel/index.js'
 
 const EDGES = [7, 14, 21, 28, 35, 42, 49].flatMap((bits) => [2 ** bits - 1, 2 ** bits])

@@ -1,6 +1,6 @@
 /** The dashboard groups a member's processes by host. */
 import test from 'ava'
-import type { ClusterJson, RingJson } from '../../../src/common/cluster-json.js'
+import type { ClusterJson, RingJson } from '../../../src/common/status/cluster-json.js'
 import { groupByHost } from '../../../src/dashboard/hosts.js'
 
 const process = (name: string, liveness = 'up') => ({

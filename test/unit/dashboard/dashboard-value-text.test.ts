@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { withoutSpaces } from '../../../src/common/json-scan.js'
+import { withoutSpaces } from '../../../src/common/encoding/json-scan.js'
 import { readable, reindented } from '../../../src/dashboard/value-text.js'
 
 const bytes = (text: string) => new TextEncoder().encode(text)

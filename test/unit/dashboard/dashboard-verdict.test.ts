@@ -1,6 +1,6 @@
 /** The dashboard's headline. */
 import test from 'ava'
-import type { ClusterJson, RingJson } from '../../../src/common/cluster-json.js'
+import type { ClusterJson, RingJson } from '../../../src/common/status/cluster-json.js'
 import { verdictOf } from '../../../src/dashboard/verdict.js'
 import type { Finding } from '../../../src/diagnostics/finding.js'
 import { lastBackupIn } from '../../../src/diagnostics/storage/backups.js'

@@ -6,7 +6,7 @@ import type {
   ClientsJson,
   ConditionJson,
   MemberJson,
-} from '../../../src/common/cluster-json.js'
+} from '../../../src/common/status/cluster-json.js'
 import { exposure } from '../../../src/config/node-config.js'
 import { findingsOf } from '../../../src/diagnostics/checks.js'
 import {

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson } from '../../../common/cluster-json.js'
+import type { ClusterJson } from '../../../common/status/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import type { Settings } from '../../../config/settings.js'
 import { ENDS_AT_HANGUP } from '../../hangup.js'

@@ -8,8 +8,8 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { asBuffer } from '../../../common/bytes.js'
-import { isJson, partsOf, sourceOf } from '../../../common/json-scan.js'
+import { asBuffer } from '../../../common/encoding/bytes.js'
+import { isJson, partsOf, sourceOf } from '../../../common/encoding/json-scan.js'
 import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { isObject } from '../../../protocol/documents/change.js'

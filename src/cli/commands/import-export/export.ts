@@ -1,8 +1,8 @@
 /** `rotunda export BUCKET FILE|DIR|-`: reads many keys at a time, and writes them in key order as JSON lines, a table or files. */
 
 import type { Client } from '../../../client/client.js'
-import type { IndexDefinitionJson } from '../../../common/cluster-json.js'
 import { limits } from '../../../common/limits.js'
+import type { IndexDefinitionJson } from '../../../common/status/cluster-json.js'
 import { UsageError } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { bytesText, count, duration } from '../../../diagnostics/amounts.js'

@@ -7,7 +7,7 @@
  *
  * Other programs quote all names, or only those that need it. So the header also tells that a file is an export.
  */
-import { isJson } from '../../../common/json-scan.js'
+import { isJson } from '../../../common/encoding/json-scan.js'
 
 const FORMULA = /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/
 const NEGATIVE_NUMBER = /^-\d+([.,]\d+)?(e[-+]?\d+)?$/i

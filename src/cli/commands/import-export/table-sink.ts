@@ -1,7 +1,7 @@
 /** An export as CSV or TSV: a row for each key, and a column for each field. The header takes a first pass over all keys. */
 
 import { isUtf8 } from 'node:buffer'
-import { isJson, membersOf } from '../../../common/json-scan.js'
+import { isJson, membersOf } from '../../../common/encoding/json-scan.js'
 import { limits } from '../../../common/limits.js'
 import { Fault } from '../../../config/errors.js'
 import { type Entry, hasMoreThan, InvalidEntry, JSON_TYPE } from './entry.js'

@@ -10,7 +10,7 @@
  *     slices     [--- large: left --][-small-][-small-][- large -]
  */
 
-import { keptCopy } from '../../../common/bytes.js'
+import { keptCopy } from '../../../common/encoding/bytes.js'
 import { clearTimeout, performance, setTimeout } from '../../../common/real-timers.js'
 
 export interface CompactionDeps {

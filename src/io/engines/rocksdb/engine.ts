@@ -10,7 +10,7 @@ import { closeSync, openSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
-import { asBuffer } from '../../../common/bytes.js'
+import { asBuffer } from '../../../common/encoding/bytes.js'
 import { performance, setImmediate, setTimeout } from '../../../common/real-timers.js'
 import {
   type BatchOperation,

@@ -2,7 +2,7 @@
  * JSON whose numbers are not rounded. Programs in other languages send ids of 64 bits, and `JSON.parse` would take
  * 1234567890123456789 and its neighbours for one number.
  */
-import { STRING_OR_NUMBER } from '../../../common/json-scan.js'
+import { STRING_OR_NUMBER } from '../../../common/encoding/json-scan.js'
 
 /** A number that would come out of a float with other digits. */
 export class ExactNumber {

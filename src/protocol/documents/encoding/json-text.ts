@@ -2,7 +2,7 @@
  * JSON as a document stores it: text with one character for each byte of UTF-8. What was put keeps its spelling, so a
  * change of one field does not round a number of 64 bits in another.
  */
-import { endOfString, endOfValue, withoutSpaces } from '../../../common/json-scan.js'
+import { endOfString, endOfValue, withoutSpaces } from '../../../common/encoding/json-scan.js'
 import { limits } from '../../../common/limits.js'
 import { KernelError } from '../../../kernel/index.js'
 import { isObject, type Json, tooDeep } from '../change.js'

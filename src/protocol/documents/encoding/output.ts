@@ -1,5 +1,5 @@
 /** Writes the numbers and texts of the document format. The kernel's `Reader` reads them. */
-import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../../common/varint.js'
+import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../../common/encoding/varint.js'
 import type { Reader } from '../../../kernel/index.js'
 
 export class Output {

@@ -7,9 +7,10 @@
  *
  * The cells of a backfill are those with the earliest stamp (`fill` in apply.ts).
  */
-import { arrayEdit } from '../../../common/array-edit.js'
+
 import { RotundaError } from '../../../common/errors.js'
-import { keepsValue } from '../../../common/same-value.js'
+import { arrayEdit } from '../../../common/values/array-edit.js'
+import { keepsValue } from '../../../common/values/same-value.js'
 import type { Json } from '../change.js'
 import { memberText, parsed, surplusOf } from '../encoding/json-text.js'
 import { CELL, type Cell, EMPTY_FIELD, type Field, ORIGIN } from '../fields.js'

@@ -3,7 +3,7 @@
  * read (lives.ts), so its end is inferred from dots, times and field names. That misses deletes beside a put. Add no cases.
  */
 import { limits } from '../../../common/limits.js'
-import { isRemoval } from '../../../common/removals.js'
+import { isRemoval } from '../../../common/values/removals.js'
 import { type Change, hasReadDocument, isObject, type JsonObject } from '../change.js'
 import { creatorsOf, hasMissedDelete } from '../deletes/deletes.js'
 import type { Creator } from '../document.js'

@@ -5,8 +5,9 @@
  * For a counter the values alone cannot tell which increments the client had seen. So a read also gives it the document's
  * dots, as the text `seen`, and the update removes only those increments.
  */
-import { arrayEdit } from '../../../common/array-edit.js'
+
 import { limits } from '../../../common/limits.js'
+import { arrayEdit } from '../../../common/values/array-edit.js'
 import { creatorsOf, isConditionalPut } from '../deletes/deletes.js'
 import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from '../document.js'
 import { asMember, elementsOf } from '../encoding/json-text.js'

@@ -1,6 +1,7 @@
 /** The route of `rotunda top`. */
-import type { ActivityJson } from '../../../common/activity-json.js'
+
 import { limits } from '../../../common/limits.js'
+import type { ActivityJson } from '../../../common/status/activity-json.js'
 import type { Activity } from '../../../node/administration.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { BASE64URL, COUNT, FLAG, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'

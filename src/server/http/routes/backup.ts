@@ -4,8 +4,8 @@
  * proxies a request that names another member. POST /v1/cluster/overwrite takes the same rows, and makes new writes of them.
  */
 
+import { LAST_TIME_MS } from '../../../common/encoding/iso-time.js'
 import { ERRORS, RotundaError } from '../../../common/errors.js'
-import { LAST_TIME_MS } from '../../../common/iso-time.js'
 import { limits } from '../../../common/limits.js'
 import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
 import type { CopiedRange, Recorded, Restored } from '../../../node/administration.js'

@@ -1,6 +1,7 @@
 /** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies, repair and acknowledge-loss, and GET /v1/cluster/plan. */
-import type { LossForecastJson, PartitionShareJson } from '../../../common/cluster-json.js'
+
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
+import type { LossForecastJson, PartitionShareJson } from '../../../common/status/cluster-json.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
 import type {
   Changed,

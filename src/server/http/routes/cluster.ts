@@ -1,5 +1,5 @@
 /**
- * GET /v1/cluster and /v1/cluster/ring. The schemas document the answers and select their fields. src/common/cluster-json.ts
+ * GET /v1/cluster and /v1/cluster/ring. The schemas document the answers and select their fields. src/common/status/cluster-json.ts
  * has the types.
  */
 
@@ -23,8 +23,14 @@ import type {
   TimeJson,
   UnansweredJson,
   UnsyncedLossJson,
-} from '../../../common/cluster-json.js'
-import { ABSENCES, JOBS, LINK_TROUBLES, STALL_REASONS, type StallJson } from '../../../common/cluster-json.js'
+} from '../../../common/status/cluster-json.js'
+import {
+  ABSENCES,
+  JOBS,
+  LINK_TROUBLES,
+  STALL_REASONS,
+  type StallJson,
+} from '../../../common/status/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import {

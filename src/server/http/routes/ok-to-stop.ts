@@ -1,6 +1,7 @@
 /** GET /v1/cluster/ok-to-stop. The verdict is that of src/diagnostics/quorums/ok-to-stop.ts. */
-import type { StopVerdictJson } from '../../../common/cluster-json.js'
+
 import type { Failure } from '../../../common/errors.js'
+import type { StopVerdictJson } from '../../../common/status/cluster-json.js'
 import { judgeStop } from '../../../diagnostics/quorums/ok-to-stop.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'

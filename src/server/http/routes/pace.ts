@@ -1,6 +1,7 @@
 /** POST /v1/cluster/pace: how fast data may move. `GET /v1/cluster` shows the pace in the member's condition. */
-import { PACES, type Pace, type PaceJson, type PaceSetJson } from '../../../common/cluster-json.js'
+
 import { limits } from '../../../common/limits.js'
+import { PACES, type Pace, type PaceJson, type PaceSetJson } from '../../../common/status/cluster-json.js'
 import type { PaceSet } from '../../../node/administration.js'
 import {
   defineRoute,

@@ -1,6 +1,7 @@
 /** The routes for disk space. */
-import type { BucketUsageJson, CompactionJson, UsageJson } from '../../../common/cluster-json.js'
+
 import { limits } from '../../../common/limits.js'
+import type { BucketUsageJson, CompactionJson, UsageJson } from '../../../common/status/cluster-json.js'
 import type { Compacting, CompactRequest, Usage } from '../../../node/administration.js'
 import { bucketNameJson } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'

@@ -3,8 +3,8 @@
  * hash.
  */
 
+import { beginsWithDay } from '../../../common/encoding/iso-time.js'
 import { RotundaError } from '../../../common/errors.js'
-import { beginsWithDay } from '../../../common/iso-time.js'
 import { limits } from '../../../common/limits.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {

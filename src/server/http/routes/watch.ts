@@ -1,7 +1,7 @@
 /** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
 
 import { isUtf8 } from 'node:buffer'
-import { asBuffer } from '../../../common/bytes.js'
+import { asBuffer } from '../../../common/encoding/bytes.js'
 import { type ErrorCode, RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'

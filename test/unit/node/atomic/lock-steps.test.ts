@@ -2,7 +2,7 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
-import { lockIn, MAX_QUEUED } from '../../../../src/common/lock-value.js'
+import { lockIn, MAX_QUEUED } from '../../../../src/common/values/lock-value.js'
 import { LockWaiters } from '../../../../src/node/atomic/lock-waiters.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import type { AtomicRequest, WatchEvent } from '../../../../src/node/requests.js'

@@ -1,7 +1,7 @@
 /** Where the writes of a document are coordinated, and what they do while owners are busy or down. */
 import test from 'ava'
+import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import { limits } from '../../../../src/common/limits.js'
-import { md5Hex } from '../../../../src/common/md5.js'
 import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'

@@ -1,6 +1,6 @@
 /** Machines that are reverted to a snapshot, and logs that lose their end, on whole simulated clusters. */
 import test from 'ava'
-import type { Hello } from '../../../../src/common/hello.js'
+import type { Hello } from '../../../../src/common/network/hello.js'
 import { isLiveRow } from '../../../../src/kernel/index.js'
 import { answerHello } from '../../../../src/node/identity/handshake.js'
 import { RollbackCheck } from '../../../../src/node/identity/rollback-check.js'

@@ -1,6 +1,6 @@
 /** Indexes through kills, losses, moves and full disks. Each test ends by comparing every disk's entries with its rows. */
 import test, { type ExecutionContext } from 'ava'
-import { latin1 } from '../../../../src/common/bytes.js'
+import { latin1 } from '../../../../src/common/encoding/bytes.js'
 import { decodeObject, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
 import type { IndexesListed, Recorded } from '../../../../src/node/administration.js'
 import type { NodeOptions } from '../../../../src/node/options.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { XorShift } from '../../../../bench/load/xorshift.js'
-import type { Pace } from '../../../../src/common/cluster-json.js'
+import type { Pace } from '../../../../src/common/status/cluster-json.js'
 import { type BackgroundTask, Governor, TASKS } from '../../../../src/protocol/background/governor.js'
 import { cases } from '../../../full-run.js'
 

@@ -1,8 +1,8 @@
 /** Updates that name the life and the digest of their read, and versions from an earlier life. */
 import { createHash } from 'node:crypto'
 import test from 'ava'
+import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import { limits } from '../../../../src/common/limits.js'
-import { md5Hex } from '../../../../src/common/md5.js'
 import { unusedEntries, withoutExpired } from '../../../../src/kernel/index.js'
 import type { JsonObject } from '../../../../src/protocol/documents/change.js'
 import { type Asked, DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'

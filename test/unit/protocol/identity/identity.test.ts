@@ -1,6 +1,6 @@
 /** The rules that tell a member from its clone, case by case. */
 import test from 'ava'
-import type { Hello, PeerView } from '../../../../src/common/hello.js'
+import type { Hello, PeerView } from '../../../../src/common/network/hello.js'
 import { answerHello } from '../../../../src/node/identity/handshake.js'
 import {
   HANDSHAKE_CASES,

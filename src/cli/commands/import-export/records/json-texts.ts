@@ -1,6 +1,6 @@
 /** Cuts JSON Lines or a JSON array into the texts of their records. */
 import { StringDecoder } from 'node:string_decoder'
-import { withoutSpaces } from '../../../../common/json-scan.js'
+import { withoutSpaces } from '../../../../common/encoding/json-scan.js'
 import { limits } from '../../../../common/limits.js'
 import { Fault } from '../../../../config/errors.js'
 import { JsonSyntaxError, parseJsonObject } from '../../../json-object.js'

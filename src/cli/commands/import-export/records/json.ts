@@ -1,5 +1,5 @@
 /** The objects of JSON Lines or of a JSON array as records. Numbers keep their digits. */
-import { endOfValue, membersOf, objectOf, partsOf, sourceOf } from '../../../../common/json-scan.js'
+import { endOfValue, membersOf, objectOf, partsOf, sourceOf } from '../../../../common/encoding/json-scan.js'
 import { limits } from '../../../../common/limits.js'
 import { Fault, UsageError } from '../../../../config/errors.js'
 import { isObject } from '../../../../protocol/documents/change.js'

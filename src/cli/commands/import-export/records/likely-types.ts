@@ -1,5 +1,5 @@
 /** Finds the type that all cells of a column without one would fit. A table does not tell its types, so it is only advice. */
-import { isJson } from '../../../../common/json-scan.js'
+import { isJson } from '../../../../common/encoding/json-scan.js'
 import { FIELD_TYPES, type FieldType } from '../../../../config/parsers.js'
 import { arrayIn, textsIn } from './arrays.js'
 import { isRounded, NOT_FINITE, PLAIN_NUMBER } from './numbers.js'

@@ -1,5 +1,5 @@
 /** `--nest`: fields such as `address.city` become nested objects. */
-import { type Member, objectOf } from '../../../../common/json-scan.js'
+import { type Member, objectOf } from '../../../../common/encoding/json-scan.js'
 import { limits } from '../../../../common/limits.js'
 import { InvalidEntry } from '../entry.js'
 import { pathOf } from './notes.js'

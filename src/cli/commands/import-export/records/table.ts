@@ -1,5 +1,5 @@
 /** The rows of a table as records. */
-import { membersOf } from '../../../../common/json-scan.js'
+import { membersOf } from '../../../../common/encoding/json-scan.js'
 import { Fault, UsageError } from '../../../../config/errors.js'
 import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'

@@ -1,6 +1,6 @@
 /** `--types`: converts the text of a cell or a field to JSON. */
-import { LAST_TIME_MS, parseTime } from '../../../../common/iso-time.js'
-import { isJson, STRING_OR_NUMBER, withoutSpaces } from '../../../../common/json-scan.js'
+import { LAST_TIME_MS, parseTime } from '../../../../common/encoding/iso-time.js'
+import { isJson, STRING_OR_NUMBER, withoutSpaces } from '../../../../common/encoding/json-scan.js'
 import { Fault } from '../../../../config/errors.js'
 import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'

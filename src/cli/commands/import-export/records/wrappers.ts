@@ -1,6 +1,6 @@
 /** The JSON of MongoDB and DynamoDB, which wraps values in objects that name their types: `{"$oid": "…"}`, `{"N": "5"}`. */
-import { parseTime } from '../../../../common/iso-time.js'
-import { membersOf, objectOf, partsOf } from '../../../../common/json-scan.js'
+import { parseTime } from '../../../../common/encoding/iso-time.js'
+import { membersOf, objectOf, partsOf } from '../../../../common/encoding/json-scan.js'
 import { isObject } from '../../../../protocol/documents/change.js'
 import { InvalidEntry } from '../entry.js'
 import { isBeyondJson, numberIn } from './numbers.js'

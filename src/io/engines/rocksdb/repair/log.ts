@@ -10,7 +10,7 @@
 
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { encodeVarint } from '../../../../common/varint.js'
+import { encodeVarint } from '../../../../common/encoding/varint.js'
 import { crc32c } from '../../../../kernel/index.js'
 import type { BatchOperation } from '../../../../ports/engine.js'
 import { withFile } from '../../../files.js'

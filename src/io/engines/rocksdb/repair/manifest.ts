@@ -9,7 +9,7 @@
 
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { encodeVarint } from '../../../../common/varint.js'
+import { encodeVarint } from '../../../../common/encoding/varint.js'
 import { syncFile, withFile } from '../../../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './log.js'
 import { varint } from './snappy.js'

@@ -4,7 +4,7 @@
  * Reading is total: any bytes give a value or a MsgpackError; lengths are checked against what is there before memory is taken. Byte strings are views of
  * the input, not copies. Writing gives pieces, so that a large value is passed on as it is.
  */
-import { isBytes } from './realms.js'
+import { isBytes } from '../values/realms.js'
 
 export class MsgpackError extends Error {
   override readonly name = 'MsgpackError'

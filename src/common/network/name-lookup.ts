@@ -5,7 +5,7 @@
  * holds a thread of libuv's pool. So connections to one name share a look-up, and a slow answer is kept for the
  * attempts that follow. A quick answer is never kept: a name that moves is followed at once.
  */
-import { performance } from './real-timers.js'
+import { performance } from '../real-timers.js'
 
 const SLOW_MS = 1_000
 /** A kept answer that is used after this time is renewed in the background, so that no connection waits again. */

@@ -1,5 +1,5 @@
 /** When two forms are certainly one value. A backfill replaces the one with the other, and nodes recognise it by this rule. */
-import { parseTime } from './iso-time.js'
+import { parseTime } from '../encoding/iso-time.js'
 import { isDate, isPlainObject } from './realms.js'
 
 const WORDS = { true: /^(1|t|true|y|yes|on)$/i, false: /^(0|f|false|n|no|off)$/i }
