@@ -34,11 +34,9 @@ interface Stop {
 
 type Refusal = Pick<StopVerdictJson, 'reasons' | 'waitingHelps'> | undefined
 
-/** Slow disks whose times differ by less count as equally slow. */
-const ALIKE_RATIO = 1.25
-
 const ACCEPT_IT =
   'every partition keeps a majority: change these properties first, or let such requests fail with --majority-only'
+const ACCEPT_SLOW = 'calls may time out on a slow disk: to accept that, add --majority-only'
 
 /** Throws NOT_FOUND for an unknown member or zone. */
 export async function judgeStop(
@@ -131,31 +129,28 @@ function impairedQuorums(stop: Stop, accepted: readonly Impairment['kind'][]): R
     const impaired = up.flatMap((member) =>
       impairmentsOf(member, coordinator).filter(
         ({ kind }) =>
-          !accepted.includes(kind) && stop.going.some((one) => makesUpFor(one, member, kind, coordinator)),
+          !accepted.includes(kind) && stop.going.some((one) => makesUpFor(one, kind, coordinator)),
       ),
     )
     const refusal = impaired.length === 0 ? undefined : shortQuorums(stop, impaired)
-    if (refusal !== undefined) return refusal
+    if (refusal === undefined) continue
+    const isOnlySlow = impaired.every(({ kind }) => kind === 'slow-disk')
+    return isOnlySlow ? { ...refusal, reasons: [...refusal.reasons, ACCEPT_SLOW] } : refusal
   }
   return undefined
 }
 
 /**
- * True if calls may work thanks to `going` that the impairment of `staying` would fail. None does if both have it, so
- * nodes whose disks are all full can be restarted.
+ * True if calls may work thanks to `going` that such an impairment of another member would fail. None does if both have
+ * it, so nodes whose disks are all full can be restarted.
  */
-function makesUpFor(
-  going: SurveyedMember,
-  staying: SurveyedMember,
-  kind: Impairment['kind'],
-  coordinator: SurveyedMember,
-): boolean {
+function makesUpFor(going: SurveyedMember, kind: Impairment['kind'], coordinator: SurveyedMember): boolean {
   const kinds = impairmentsOf(going, coordinator).map((one) => one.kind)
   // A poor link carries some calls, and may be down only at this moment.
   if (kinds.includes('poor-link')) return true
   if (kinds.includes('no-link')) return false
-  const slowMs = ({ report }: SurveyedMember) => report?.condition?.storage.slowMs ?? 0
-  return kind === 'slow-disk' ? slowMs(staying) > ALIKE_RATIO * slowMs(going) : !kinds.includes(kind)
+  // Of two slow disks, either may be the one that is just fast enough for a call.
+  return kind === 'slow-disk' || !kinds.includes(kind)
 }
 
 /** A member beyond a network partition or a poor link cannot be asked, and its clients may depend on those that stop. */

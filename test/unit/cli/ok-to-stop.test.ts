@@ -100,7 +100,6 @@ for (const [what, [told, reason]] of Object.entries(UNCOUNTED))
 const FULL = { condition: { storage: { ...STORAGE, isFull: true } } }
 const IMPAIRED: Record<string, NonNullable<Told['own']>> = {
   'the disk of b is full': { b: FULL },
-  'the disk of b takes 900 ms for a write': { b: { condition: { storage: { ...STORAGE, slowMs: 900 } } } },
   'the link from e to b keeps breaking': {
     e: { condition: { poorLinks: [{ id: 'b', trouble: 'breaks' }] } },
   },
@@ -128,10 +127,15 @@ test('a member may stop if all disks are full', async (t) => {
   t.true((await judge(['a'], { own: { a: FULL, b: FULL, c: FULL, d: FULL, e: FULL } })).okToStop)
 })
 
-test('a member with a slow disk may stop unless a much slower disk must take over', async (t) => {
-  const slow = (slowMs: number) => ({ condition: { storage: { ...STORAGE, slowMs } } })
-  t.true((await judge(['a'], { own: { a: slow(300), b: slow(320) } })).okToStop)
-  t.false((await judge(['a'], { own: { a: slow(300), b: slow(3_000) } })).okToStop)
+test('a member may not stop if a slow disk must take over, even if its own is as slow', async (t) => {
+  const slow = { condition: { storage: { ...STORAGE, slowMs: 900 } } }
+  for (const own of [{ b: slow }, { a: slow, b: slow }])
+    t.deepEqual((await judge(['a'], { own })).reasons, [
+      'without a, 1 of 3 partitions have no majority of owners that can serve every call',
+      'the disk of b takes 900 ms for a write',
+      'calls may time out on a slow disk: to accept that, add --majority-only',
+    ])
+  t.true((await judge(['b'], { own: { b: slow } })).okToStop)
 })
 
 /** Each partition is on the first two members of each zone. */

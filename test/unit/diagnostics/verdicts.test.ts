@@ -8,6 +8,7 @@ const FOUND = [
   ['a fast clock beside a slightly slow disk', 20072, /^clock-drift .* 5; pause .*; slow-disk .* 50$/],
   ['a member that is up, but cannot be asked', 51461, /^partition-bridge .*; damaged-frames/],
   ['a full disk that only another member reaches', 53534, /^partition-bridge .*; full-disk/],
+  ['two disks that are slow in different ways', 55798, /slow-disk .* 300.*slow-sync .* 900/],
 ] as const
 
 for (const [what, seed, faults] of FOUND)
