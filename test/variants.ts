@@ -50,10 +50,7 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
     'a node with another secret stays outside',
   ],
   'cluster/settled': ['the steps for a site that is gone for good'],
-  'cluster/storage-cluster': [
-    'a member without room costs nobody a write',
-    'a replica that lost rows counts for no read until',
-  ],
+  'cluster/storage-cluster': ['a member without room costs nobody a write'],
   'cluster/storage-reclaim': ['RocksDB compacts after a restart'],
   'cluster/storage-repair': ['a table damaged under a running node'],
   'cluster/zones': ['weights 1, 1, 2, 4, 8 in three zones'],

@@ -191,6 +191,10 @@ export class HintCheck {
     // If the target no longer owns the key, all present owners must have it instead.
     const holders = successor === undefined ? copies.holders(holder, `d${rowKey}`, sinceMs, covers) : []
     if (holders.length >= replicationFactors.least) return
+    // Leaves on both sides of a network partition can leave fewer owners than N.
+    const ring = ringOn(holder)
+    const owners = ring?.listsOf(partitionOfRow(`d${rowKey}`, ring.partitions)).flat()
+    if (owners?.every((id) => holders.includes(copies.homeOf(id)!))) return
     // The key may have been collected everywhere since.
     const key = rowNameOf(`d${rowKey}`)?.key
     if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return

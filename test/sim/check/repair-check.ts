@@ -136,14 +136,19 @@ export class RepairCheck {
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
     const mayWarn = (world.config.mixed && losesData(world.config)) || world.hasLostJoin
     // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
-    // Nor can it tell whether a row that it removes or leaves behind, since no other owner has it, was acknowledged.
     const { counts } = this.#deps.counters
-    const mayLackRow =
-      counts.has('log row-given-up') ||
-      counts.has('log rows-left-behind') ||
-      (world.copies.mayHaveLostWrite() && counts.has('log storage-row-unreadable'))
+    const mayLackWrite = world.copies.mayHaveLostWrite() && counts.has('log storage-row-unreadable')
+    // Nor can it tell whether a row that it removes or leaves behind, since no other owner has it, was acknowledged.
+    // Each such row accounts for one partition, and for those that it was split into.
+    const givenUp = (counts.get('log row-given-up') ?? 0) + (counts.get('log rows-left-behind') ?? 0)
+    const splitInto = Math.max(
+      1,
+      ...world.up().map(({ node }) => node!.ring().partitions / world.config.partitions),
+    )
+    const mayBeDamaged =
+      mayLackWrite || world.config.clones !== 'none' ? Number.POSITIVE_INFINITY : givenUp * splitInto
     for (const { name, byDisks, byDamage } of this.#reports())
-      if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none' && !mayLackRow))
+      if ((byDisks > 0 && !mayWarn) || byDamage > mayBeDamaged)
         violations.add(
           'losses',
           `${name} reports ${byDisks} lost and ${byDamage} damaged partitions, and none is`,
