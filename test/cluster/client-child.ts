@@ -24,7 +24,9 @@ process.stdin.resume()
 const db = await connect(process.argv.slice(2), {
   timeoutMs: 20_000,
   onEvent(event) {
-    if (event.type === 'connected') connected.add(event.address)
+    if (event.type !== 'connected') return
+    connected.add(event.address)
+    process.stdout.write(`reached ${event.address}\n`)
   },
 })
 process.stdout.write('connected\n')

@@ -5,6 +5,7 @@ import test from 'ava'
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
 import { application } from '../hosts/application.js'
 import { rotunda } from './run.js'
+import { until } from './until.js'
 
 const ONE = '{"increment":{"n":1}}'
 
@@ -58,11 +59,18 @@ test.serial(
   async (t) => {
     await using cluster = await startTestCluster()
     const backup = join(application(t), 'backup')
-    const named = ({ urls }: TestCluster) => {
+    const named = async ({ urls }: TestCluster) => {
       const headers = { 'Content-Type': 'application/json', 'Rotunda-Operation': 'first' }
-      return fetch(`${urls[0]}/v1/kv/b/k`, { method: 'PATCH', headers, body: ONE })
+      let status = 0
+      // A loaded host pauses nodes, and they refuse what arrived meanwhile.
+      await until('the node takes the change', async () => {
+        const response = await fetch(`${urls[0]}/v1/kv/b/k`, { method: 'PATCH', headers, body: ONE })
+        status = response.status
+        return !(await response.text()).includes('The node was paused')
+      })
+      return status
     }
-    t.is((await named(cluster)).status, 204)
+    t.is(await named(cluster), 204)
     cluster.cut('n3')
     for (const name of ['n1', 'n3'] as const)
       await cluster
@@ -81,7 +89,7 @@ test.serial(
 
     await using other = await startTestCluster()
     t.like(await run(other, 'restore', backup), { code: 0 })
-    t.is((await named(other)).status, 204)
+    t.is(await named(other), 204)
     await other.documents('b').change('k', { increment: { n: 1_000 } })
     t.like(await run(other, 'get', 'b', 'k'), { code: 0, text: '{"n":1021}' })
   },

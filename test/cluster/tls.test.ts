@@ -29,8 +29,8 @@ function tlsFlags({ certificate, key }: Pair): string[] {
   return ['--tls-cert', certificate, '--tls-key', key]
 }
 
-/** Starts a client against the cluster. The returned function stops it and gives its results. */
-async function using(t: ExecutionContext, urls: readonly string[], ca: string): Promise<() => Promise<Told>> {
+/** Starts a client against the cluster. The returned function stops it once it has reached these nodes. */
+async function using(t: ExecutionContext, urls: readonly string[], ca: string) {
   const child = spawn(process.execPath, [CHILD, ...urls], {
     env: { ...process.env, NODE_EXTRA_CA_CERTS: ca },
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -42,7 +42,9 @@ async function using(t: ExecutionContext, urls: readonly string[], ca: string): 
   })
   const ended = once(child, 'close')
   await until('the client is connected', () => said.includes('connected') || child.exitCode !== null)
-  return async () => {
+  return async (nodes: readonly TestNode[]) => {
+    for (const { url } of nodes)
+      await until(`the client has reached ${url}`, () => said.includes(`reached ${url}\n`), 60_000)
     child.stdin.end()
     await ended
     return JSON.parse(said.slice(said.indexOf('{'))) as Told
@@ -124,7 +126,7 @@ test('values by HTTP, WebSocket, library and command, and a certificate that is 
   isOver = true
   await load
   t.deepEqual(failures, [])
-  const told = await end()
+  const told = await end(nodes)
   t.deepEqual(told.failures, [])
   t.deepEqual([...told.connected].sort(), nodes.map(({ url }) => url).sort(), 'straight to each owner')
 })
@@ -161,9 +163,8 @@ test('from clear to TLS, node by node, while clients go on', async (t) => {
     ])
     t.is(status.code, 0, status.stderr)
   }
-  const told = await end()
+  const told = await end(nodes)
   t.deepEqual(told.failures, [])
-  for (const { url } of nodes) t.true(told.connected.includes(url), `${url} of ${told.connected}`)
 })
 
 test('files that are no certificate with its key: one sentence, exit code 1, and nothing is made', async (t) => {

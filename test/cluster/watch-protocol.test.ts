@@ -19,6 +19,8 @@ const directory = mkdtempSync(join(tmpdir(), 'rotunda-watch-'))
 const secretFile = join(directory, 'secret')
 const nodes: StartedNode[] = []
 const QUEUE_KEYS = 300
+/** Three nodes share this thread, so on a loaded host hundreds of writes outlast the default. */
+const PATIENT = { timeoutMs: 30_000 }
 /** By how much all clocks are ahead. */
 let aheadMs = 0
 systemClock.wallMs = () => Date.now() + aheadMs
@@ -324,7 +326,10 @@ test.serial(
     await told.until('hot=4')
     t.deepEqual(told.story.slice(2), ['hot=1', 'hot=4'])
     const keys = numbered(QUEUE_KEYS + 1)
-    await values.setMany(keys.map((key) => [key, '1']))
+    await values.setMany(
+      keys.map((key) => [key, '1']),
+      PATIENT,
+    )
     for (const key of keys) await open.until(`${key}=1`)
     await until(
       'its backlog is dropped',
@@ -347,7 +352,10 @@ test.serial(
     const keys = numbered(QUEUE_KEYS * 2)
     const writeAll = async (rounds: number) => {
       for (let round = 1; round <= rounds; round++)
-        await bucket('p').setMany(keys.map((key) => [key, `${round}`]))
+        await bucket('p').setMany(
+          keys.map((key) => [key, `${round}`]),
+          PATIENT,
+        )
     }
     await told.until('ready')
     await writeAll(4)
@@ -367,7 +375,10 @@ test.serial(
 
 test.serial('the first listing comes in order, and goes on from a cursor in its middle', async (t) => {
   const keys = numbered(1_300)
-  await bucket('f').setMany(keys.map((key) => [key, '1']))
+  await bucket('f').setMany(
+    keys.map((key) => [key, '1']),
+    PATIENT,
+  )
   const told = await watch(t, { bucket: 'f' })
   await told.until('ready')
   t.deepEqual(told.story, ['restart', ...keys.map((key) => `${key}=1`), 'ready'])
