@@ -16,7 +16,6 @@ import {
 } from '../../wire/frame.js'
 import type { NetworkTiming } from './options.js'
 import type { PeerSocket } from './peer-socket.js'
-import type { ChannelCounters } from './stats.js'
 
 export interface ConnectionOptions {
   readonly channel: Channel
@@ -25,7 +24,6 @@ export interface ConnectionOptions {
   readonly congestedBytes: number
   readonly checksum: Checksum
   readonly timing: NetworkTiming
-  readonly counters: ChannelCounters
   readonly slabs: PieceSlabs
 }
 
@@ -90,14 +88,8 @@ export class Connection {
     let frameBytes = 0
     for (let i = 0; i < parts.length; i++) frameBytes += parts[i]!.length
     if (frameBytes === 0 || frameBytes > this.#frameBytes) throw this.#badLength(frameBytes)
-    const counters = this.#options.counters
     const socketBytes = this.socket.raw.writableLength
-    if (this.#queue.bytes + socketBytes + frameBytes > this.#options.windowBytes) {
-      counters.full++
-      return 'full'
-    }
-    counters.framesOut++
-    counters.bytesOut += frameBytes
+    if (this.#queue.bytes + socketBytes + frameBytes > this.#options.windowBytes) return 'full'
     const atOnce = this.#queue.bytes === 0 && frameBytes <= PIECE_CONTENT_BYTES
     if (atOnce && socketBytes + frameBytes <= limits.peerSocketBytes) {
       const { slabs, checksum } = this.#options
@@ -174,8 +166,6 @@ export class Connection {
       return
     }
     if (frame === undefined) return
-    this.#options.counters.framesIn++
-    this.#options.counters.bytesIn += frame.length
     this.onFrame(frame)
   }
 }

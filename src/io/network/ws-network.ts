@@ -32,14 +32,14 @@ import { type Link, type LinkListener, Links } from './link.js'
 import { DEFAULT_TIMING, type NetworkTiming, type WsNetworkOptions, windowsOf } from './options.js'
 import { InboundHandshake, PeerServer, type Refusal, type UnprovenConnection } from './peer-server.js'
 import { connectPeer, type Ending, type PeerSocket } from './peer-socket.js'
-import { count, type NetworkStats, newCounters } from './stats.js'
+import { count, type NetworkStats } from './stats.js'
 
 export class WsNetwork implements Network {
   readonly #options: WsNetworkOptions
   readonly #timing: NetworkTiming
   readonly #windows: Readonly<Record<Channel, number>>
   readonly #links = new Links()
-  readonly #counters = newCounters()
+  readonly #counters = { refused: new Map<string, number>(), closed: new Map<string, number>() }
   readonly #server: PeerServer
   readonly #deps: LinkDeps
   readonly #warnings: ThrottledLog
@@ -178,14 +178,12 @@ export class WsNetwork implements Network {
       waitingBytes.control += link.waitingBytes('control')
       waitingBytes.data += link.waitingBytes('data')
     }
-    const { control, data, refused, dialFailures, closed } = this.#counters
+    const { refused, closed } = this.#counters
     return {
       peersUp: this.#upSinceMs.size,
       unproven: this.#server.unproven,
       waitingBytes,
-      channels: { control: { ...control }, data: { ...data } },
       refused: Object.fromEntries(refused),
-      dialFailures: Object.fromEntries(dialFailures),
       closed: Object.fromEntries(closed),
     }
   }
@@ -233,7 +231,6 @@ export class WsNetwork implements Network {
         checksum: this.#options.checksum,
         slabs: this.#slabs,
         timing: this.#timing,
-        counters: this.#counters[channel],
       }),
       connect: (address, isEncrypted) =>
         this.#tracked(connectPeer(address, isEncrypted, this.#timing.closeMs)),
@@ -286,7 +283,6 @@ export class WsNetwork implements Network {
 
   #dialFailed(dialler: Dialler, outcome: Outcome & { readonly kind: 'failed' }): void {
     const { reason, text } = outcome
-    count(this.#counters.dialFailures, reason)
     // A node's seed list may include the node itself.
     if (reason !== 'same-node')
       this.#warnings.warn('dial-failed', `${dialler.address} ${reason}`, {
@@ -390,4 +386,3 @@ class ThrottledLog {
 }
 
 export type { NetworkTiming, WsNetworkOptions } from './options.js'
-export type { NetworkStats } from './stats.js'

@@ -47,11 +47,19 @@ async function scene(tickMs: number, run: (scene: Scene) => Promise<void>): Prom
   }
 }
 
-/** Offers far more than any window. What was taken is the network's; what was not is offered again. */
-function offer(node: TestNode, channel: Channel, frameBytes: number, frames: number): void {
+/**
+ * Offers far more than any window. What was taken is the network's; what was not is offered again.
+ * Returns how often it was full.
+ */
+function offer(node: TestNode, channel: Channel, frameBytes: number, frames: number): number {
   let frame = Buffer.alloc(frameBytes, 1)
-  for (let i = 0; i < frames; i++)
-    if (node.network.send(peer, channel, [frame]) === 'sent') frame = Buffer.alloc(frameBytes, i)
+  let full = 0
+  for (let i = 0; i < frames; i++) {
+    const result = node.network.send(peer, channel, [frame])
+    if (result === 'sent') frame = Buffer.alloc(frameBytes, i)
+    if (result === 'full') full++
+  }
+  return full
 }
 
 ;(onPosix ? test.serial : test.serial.skip)(
@@ -62,16 +70,17 @@ function offer(node: TestNode, channel: Channel, frameBytes: number, frames: num
       child.kill('SIGSTOP')
       collect()
       const before = process.memoryUsage()
+      const full = { control: 0, data: 0 }
       for (let round = 0; round < 5; round++) {
-        offer(node, 'data', MiB, 100)
-        offer(node, 'data', 4000, 5000)
-        offer(node, 'control', 20_000, 2000)
+        full.data += offer(node, 'data', MiB, 100)
+        full.data += offer(node, 'data', 4000, 5000)
+        full.control += offer(node, 'control', 20_000, 2000)
         await new Promise(setImmediate)
       }
-      const { waitingBytes, channels } = network.stats()
+      const { waitingBytes } = network.stats()
       t.true(waitingBytes.data <= limits.peerDataWindowBytes + 1024 && waitingBytes.data > 8 * MiB)
       t.true(waitingBytes.control <= limits.peerControlWindowBytes + 1024 && waitingBytes.control > 2 * MiB)
-      t.true(channels.data.full > 400 && channels.control.full > 5000)
+      t.true(full.data > 400 && full.control > 5000)
       const windows = limits.peerDataWindowBytes + limits.peerControlWindowBytes
       await eventually(
         () => grownBytes('arrayBuffers', before) < windows + 8 * MiB,

@@ -46,16 +46,16 @@ test.serial('a large frame does not wait for ever behind small ones', async (t) 
     await connect(world, a, b)
     const large = Buffer.alloc(400_000)
     world.freeze(a.id, b.id)
-    while (networkOf(world, a).stats().waitingBytes.data < 2_000_000)
-      a.send(b, 'data', [Buffer.alloc(10_000)])
+    let before = 0
+    while (networkOf(world, a).stats().waitingBytes.data < 2_000_000) {
+      t.is(a.send(b, 'data', [Buffer.alloc(10_000)]), 'sent')
+      before++
+    }
     a.send(b, 'data', [large])
     let after = 0
     while (a.send(b, 'data', [Buffer.alloc(10_000)]) === 'sent') after++
     world.thaw(a.id, b.id)
-    await eventually(
-      () => b.frames(a, 'data').length === networkOf(world, a).stats().channels.data.framesOut,
-      'all',
-    )
+    await eventually(() => b.frames(a, 'data').length === before + 1 + after, 'all')
     const place = b.frames(a, 'data').findIndex((frame) => frame.length === large.length)
     const behind = b.frames(a, 'data').length - 1 - place
     t.true(
@@ -65,18 +65,10 @@ test.serial('a large frame does not wait for ever behind small ones', async (t) 
   })
 })
 
-test.serial('frames and bytes are counted on both sides', async (t) => {
+test.serial('a dropped link closes on both sides, and the peer learns why', async (t) => {
   await pair(t, async (world, a, b) => {
     await connect(world, a, b)
-    for (let i = 0; i < 7; i++) a.send(b, 'data', [u32(i), Buffer.alloc(96)])
-    a.send(b, 'data', [Buffer.alloc(200_000)])
-    b.send(a, 'control', [u32(1)])
-    await eventually(() => b.count('frame') === 8 && a.count('frame') === 1, 'frames')
-    const [ofA, ofB] = [networkOf(world, a).stats(), networkOf(world, b).stats()]
-    t.like(ofA.channels.data, { framesOut: 8, bytesOut: 200_700, framesIn: 0, full: 0 })
-    t.like(ofB.channels.data, { framesIn: 8, bytesIn: 200_700, framesOut: 0 })
-    t.like(ofA.channels.control, { framesIn: 1, bytesIn: 4 })
-    t.is(ofA.peersUp, 1)
+    t.is(networkOf(world, a).stats().peersUp, 1)
     a.call(() => a.network.drop(b.id, 'for the count'))
     await eventually(() => b.count('down') === 1, 'down')
     t.like(networkOf(world, a).stats().closed, { dropped: 1 })
