@@ -115,16 +115,6 @@ export function merkleSegment(tree: number, rowKey: Uint8Array): number {
   return outcome(binding.merkleSegment(handle(tree), rowKey))
 }
 
-/** Nodes of a level (0 = the root), as many as a shape has there. */
-export function merkleWidth(shape: MerkleShape, level: number): number {
-  return 2 ** Math.min(level * shape.fanBits, shape.segmentBits)
-}
-
-/** Levels below the root. The nodes of the last one are the segments. */
-export function merkleDepth(shape: MerkleShape): number {
-  return Math.ceil(shape.segmentBits / shape.fanBits)
-}
-
 /** Writes `count` nodes of a level from `first` on, 16 bytes each, into `out`: what goes to a peer. The number of bytes. */
 export function merkleLevel(
   tree: number,

@@ -22,6 +22,7 @@ import {
   writeFailure,
   writeShortBytes,
 } from './bytes.js'
+import { unlessMalformed } from './records.js'
 
 /** Asks an owner for its vote. In every phase it merges durably, and tells how its row was before. */
 export interface AtomicAsk {
@@ -243,13 +244,8 @@ export function encodeResult(result: AtomicResult): Uint8Array {
 
 /** Undefined if the bytes are no result. */
 export function decodeResult(bytes: Uint8Array): AtomicResult | undefined {
-  try {
-    const outcome = readOutcome(new ByteReader(bytes))
-    return outcome.status === 'ok' ? outcome : undefined
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
+  const outcome = unlessMalformed(() => readOutcome(new ByteReader(bytes)))
+  return outcome?.status === 'ok' ? outcome : undefined
 }
 
 function kindOf(operation: AtomicOperation): (typeof KINDS)[number] {

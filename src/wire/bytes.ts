@@ -342,13 +342,12 @@ export function writeFailure(writer: ByteWriter, outcome: RemoteFailure): void {
 
 /** Reads a failure whose 255 was already consumed. */
 export function readFailure(body: ByteReader): RemoteFailure {
-  const begun = body.u8()
-  if (begun > 1) throw new WireError('a flag is 0 or 1')
+  const begun = asFlag(body.u8())
   const code = body.text(NAME_BYTES)
   const message = body.text(SENTENCE_BYTES)
   const numbers: [string, number][] = []
   for (let left = body.u8(); left > 0; left--) numbers.push([body.text(NAME_BYTES), body.f64()])
-  return { status: 'error', begun: begun === 1, code, message, numbers }
+  return { status: 'error', begun, code, message, numbers }
 }
 
 export function readRest(body: ByteReader): Buffer {

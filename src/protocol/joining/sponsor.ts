@@ -18,7 +18,7 @@
 
 import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
-import { objectDigest } from '../../kernel/index.js'
+import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
@@ -473,9 +473,7 @@ function secondId(nodeId: string): string {
 }
 
 function hashedId(nodeId: string): string {
-  const digest = new Uint8Array(16)
-  objectDigest(Buffer.from(nodeId, 'hex'), digest)
-  return Buffer.from(digest).toString('hex')
+  return Buffer.from(digestOf(Buffer.from(nodeId, 'hex'))).toString('hex')
 }
 
 function acceptance({ id }: JoinRequest, nodeId: string, bootBase: number, state: Uint8Array): JoinAnswer {

@@ -1,6 +1,6 @@
 /** The encoding of a membership change, shared by the state, gossip deltas and table digests. */
 import { limits } from '../../common/limits.js'
-import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
+import { asFlag, type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { Change, ChangeKind } from './state.js'
 
 /** The numbers are the kernel's. */
@@ -95,9 +95,7 @@ function decodeLinks(reader: ByteReader): Pick<Change, 'after' | 'seen'> {
   const after = Array.from({ length: reader.fitting(Math.max(0, count - 1), LINK_BYTES) }, () => {
     return { stamp: reader.u53(), author: readId(reader) }
   })
-  const flag = reader.u8()
-  if (flag > 1) throw new WireError('a flag is 0 or 1')
-  const seen = flag === 1 ? { seen: reader.u53() } : {}
+  const seen = asFlag(reader.u8()) ? { seen: reader.u53() } : {}
   return { ...(count > 0 ? { after } : {}), ...seen }
 }
 

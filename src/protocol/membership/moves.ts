@@ -66,10 +66,10 @@ export interface PartitionLists {
 }
 
 export function transferOrder(a: TransferRecord, b: TransferRecord): number {
-  return a.level - b.level || order(a.table, b.table) || order(a.by, b.by)
+  return a.level - b.level || textOrder(a.table, b.table) || textOrder(a.by, b.by)
 }
 
-function order(a: string, b: string): number {
+export function textOrder(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 

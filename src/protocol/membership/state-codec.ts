@@ -2,7 +2,7 @@
 
 import { limits } from '../../common/limits.js'
 import { digestOf } from '../../kernel/index.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
@@ -89,7 +89,7 @@ export function decodeState(bytes: Uint8Array): ClusterState {
     throw new WireError('members are out of order')
   // `limits.members` is not checked here: facts include all members that have ever left.
   const buckets = version === 1 ? [] : decodeBuckets(reader)
-  const hasMoves = version >= WITH_MOVES && flag(reader)
+  const hasMoves = version >= WITH_MOVES && asFlag(reader.u8())
   const moves = hasMoves ? decodeMoves(reader, partitionsIn(birth, changes)) : undefined
   reader.end()
   return { birth, changes, facts, buckets, ...(moves === undefined ? {} : { moves }) }
@@ -125,11 +125,11 @@ export function decodeFacts(reader: ByteReader, versions: boolean): MemberFacts 
     revision: reader.u32(),
     incarnation: reader.text(64),
     session: reader.text(64),
-    incomplete: flag(reader),
+    incomplete: asFlag(reader.u8()),
   }
   if (!INCARNATION.test(facts.incarnation) || !INCARNATION.test(facts.session))
     throw new WireError('an incarnation and a session have 16 hex digits')
-  if (!versions || !flag(reader)) return facts
+  if (!versions || !asFlag(reader.u8())) return facts
   const speaks = { wire: decodeRange(reader), storage: decodeRange(reader) }
   // Otherwise one state would have two encodings.
   if (sameRanges(speaks, FIRST)) throw new WireError('a member says in words what silence says')
@@ -140,12 +140,6 @@ function decodeRange(reader: ByteReader): VersionRange {
   const range = { min: reader.u16(), max: reader.u16() }
   if (range.min > range.max) throw new WireError('an empty range of versions')
   return range
-}
-
-function flag(reader: ByteReader): boolean {
-  const byte = reader.u8()
-  if (byte > 1) throw new WireError('a flag is 0 or 1')
-  return byte === 1
 }
 
 /** The 16-byte digest of the whole state that gossip compares. */

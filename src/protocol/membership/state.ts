@@ -15,7 +15,7 @@ import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { SupportedVersions } from '../../wire/versions.js'
 import { type BucketRegister, mergeBuckets } from '../buckets/buckets.js'
-import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves } from './moves.js'
+import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves, textOrder } from './moves.js'
 import { hostOf, hostsByProcess, type Table, tableOf } from './table.js'
 
 const NO_IDS: readonly never[] = []
@@ -115,19 +115,15 @@ export interface ClusterState {
 export function changeOrder(a: Change, b: Change): number {
   return (
     a.stamp - b.stamp ||
-    order(a.author, b.author) ||
-    order(a.kind, b.kind) ||
-    order(a.member, b.member) ||
+    textOrder(a.author, b.author) ||
+    textOrder(a.kind, b.kind) ||
+    textOrder(a.member, b.member) ||
     a.weight - b.weight ||
-    order(a.zone, b.zone) ||
+    textOrder(a.zone, b.zone) ||
     (a.amount ?? 0) - (b.amount ?? 0) ||
-    order(a.replaced ?? '', b.replaced ?? '') ||
-    order(a.cores?.join() ?? '', b.cores?.join() ?? '')
+    textOrder(a.replaced ?? '', b.replaced ?? '') ||
+    textOrder(a.cores?.join() ?? '', b.cores?.join() ?? '')
   )
-}
-
-function order(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
 }
 
 /** Commutative, associative, idempotent. States of different clusters never meet: the handshake keeps strangers out. */
@@ -179,7 +175,7 @@ function marksOrder(a: Change['after'], b: Change['after']): number {
   const differs = a.findIndex((mark, i) => mark.stamp !== b[i]?.stamp || mark.author !== b[i]?.author)
   const [mine, others] = [a[differs], b[differs]]
   if (mine === undefined || others === undefined) return a.length - b.length
-  return mine.stamp - others.stamp || order(mine.author, others.author)
+  return mine.stamp - others.stamp || textOrder(mine.author, others.author)
 }
 
 /** For each table, the `Moves` in which no partition is moving. */
@@ -214,7 +210,7 @@ function mergeFacts(a: readonly MemberFacts[], b: readonly MemberFacts[]): reado
     const known = latest.get(facts.id)
     if (known === undefined || isLater(facts, known)) latest.set(facts.id, facts)
   }
-  return [...latest.values()].sort((x, y) => order(x.id, y.id))
+  return [...latest.values()].sort((x, y) => textOrder(x.id, y.id))
 }
 
 /** Compares boot, then revision. A tie means two processes under one identity, and any fixed choice will do. */
@@ -222,8 +218,8 @@ export function isLater(a: MemberFacts, b: MemberFacts): boolean {
   return (
     (a.boot - b.boot ||
       a.revision - b.revision ||
-      order(a.session, b.session) ||
-      order(factsKey(a), factsKey(b))) > 0
+      textOrder(a.session, b.session) ||
+      textOrder(factsKey(a), factsKey(b))) > 0
   )
 }
 

@@ -19,13 +19,11 @@ import {
   merkleClear,
   merkleCommit,
   merkleCreate,
-  merkleDepth,
   merkleDiffer,
   merkleFree,
   merkleLevel,
   merkleRows,
   merkleSegment,
-  merkleWidth,
   objectClock,
   objectDigest,
   partitionOf,
@@ -272,8 +270,7 @@ test('two trees find the segment in which they differ, level by level', (t) => {
   merkleCommit(Uint32Array.of(mine), [ROW_KEY, NONE, row])
   t.is(merkleRows(mine), 1)
   let suspects = [0]
-  for (let level = 0; level <= merkleDepth(shape); level++) {
-    const width = merkleWidth(shape, level)
+  for (const [level, width] of [1, 16, 256, 1024].entries()) {
     const nodes = written(width * 16, (out) => merkleLevel(theirs, level, 0, width, out))
     suspects = [...merkleDiffer(mine, level, 0, nodes)]
     t.is(suspects.length, 1)

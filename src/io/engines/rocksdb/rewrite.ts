@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import { EngineError } from '../../../ports/engine.js'
 import { lacksRoom, type RewriteSteps, untilDeleted, waitWhile } from '../rewrite.js'
+import { fileNumber } from './repair/log.js'
 import { neededForSlice, type Room, type Table } from './room.js'
 import { bytesOf, nextSlice, overlaps, type Span } from './slices.js'
 
@@ -55,8 +56,8 @@ export async function* rewriteTables(deps: RewriteDeps): RewriteSteps {
     throw new EngineError('unknown', `RocksDB has not rewritten its table ${kept.number}`)
   // A table that is not live was replaced, or is still being written.
   const others = (await readdir(directory)).filter((name) => name.endsWith('.sst'))
-  yield* untilDeleted(directory, [...logs, ...others.filter((name) => !live.has(numberOf(name)))], (name) =>
-    tables().some(({ number }) => number === numberOf(name)),
+  yield* untilDeleted(directory, [...logs, ...others.filter((name) => !live.has(fileNumber(name)))], (name) =>
+    tables().some(({ number }) => number === fileNumber(name)),
   )
 }
 
@@ -101,8 +102,4 @@ async function compact(deps: RewriteDeps, range: Span): Promise<void> {
 /** No client can guess it, so it deletes nothing. */
 function markerAfter(key: Buffer): Buffer {
   return Buffer.concat([key, Buffer.of(0), randomBytes(16)])
-}
-
-function numberOf(name: string): number {
-  return Number.parseInt(name, 10)
 }

@@ -8,10 +8,8 @@
  */
 import { readdir } from 'node:fs/promises'
 import { EngineError } from '../../../../ports/engine.js'
-import { logNames, walHasGap } from './log.js'
+import { fileNumber, logNames, walHasGap } from './log.js'
 import { RocksdbManifest } from './manifest.js'
-
-const numberOf = (name: string): number => Number.parseInt(name, 10)
 
 /** True if writes are missing in or before the logs. Rejects with `corrupt` if an open would delete rows. */
 export async function examineFiles(directory: string): Promise<boolean> {
@@ -20,11 +18,11 @@ export async function examineFiles(directory: string): Promise<boolean> {
   // The directory is new, or RocksDB refuses it.
   if (live === undefined) return false
   const { from, to } = manifest.firstLog
-  const logs = (await logNames(directory)).filter((name) => numberOf(name) >= from)
+  const logs = (await logNames(directory)).filter((name) => fileNumber(name) >= from)
   const tables = (await readdir(directory)).filter((name) => /^\d+\.sst$/.test(name))
-  const unlisted = tables.filter((name) => !live.has(numberOf(name)))
+  const unlisted = tables.filter((name) => !live.has(fileNumber(name)))
   const lacksTable = tables.length - unlisted.length < live.size
-  const lacksLog = logs.length > 0 && numberOf(logs[0]!) > to
+  const lacksLog = logs.length > 0 && fileNumber(logs[0]!) > to
   if (unlisted.length > 0 && (lacksTable || lacksLog))
     throw new EngineError(
       'corrupt',

@@ -113,12 +113,15 @@ export async function walHasGap(
   return reader.hasLogGap
 }
 
+/** The number in the name of a log or a table: 12 for `000012.sst`. */
+export function fileNumber(name: string): number {
+  return Number.parseInt(name, 10)
+}
+
 /** Oldest first. */
 export async function logNames(directory: string): Promise<string[]> {
   const names = await readdir(directory)
-  return names
-    .filter((name) => /^\d+\.log$/.test(name))
-    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
+  return names.filter((name) => /^\d+\.log$/.test(name)).sort((a, b) => fileNumber(a) - fileNumber(b))
 }
 
 /** Goes through all logs, one after the other. */

@@ -4,6 +4,7 @@ import { performance } from '../../../../common/real-timers.js'
 import { EngineError, type ScrubStep, type ScrubTarget } from '../../../../ports/engine.js'
 import { fileError } from '../../../files.js'
 import type { Table } from '../room.js'
+import { fileNumber } from './log.js'
 import { RocksdbManifest } from './manifest.js'
 import { TableBlocks, verifyInSteps, verifyTable } from './table.js'
 import { Damage } from './table-file.js'
@@ -246,7 +247,7 @@ export class RocksdbTables {
 
   /** Removes tables from the MANIFEST. The database must be closed. */
   async remove(names: readonly string[]): Promise<void> {
-    await this.#manifest.remove(names.map(numberOf))
+    await this.#manifest.remove(names.map(fileNumber))
   }
 
   /** The table is intact, known to be damaged, or gone. */
@@ -284,7 +285,7 @@ export class RocksdbTables {
       const live = await this.#manifest.tables()
       // List the directory second, so that a table that has just become live is not missed.
       const names = await readdir(this.#directory)
-      return names.filter((name) => name.endsWith('.sst') && live?.has(numberOf(name)))
+      return names.filter((name) => name.endsWith('.sst') && live?.has(fileNumber(name)))
     } catch (error) {
       throw fileError(error as NodeJS.ErrnoException)
     }
@@ -308,8 +309,4 @@ function isDamaged(name: string, damage: string): EngineError {
 
 function nameOf({ number }: Table): string {
   return `${String(number).padStart(6, '0')}.sst`
-}
-
-function numberOf(name: string): number {
-  return Number.parseInt(name, 10)
 }
