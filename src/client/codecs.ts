@@ -200,10 +200,7 @@ function checkArray(array: readonly unknown[], path: string, depth: number): boo
 }
 
 function checkObject(object: object, path: string, depth: number): boolean {
-  const prototype = Object.getPrototypeOf(object)
-  // Objects of another realm (an iframe, vm) have an Object.prototype of their own, which inherits from nothing.
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
-    refuseJson(`an instance of ${classNameOf(object)}`, path)
+  if (!isPlainObject(object)) refuseJson(`an instance of ${classNameOf(object)}`, path)
   if ('toJSON' in object && typeof object.toJSON === 'function') refuseJson('an object with toJSON', path)
   let hasNegativeZero = false
   for (const [name, member] of Object.entries(object)) {

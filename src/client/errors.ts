@@ -150,3 +150,10 @@ export class CodecError extends RotundaError {
     this.issues = issues
   }
 }
+
+/** Throws TOO_LARGE before anything is sent. `what` is the subject of the message, such as "a change". */
+export function checkSize(what: string, gotBytes: number, limitBytes: number): void {
+  if (gotBytes <= limitBytes) return
+  const message = `${what} has at most ${limitBytes} bytes, this one ${gotBytes}; nothing was sent`
+  throw new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes, gotBytes } })
+}

@@ -1,4 +1,5 @@
 /** The entry point of the server: puts HTTP, WebSocket and TLS together, listens, and closes. */
+import { once } from 'node:events'
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { RotundaError } from '../common/errors.js'
@@ -59,7 +60,7 @@ const NO_LINK = { from: null }
  * Listens on one address. For a name with two addresses, Fastify's `listen` would create a second server without our
  * limits and listeners.
  */
-function bind(
+async function bind(
   app: FastifyInstance,
   host: string,
   port: number,
@@ -67,14 +68,9 @@ function bind(
   const httpServer = app.server
   // Clients are told 127.0.0.1, whichever address the resolver puts first.
   const address = host === 'localhost' ? '127.0.0.1' : host
-  return new Promise((resolve, reject) => {
-    httpServer.once('error', reject)
-    httpServer.listen({ host: address, port }, () => {
-      httpServer.removeListener('error', reject)
-      const bound = httpServer.address() as AddressInfo
-      resolve({ host: bound.address, port: bound.port })
-    })
-  })
+  await once(httpServer.listen({ host: address, port }), 'listening')
+  const bound = httpServer.address() as AddressInfo
+  return { host: bound.address, port: bound.port }
 }
 
 export function createApi(options: ApiOptions): Api {

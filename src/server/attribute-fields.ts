@@ -1,4 +1,5 @@
 /** The attributes of a value as fields of an answer. */
+import { compareShort } from '../common/encoding/bytes.js'
 import { DEFAULT_CONTENT_TYPE, type Sibling } from '../kernel/index.js'
 import { asText } from './http/request.js'
 import { attributesOf } from './values.js'
@@ -13,7 +14,7 @@ interface AttributeFields {
 let last: (AttributeFields & { readonly bytes: Uint8Array }) | undefined
 
 export function attributeFields(sibling: Pick<Sibling, 'attributes'>): AttributeFields {
-  if (last !== undefined && isSame(last.bytes, sibling.attributes))
+  if (last !== undefined && compareShort(last.bytes, sibling.attributes) === 0)
     return { contentType: last.contentType, contentEncoding: last.contentEncoding, meta: {} }
   const { contentType, contentEncoding, meta } = attributesOf(sibling)
   const fields = {
@@ -23,11 +24,4 @@ export function attributeFields(sibling: Pick<Sibling, 'attributes'>): Attribute
   }
   if (meta.length === 0) last = { ...fields, bytes: new Uint8Array(sibling.attributes) }
   return fields
-}
-
-/** For so few bytes, a loop is faster than a call of `Buffer.compare`. */
-function isSame(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false
-  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false
-  return true
 }

@@ -278,20 +278,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     const query = queryOf(given.texts, given, given.grouped)
     const range = { bucket, prefix, start, end, reverse, query }
     const after = afterCursor(server, range, given.cursor)
-    const request = {
-      bucket,
-      prefix,
-      start,
-      end,
-      reverse,
-      query,
-      after,
-      values,
-      limit,
-      conflicts,
-      r,
-      deadlineMs,
-    }
+    const request = { after, values, limit, conflicts, r, deadlineMs, ...range }
     return mapped<Listed, Results['list']>(
       (done) => server.database.list(request, done),
       ({ keys, objects, positions = keys, next }) => ({

@@ -302,8 +302,7 @@ export class ServerState {
   /** An exception as an outcome. One that is no RotundaError is a bug, and is logged. */
   failureOf(operation: string, error: unknown): Failure {
     if (error instanceof RotundaError) return { status: 'error', code: error.code, message: error.message }
-    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    this.log.error('request-failed', { requestId: this.requestId(), operation, reason })
+    logBug(this, operation, error)
     return { status: 'error', code: 'INTERNAL' }
   }
 
@@ -341,4 +340,12 @@ export function chargedBytes(bytes: number, budgetBytes: number): number {
   return bytes <= limits.valueBytesCeiling
     ? bytes
     : Math.min(bytes, Math.max(limits.valueBytesCeiling, Math.floor(budgetBytes / 2)) + 1)
+}
+
+/** Logs an unexpected exception. Returns the request id under which the log has it. */
+export function logBug(server: ServerState, operation: string, error: unknown): string {
+  const requestId = server.requestId()
+  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  server.log.error('request-failed', { requestId, operation, reason })
+  return requestId
 }

@@ -7,13 +7,13 @@
 import type { Bucket } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
-import type { Version } from '../../client/errors.js'
+import { checkSize, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from '../expiring.js'
 import { sha256 } from '../sha-256.js'
 import { Turns } from '../turns.js'
-import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
+import { beginningOf, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
 
 export interface Entry extends Expiring<string> {
   /** The whole key, if it is stored under a hash. */
@@ -86,7 +86,7 @@ export class Entries {
     if (!isLarge(content)) return this.#inOrder(key, () => this.#setSmall(key, content, ttlMs))
     const { value, ...rest } = content
     const bytes = CODECS.json.encode(value)
-    checkSize(bytes.length)
+    checkSize('an item', bytes.length, limits.storeEntryBytes)
     return this.#turns.shared(key, { bytes, rest, ttlMs }, this.#setLarge)
   }
 

@@ -6,7 +6,6 @@
 import type { Bucket } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import { concatBytes } from '../../client/codecs.js'
-import { RotundaError } from '../../client/errors.js'
 import { limits } from '../../common/limits.js'
 import { boundedTtlMs } from '../durations.js'
 import { pagesOf } from '../expiring.js'
@@ -26,14 +25,6 @@ const PARTS_MARGIN_MS = 600_000
 
 export function beginningOf(key: string): string {
   return [...key].slice(0, PREFIX_CHARACTERS).join('')
-}
-
-/** Throws TOO_LARGE for a value that is too large even in parts. */
-export function checkSize(gotBytes: number): void {
-  const limitBytes = limits.storeEntryBytes
-  if (gotBytes <= limitBytes) return
-  const message = `an item has at most ${limitBytes} bytes, this one ${gotBytes}; nothing was sent`
-  throw new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes, gotBytes } })
 }
 
 export class Parts {

@@ -6,11 +6,11 @@
 import type { Bucket } from '../../client/bucket.js'
 import type { CallOptions, Client } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
-import type { RotundaError, Version } from '../../client/errors.js'
+import { checkSize, type RotundaError, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
 import { type Perform, Turns } from '../turns.js'
-import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
+import { beginningOf, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
 
 export interface Item {
   readonly bytes: Uint8Array
@@ -72,7 +72,7 @@ export class Items {
 
   /** Without `item`, removes the key. */
   async set(key: string, item: Item | undefined): Promise<void> {
-    checkSize(item?.bytes.length ?? 0)
+    checkSize('an item', item?.bytes.length ?? 0, limits.storeEntryBytes)
     await this.#turns.shared(key, item, this.#write)
   }
 

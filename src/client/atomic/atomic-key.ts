@@ -6,7 +6,7 @@ import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../client.js'
 import type { Deadline } from '../deadline.js'
-import { RotundaError } from '../errors.js'
+import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
 import type { Fields, Reply } from '../transport/target.js'
 
@@ -55,12 +55,7 @@ export class AtomicKey {
   async write(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
     const gotBytes = (content.value as Uint8Array | undefined)?.length ?? 0
     // Sent over WebSocket, a very large one would close the connection with all its other calls.
-    if (gotBytes > MAX_ATOMIC_VALUE_BYTES)
-      throw new RotundaError({
-        code: 'TOO_LARGE',
-        message: `an atomic value has at most ${MAX_ATOMIC_VALUE_BYTES} bytes, this one ${gotBytes}; nothing was sent`,
-        numbers: { limitBytes: MAX_ATOMIC_VALUE_BYTES, gotBytes },
-      })
+    checkSize('an atomic value', gotBytes, MAX_ATOMIC_VALUE_BYTES)
     const fields = { operation: this.caller.operation(), ...content }
     return await (version === undefined
       ? this.ask('atomic.create', fields, deadline)
@@ -80,10 +75,6 @@ export class AtomicKey {
       if (!lacksParameter(error, 'unconditional', 'return')) throw error
       return undefined
     })
-  }
-
-  increment(fields: Fields, deadline: Deadline): Promise<AtomicReply> {
-    return this.ask('atomic.increment', fields, deadline)
   }
 
   /**

@@ -365,7 +365,7 @@ export class AtomicKeys<Value, Input = never> {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
         throw badArgument('a counter is JSON, which msgpack would misread')
-      const reply = await it.increment({ increment: by, ...ttlField(options.ttlMs) }, deadline)
+      const reply = await it.ask('atomic.increment', { increment: by, ...ttlField(options.ttlMs) }, deadline)
       return { value: reply.count as number, ...versionIn(reply) }
     })
   }

@@ -19,7 +19,7 @@ import {
 import type { Caller } from '../client.js'
 import { concatBytes, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
+import { amended, asIndeterminate, CodecError, checkSize, RotundaError, repeatableAs } from '../errors.js'
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
 import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
@@ -238,7 +238,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
     const first = name && !isCombined ? unsettled.find(queueIdOf(this.#name, key), name) : undefined
     const value = encoder.encode(first?.combined ?? text)
-    if (value.length > MAX_CHANGE_BYTES) throw tooLarge(value.length)
+    // Sent over WebSocket, a larger one might close the connection with all its other calls.
+    checkSize('a change', value.length, MAX_CHANGE_BYTES)
     const operation = name ?? this.#caller.operation()
     const age = first && Math.max(0, Math.ceil(nowMs - first.sinceMs))
     const fields = {
@@ -404,10 +405,4 @@ function textOf(change: unknown): string {
   } catch (error) {
     throw new CodecError(`the change was not sent: ${(error as Error).message}`, undefined, [], error)
   }
-}
-
-/** Sent over WebSocket, it might close the connection with all its other calls. */
-function tooLarge(gotBytes: number): RotundaError {
-  const message = `a change has at most ${MAX_CHANGE_BYTES} bytes, this one ${gotBytes}; nothing was sent`
-  return new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes: MAX_CHANGE_BYTES, gotBytes } })
 }

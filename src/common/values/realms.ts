@@ -31,5 +31,6 @@ export function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
 /** True for object literals, and for objects without a prototype. */
 export function isPlainObject(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
+  // Objects of another realm (an iframe, vm) have an Object.prototype of their own, which inherits from nothing.
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }

@@ -18,7 +18,7 @@ import type {
 } from '../../common/status/cluster-json.js'
 import type { Viewed } from '../../node/administration.js'
 import type { ClusterView } from '../../node/cluster-view.js'
-import type { ServerState } from '../state.js'
+import { logBug, type ServerState } from '../state.js'
 import { topologySignature } from '../websocket/operations.js'
 import { eventText } from './event-text.js'
 
@@ -100,12 +100,7 @@ export class ClusterFeed {
         this.#isInRound = false
       },
       (error: Error) => {
-        const requestId = this.#server.requestId()
-        this.#server.log.error('request-failed', {
-          requestId,
-          operation: 'cluster',
-          reason: `${error.stack}`,
-        })
+        logBug(this.#server, 'cluster', error)
         for (const viewer of this.#viewers.keys()) viewer.abort()
       },
     )

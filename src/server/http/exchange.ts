@@ -21,14 +21,14 @@ import type { Given } from '../activity.js'
 import type { Share } from '../fair-shares.js'
 import { type Arguments, handle, isSloppy, isUnordered, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
-import type { ServerState } from '../state.js'
-import { chargedBytes } from '../state.js'
+import { chargedBytes, logBug, type ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
 import type { BodyReader } from './body-reader.js'
 import { addCorsHeaders, varyBy } from './cors.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
 import type { Pipeline, PipelinedRequest } from './pipeline.js'
 import type { HttpRequest } from './request.js'
+import { jsonHeaders } from './route.js'
 import { StreamedBody } from './streamed-body.js'
 import type { ClientSocket, HeaderList, SocketExchange } from './types.js'
 import { classify, type Target } from './url.js'
@@ -215,9 +215,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
       this.fail(error.code, { message: error.message, reason: error.reason, numbers: error.numbers, written })
       return
     }
-    const requestId = this.server.requestId()
-    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    this.server.log.error('request-failed', { requestId, operation: this.operation, reason })
+    const requestId = logBug(this.server, this.operation, error)
     if (this.response.headersSent) this.response.destroy()
     else this.fail('INTERNAL', { beside: { requestId } }, requestId)
   }
@@ -226,16 +224,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   fail(code: ErrorCode, details: ErrorDetails = {}, requestId = this.server.requestId()): void {
     const { retry, status, mayBeWritten } = ERRORS[code]
     if (retry && this.wantsEvents) return this.#failAsEvent(code, details)
-    const headers: HeaderList = [
-      'Content-Type',
-      'application/json',
-      'Cache-Control',
-      'no-store',
-      'X-Content-Type-Options',
-      'nosniff',
-      'Rotunda-Request-Id',
-      requestId,
-    ]
+    const headers = jsonHeaders()
+    headers.push('Rotunda-Request-Id', requestId)
     if (retry && status === 503 && !mayBeWritten) headers.push('Retry-After', this.#retryAfter(code))
     // RFC 9110, section 15.5.2.
     if (code === 'UNAUTHENTICATED') headers.push('WWW-Authenticate', 'Bearer')

@@ -59,8 +59,7 @@ export function typedParameter(description: string, { default: given, ...schema 
   const said = String(given ?? '') === '' ? description : `${description} Default: ${given}.`
   if (Array.isArray(schema.anyOf))
     return { description: `${said} It takes ${schema.anyOf.map(inWords).join(' or ')}.`, schema: TEXT }
-  const isSwitch = Array.isArray(schema.enum) && schema.enum.toSorted().join() === 'false,true'
-  return { description: said, schema: isSwitch ? FLAG : schema }
+  return { description: said, schema }
 }
 
 function inWords({ const: word, enum: words, minimum, maximum }: Json): string {

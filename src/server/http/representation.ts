@@ -14,11 +14,12 @@ import {
   type Sibling,
   versionDigest,
 } from '../../kernel/index.js'
+import { attributeFields } from '../attribute-fields.js'
 import { httpDate } from '../time-text.js'
 import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
 import { type ListFormat, negotiateListFormat } from './accept.js'
 import type { Exchange } from './exchange.js'
-import { asHeader, asText } from './request.js'
+import { asHeader } from './request.js'
 import { sendBuffered } from './response-budget.js'
 import {
   BASE64URL,
@@ -75,13 +76,6 @@ export function bytesMember(name: string, bytes: Uint8Array): Record<string, str
     : { [`${name}64`]: buffer.toString('base64url') }
 }
 
-/** Clients choose meta names. Without a prototype, `__proto__` is a name like any other. */
-function metaObject(meta: Attributes['meta']): Record<string, string> {
-  const object: Record<string, string> = Object.create(null)
-  for (const [name, value] of meta) object[name] = asText(value)
-  return object
-}
-
 /** Bucket and key, as bytesMember writes them. */
 export const NAMED_KEY = {
   bucket: { ...TEXT, description: 'Present if the bytes are UTF-8.' },
@@ -126,13 +120,13 @@ export const VERSIONS = new NamedSchema(
 
 /** A version's JSON without its value. */
 function versionJson(sibling: Version): Record<string, unknown> {
-  const { contentType, contentEncoding, meta } = attributesOf(sibling)
+  const { contentType, contentEncoding, meta } = attributeFields(sibling)
   const writtenAt = new Date(sibling.wallMs).toISOString()
-  if (sibling.tombstone) return { deleted: true, meta: metaObject(meta), writtenAt }
+  if (sibling.tombstone) return { deleted: true, meta, writtenAt }
   return {
-    contentType: asText(contentType) || DEFAULT_CONTENT_TYPE,
-    ...(contentEncoding === '' ? {} : { contentEncoding: asText(contentEncoding) }),
-    meta: metaObject(meta),
+    contentType,
+    contentEncoding,
+    meta,
     writtenAt,
     expiresAt: expiresAt(sibling.expiryMs),
     ...(sibling.isRepeat ? { repeat: true } : {}),
@@ -359,31 +353,6 @@ function answerNothing(
   })
 }
 
-/** A list of versions in the form that the client prefers. */
-function answerList(
-  exchange: Exchange,
-  { bucket, key }: ReadResult,
-  siblings: readonly Version[],
-  form: ListFormat,
-  answer: {
-    readonly status: number
-    readonly digest: string
-    readonly context: string
-    readonly headers: HeaderList
-  },
-): void {
-  const { status, digest, context, headers } = answer
-  headers.push('Last-Modified', httpDate(latestWallMs(siblings)))
-  if (form === 'multipart') {
-    const { contentType, body } = multipart(digest, siblings)
-    headers.push('Content-Type', contentType)
-    sendBuffered(exchange, status, headers, body)
-  } else {
-    headers.push('Content-Type', 'application/json')
-    sendBuffered(exchange, status, headers, versionsJson(bucket, key, context, siblings))
-  }
-}
-
 /** Sends the response to a read. */
 export function answerVersions(exchange: Exchange, reading: ReadResult, options: ReadOptions): void {
   const { bucket, key, object, fastest } = reading
@@ -409,7 +378,12 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
   } else {
     const status = second === undefined ? OK : SEVERAL
     const siblings = listed(versions, options.versions)
-    answerList(exchange, reading, siblings, form, { status, digest, context, headers })
+    const { contentType, body } =
+      form === 'multipart'
+        ? multipart(digest, siblings)
+        : { contentType: 'application/json', body: versionsJson(bucket, key, context, siblings) }
+    headers.push('Last-Modified', httpDate(latestWallMs(siblings)), 'Content-Type', contentType)
+    sendBuffered(exchange, status, headers, body)
   }
 }
 

@@ -233,7 +233,8 @@ const LINE_AROUND_BYTES = 12 + 2
 function checkHead(exchange: Exchange): boolean {
   const { server, request, target } = exchange
   const { head, method = '', httpVersion } = request
-  if (server.refusing) refuseClosing(exchange)
+  if (server.refusing)
+    exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
   else if (method.length + target.url.length + LINE_AROUND_BYTES + head.linesBytes > limits.headBytes)
     exchange.fail('HEADERS_TOO_LARGE', { numbers: { limitBytes: limits.headBytes } })
   else if (targetLength(exchange) > limits.targetBytes)
@@ -291,10 +292,6 @@ function checkHost(exchange: Exchange): boolean {
     exchange.fail('BAD_REQUEST', { message: 'A request has exactly one Host header.' })
   else exchange.fail('BAD_HOST', { message: hostRefusal(server.hosts.allows(host) ? authority : host) })
   return false
-}
-
-function refuseClosing(exchange: Exchange): void {
-  exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
 }
 
 export interface Guarded {

@@ -11,7 +11,7 @@ import { QUORUM_WORDS, quorumSyntax, quorumWord } from '../../common/quorum-word
 import type { QuorumChoice } from '../../node/requests.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { refuseReservedBucket, TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
-import { COUNT, fits, type Json, TEXT, TIME } from './schema.js'
+import { COUNT, FLAG, fits, type Json, TEXT, TIME } from './schema.js'
 
 export const VALUE_PATH = '/v1/kv/{bucket}/{key}'
 export const VALUE64_PATH = '/v1/kv64/{bucket}/{key}'
@@ -221,6 +221,11 @@ export interface UrlComponent {
   readonly code: 'BAD_KEY' | 'BAD_PARAM'
   /** Form encoding (query strings): `+` is a space. */
   readonly form: boolean
+}
+
+/** The value of a query parameter. */
+export function queryComponent(name: string, minBytes: number, maxBytes: number): UrlComponent {
+  return { name, minBytes, maxBytes, code: 'BAD_PARAM', form: true }
 }
 
 /** Value of a hexadecimal digit by its character code, −1 where it is none. */
@@ -467,6 +472,14 @@ export function word<const Word extends string, Default extends Word | undefined
 ): Parameter<Word | Default> {
   const of = (text: string): Word | undefined => words.find((one) => one === text)
   return parameter(description, { type: 'string', enum: words }, words.join(' or '), of, defaultValue)
+}
+
+export function flag<Default extends boolean | undefined = undefined>(
+  description: string,
+  defaultValue?: Default,
+): Parameter<boolean | Default> {
+  const of = (text: string) => (text === 'true' || text === 'false' ? text === 'true' : undefined)
+  return parameter(description, FLAG, 'true or false', of, defaultValue)
 }
 
 /** Names of members or zones, in repeated parameters or with commas between them. */

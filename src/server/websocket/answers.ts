@@ -7,7 +7,7 @@ import { decodeObject, type Sibling } from '../../kernel/index.js'
 import { showDocuments } from '../../protocol/documents/versions.js'
 import { attributeFields } from '../attribute-fields.js'
 import { digestText } from '../http/representation.js'
-import type { ServerState } from '../state.js'
+import { logBug, type ServerState } from '../state.js'
 import { isoTime } from '../time-text.js'
 import { expiresAt, versionsOf } from '../values.js'
 
@@ -35,9 +35,7 @@ export function thrown(
   known?: Pick<Failure, 'written'>,
 ): Answer {
   if (error instanceof RotundaError) return errorAnswer(op, { ...error, message: error.message, ...known })
-  const requestId = server.requestId()
-  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-  server.log.error('request-failed', { requestId, operation: String(op), reason })
+  const requestId = logBug(server, String(op), error)
   return { ...errorAnswer(op, { code: 'INTERNAL' }), requestId }
 }
 

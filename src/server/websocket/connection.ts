@@ -11,7 +11,7 @@ import type { Caller } from '../access.js'
 import { requestOf } from '../activity.js'
 import { NO_ROOM, type Upgraded } from '../connections.js'
 import type { ClientSocket } from '../http/types.js'
-import type { ServerState } from '../state.js'
+import { logBug, type ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Link } from './ask.js'
 import type { Fields } from './fields.js'
@@ -270,9 +270,7 @@ export class ClientConnection implements Upgraded {
 
   /** Handles a bug of ours in decoding a frame. There is no request to answer, so only this connection is closed. */
   #failed(error: unknown): void {
-    const requestId = this.#server.requestId()
-    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    this.#server.log.error('request-failed', { requestId, operation: 'frame', reason })
+    const requestId = logBug(this.#server, 'frame', error)
     this.end(INTERNAL_ERROR, `an error of the node, in its log as ${requestId}`)
   }
 

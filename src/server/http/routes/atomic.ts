@@ -20,7 +20,7 @@ import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { TEXT } from '../schema.js'
 import type { HeaderList } from '../types.js'
-import { badParameter, EXPIRES_AT, INCREMENT, TIMEOUT, TTL, word } from '../url.js'
+import { badParameter, EXPIRES_AT, flag, INCREMENT, TIMEOUT, TTL, word } from '../url.js'
 import {
   attributesFrom,
   CONTENT_ENCODING,
@@ -61,11 +61,11 @@ function refuseOtherConditions(exchange: Exchange): void {
 }
 
 /** The version that a PUT or DELETE expects; ABSENT for a create, or ANY. Throws BAD_PARAM, CONDITION_REQUIRED. */
-function conditionOf(exchange: Exchange, unconditional: 'true' | 'false'): number {
+function conditionOf(exchange: Exchange, unconditional: boolean): number {
   refuseOtherConditions(exchange)
   const { method, fields } = exchange.request
   const { 'if-match': match, 'if-none-match': noneMatch } = fields
-  if (unconditional === 'true') {
+  if (unconditional) {
     if (match === undefined && noneMatch === undefined) return ANY
     throw badParameter('An unconditional write takes neither If-Match nor If-None-Match. Nothing was written')
   }
@@ -97,11 +97,7 @@ function valueHeaders(value: AtomicValue): HeaderList {
   return [...versionHeaders(value), ...VALUE_HEADERS, ...attributeHeaders(attributesOf(value))]
 }
 
-const UNCONDITIONAL = word(
-  'true: write whichever version the key has, however busy it is.',
-  ['true', 'false'],
-  'false',
-)
+const UNCONDITIONAL = flag('true: write whichever version the key has, however busy it is.', false)
 const ETAG = { description: 'The version in double quotes. It grows with every write.', schema: TEXT }
 const VERSIONED = { ETag: ETAG, 'Rotunda-Expires': EXPIRES }
 const IF_MATCH = { description: 'The version that the key must have, as its ETag.', schema: TEXT }

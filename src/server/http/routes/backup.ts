@@ -34,9 +34,11 @@ import { BYTES, COUNT, fits, listOf, NamedSchema, object, project, TEXT } from '
 import {
   badParameter,
   decodePercent,
+  flag,
   MEMBER,
   number,
   type Parameter,
+  queryComponent,
   rawText,
   TIMEOUT,
   word,
@@ -177,32 +179,26 @@ export const recordBackup = defineRoute({
   },
 })
 
-const BUCKET_NAME = {
-  name: 'parameter bucket',
-  minBytes: 1,
-  maxBytes: limits.bucketBytes,
-  code: 'BAD_PARAM',
-  form: true,
-} as const
+const BUCKET_NAME = queryComponent('parameter bucket', 1, limits.bucketBytes)
 
 /** What both kinds of restore say about themselves. */
 const RESTORE_QUERY = {
   backup: hexId('For the audit log: the id of the backup.'),
   prefix: rawText('For the audit log: the prefix to which the restore is limited, percent-encoded.'),
-  dryRun: word('Only count, and write nothing.', ['true', 'false'], 'false'),
+  dryRun: flag('Only count, and write nothing.', false),
   timeout: TIMEOUT,
 }
 
 /** Equal for all requests of one restore, so that the audit log folds them into one line. */
 function auditedRestore(
-  query: { backup?: string | undefined; prefix?: string | undefined; dryRun: string },
+  query: { backup?: string | undefined; prefix?: string | undefined; dryRun: boolean },
   bucket: Uint8Array | undefined,
 ) {
   return {
     backup: query.backup,
     bucket: bucket && auditedName(bucket),
     prefix: query.prefix && auditedName(prefixIn(query.prefix, false)),
-    dryRun: query.dryRun === 'true' || undefined,
+    dryRun: query.dryRun || undefined,
   }
 }
 
@@ -381,7 +377,7 @@ export const overwriteKeys = defineRoute({
       ...{ bucket, rows, writtenAfterMs, writtenBeforeMs },
       keepsUndated: query.undated === 'keep',
       keepsValues: values === 'keep',
-      isDryRun: query.dryRun === 'true',
+      isDryRun: query.dryRun,
       deadlineMs: sinceMs + query.timeout,
     }
     exchange.ask<Overwritten>(

@@ -28,7 +28,7 @@ import {
   warningHeader,
 } from '../route.js'
 import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
-import { number, quorum, quorumSchema, rawText, TIMEOUT, word } from '../url.js'
+import { flag, number, quorum, quorumSchema, rawText, TIMEOUT } from '../url.js'
 import { prefixIn } from './keys.js'
 import { refuseAllConditions } from './values.js'
 
@@ -118,7 +118,7 @@ export const listBuckets = defineRoute({
     prefix: rawText('A prefix of the bucket names, percent-encoded.'),
     limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
     cursor: rawText('From the page before. Empty: from the start.'),
-    atomic: word('true: the buckets of atomic keys instead of the plain ones.', ['true', 'false'], 'false'),
+    atomic: flag('true: the buckets of atomic keys instead of the plain ones.', false),
     timeout: TIMEOUT,
   }),
   answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
@@ -128,7 +128,7 @@ export const listBuckets = defineRoute({
       prefix: prefixIn(prefix, false),
       cursor,
       limit,
-      atomic: atomic === 'true',
+      atomic,
       deadlineMs: sinceMs + timeout,
     }
     exchange.carryOut('buckets', query, (page) =>

@@ -9,7 +9,7 @@ import type { Exchange } from '../exchange.js'
 import { CONTEXT, EXPIRES, VALUE_RESPONSES } from '../representation.js'
 import { ofOperation, type Route } from '../route.js'
 import { closedObject, type Json, NamedSchema } from '../schema.js'
-import { AGE, bucketOf, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
+import { AGE, bucketOf, flag, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
 import {
   answerBody,
   answerWritten,
@@ -32,9 +32,8 @@ const CHANGE = ofOperation('change', {
   return: word('For a change. body: answer with the document as GET shows it.', ['body']),
   age: AGE,
   ordered: ORDERED,
-  create: word(
+  create: flag(
     'For a change. false: change only a document that exists, and else answer 404. A concurrent delete wins over such a change.',
-    ['true', 'false'],
   ),
 })
 const CHANGE_QUERY = new Query(CHANGE.query)
@@ -154,8 +153,8 @@ function change(exchange: Exchange): void {
       change: parse(body),
       operation,
       ageMs: age,
-      isOrdered: ordered === 'true',
-      mustExist: create === 'false',
+      isOrdered: ordered === true,
+      mustExist: create === false,
       ttlMs: ttl,
       w,
       deadlineMs,

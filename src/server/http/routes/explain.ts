@@ -1,14 +1,14 @@
 /** GET /v1/explain: where a key lives and what each replica holds. It shows the sizes of values, not the values. */
-import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
+import { type ClockEntry, decodeClock } from '../../../kernel/index.js'
 import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { isOfWriter } from '../../../protocol/documents/lives.js'
-import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'
+import { attributeFields } from '../../attribute-fields.js'
+import { expiresAt, type Version, versionsOf } from '../../values.js'
 import { bytesMember, NAMED_KEY } from '../representation.js'
-import { asText } from '../request.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { COUNT, FLAG, listOf, NamedSchema, object, project, TEXT, TIME } from '../schema.js'
-import { storedBucketOf, TIMEOUT, word } from '../url.js'
+import { flag, storedBucketOf, TIMEOUT } from '../url.js'
 
 const CLOCK_ENTRY = object({
   actor: TEXT,
@@ -94,7 +94,7 @@ function siblingJson(sibling: Version): Record<string, unknown> {
   const dot = { actor: hex(sibling.dot.actor), counter: sibling.dot.counter }
   const writtenAt = new Date(sibling.wallMs).toISOString()
   if (sibling.tombstone) return { dot, writtenAt }
-  const contentType = asText(attributesOf(sibling).contentType) || DEFAULT_CONTENT_TYPE
+  const { contentType } = attributeFields(sibling)
   const repeat = sibling.isRepeat ? { repeat: true } : {}
   return {
     dot,
@@ -145,11 +145,11 @@ export const explainKey = defineRoute({
   operation: 'explain',
   needs: 'read',
   summary: 'Where a key lives, and what each replica holds',
-  query: { timeout: TIMEOUT, atomic: word('true: the atomic key of this name.', ['true', 'false'], 'false') },
+  query: { timeout: TIMEOUT, atomic: flag('true: the atomic key of this name.', false) },
   admits: true,
   answers: { 200: { description: 'Partition, preference list, replicas.', content: inJson(EXPLAINED) } },
   work({ exchange, bucket, key, query, sinceMs }) {
-    const isAtomic = query.atomic === 'true'
+    const isAtomic = query.atomic
     const request = {
       bucket: storedBucketOf(exchange.target, isAtomic),
       key,

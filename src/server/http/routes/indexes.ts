@@ -11,16 +11,16 @@ import {
   warningHeader,
 } from '../route.js'
 import { closedObject, listOf, NamedSchema, TEXT } from '../schema.js'
-import { decodePercent, storedBucketOf, TIMEOUT, word } from '../url.js'
+import { decodePercent, flag, storedBucketOf, TIMEOUT } from '../url.js'
 
 const NO_CONTENT = 204
 
 const PARAMETERS = {
-  atomic: word('The bucket of atomic keys that has this name.', ['true', 'false'], 'false'),
+  atomic: flag('The bucket of atomic keys that has this name.', false),
   timeout: TIMEOUT,
 }
 
-const GROUPED = word('The index that sorts by the groups of the keys first.', ['true', 'false'], 'false')
+const GROUPED = flag('The index that sorts by the groups of the keys first.', false)
 
 export const GROUPED_FIELD = {
   grouped: { type: 'boolean', description: 'True for a grouped index.' },
@@ -66,7 +66,7 @@ export const listIndexes = defineRoute({
     },
   },
   work({ exchange, query, sinceMs }) {
-    const bucket = storedBucketOf(exchange.target, query.atomic === 'true')
+    const bucket = storedBucketOf(exchange.target, query.atomic)
     exchange.carryOut('index.list', { bucket, deadlineMs: sinceMs + query.timeout }, ({ indexes }) =>
       sendJson(exchange, { indexes }),
     )
@@ -81,8 +81,7 @@ function changeIndex(name: 'index.create' | 'index.drop', summary: string, descr
     answers: { [NO_CONTENT]: { description: 'The change is recorded.', headers: WARNING_HEADER } },
     work({ exchange, query, sinceMs }) {
       const { target, audited } = exchange
-      const atomic = query.atomic === 'true'
-      const grouped = query.grouped === 'true'
+      const { atomic, grouped } = query
       const fieldAt = target.url.indexOf('/', target.bucketEnd + 1) + 1
       const field = fieldOf(decodePercent(target.url, fieldAt, target.pathEnd, FIELD).toString())
       if (audited !== undefined) audited.what = { field, atomic, ...(grouped && { grouped }) }

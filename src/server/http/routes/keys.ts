@@ -16,13 +16,13 @@ import { type BodyPart, StreamedBody } from '../streamed-body.js'
 import {
   decodeBase64urlComponent,
   decodePercent,
+  flag,
   number,
+  queryComponent,
   quorum,
   rawText,
   storedBucketOf,
   TIMEOUT,
-  type UrlComponent,
-  word,
 } from '../url.js'
 
 const OK = 200
@@ -65,29 +65,13 @@ const KEYS = new NamedSchema(
 
 /** A prefix or a bound of keys: percent-encoded UTF-8, or base64url on a kv64 path. */
 export function prefixIn(raw: string, base64: boolean, name = 'prefix'): Uint8Array {
-  const component: UrlComponent = {
-    name: `parameter ${name}`,
-    minBytes: 0,
-    maxBytes: limits.keyBytes,
-    code: 'BAD_PARAM',
-    form: true,
-  }
+  const component = queryComponent(`parameter ${name}`, 0, limits.keyBytes)
   return (base64 ? decodeBase64urlComponent : decodePercent)(raw, 0, raw.length, component)
 }
 
 function textIn(raw: string, parameter: string): string {
-  const [name, maxBytes] = [`parameter ${parameter}`, limits.queryTermBytes]
-  return decodePercent(raw, 0, raw.length, {
-    name,
-    minBytes: 0,
-    maxBytes,
-    code: 'BAD_PARAM',
-    form: true,
-  }).toString()
-}
-
-function flag(description: string) {
-  return word(description, ['true', 'false'], 'false')
+  const component = queryComponent(`parameter ${parameter}`, 0, limits.queryTermBytes)
+  return decodePercent(raw, 0, raw.length, component).toString()
 }
 
 export const listKeys = defineRoute({
@@ -98,16 +82,20 @@ export const listKeys = defineRoute({
     ),
     start: rawText('The lowest key to list, also in reverse. Encoded like prefix.'),
     end: rawText('Only keys below this one, also in reverse. Encoded like prefix. Empty: no bound.'),
-    reverse: flag('From the highest key to the lowest.'),
-    values: flag('Also the values, as entries. A page then holds about 4 MiB of them at most, or one key.'),
+    reverse: flag('From the highest key to the lowest.', false),
+    values: flag(
+      'Also the values, as entries. A page then holds about 4 MiB of them at most, or one key.',
+      false,
+    ),
     limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
     cursor: rawText(
       'From the page before; opaque, and bound to bucket, prefix, start, end, reverse and the query. Empty: from the start.',
     ),
-    conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.'),
+    conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.', false),
     index: rawText('An indexed field. Lists the keys that have a term in it, by term and then by key.'),
     grouped: flag(
       'With index: the grouped index of that field. prefix is then one group, such as acme/, and goes with every condition.',
+      false,
     ),
     equals: rawText(
       'With index: only this term, as JSON, such as "paid" or 5. Only this condition goes with prefix, start and end.',
@@ -115,7 +103,7 @@ export const listKeys = defineRoute({
     from: rawText('With index: the lowest number or text, as JSON.'),
     below: rawText('With index: only numbers or texts below this one, as JSON.'),
     startsWith: rawText('With index: only texts that begin with this one, as JSON.'),
-    positions: flag('Also a text for each key that sorts as the listing does.'),
+    positions: flag('Also a text for each key that sorts as the listing does.', false),
     r: quorum(
       'r',
       'How many owners of every key must answer. Default: local if the bucket has that, else quorum. Not for atomic keys.',
@@ -135,12 +123,12 @@ export const listKeys = defineRoute({
       prefix: bound('prefix'),
       start: bound('start'),
       end: bound('end'),
-      reverse: query.reverse === 'true',
-      values: query.values === 'true',
-      conflicts: query.conflicts === 'true',
+      reverse: query.reverse,
+      values: query.values,
+      conflicts: query.conflicts,
       texts,
-      grouped: query.grouped === 'true',
-      showsPositions: query.positions === 'true',
+      grouped: query.grouped,
+      showsPositions: query.positions,
       cursor,
       limit,
       r,

@@ -6,7 +6,7 @@ import { TTL_SECONDS } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { COUNT, NamedSchema, object, TEXT, TIME } from '../schema.js'
-import { decodePercent, number, type Parameter, TIMEOUT, TTL } from '../url.js'
+import { decodePercent, number, type Parameter, queryComponent, TIMEOUT, TTL } from '../url.js'
 import { operationOf } from './values.js'
 
 const NO_CONTENT = 204
@@ -14,11 +14,11 @@ const NO_CONTENT = 204
 const KEEP_ALIVE_MS = 15_000
 
 function text(description: string, maxBytes: number): Parameter<string | undefined> {
-  const component = { minBytes: 0, maxBytes, code: 'BAD_PARAM', form: true } as const
   return {
     description,
     schema: { ...TEXT, maxLength: maxBytes },
-    read: (raw, name) => raw && decodePercent(raw, 0, raw.length, { name, ...component }).toString(),
+    read: (raw, name) =>
+      raw && decodePercent(raw, 0, raw.length, queryComponent(name, 0, maxBytes)).toString(),
   }
 }
 

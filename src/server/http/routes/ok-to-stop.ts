@@ -7,7 +7,7 @@ import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
-import { badParameter, names, TIMEOUT, word } from '../url.js'
+import { badParameter, flag, names, TIMEOUT } from '../url.js'
 import { clusterJson } from './cluster.js'
 
 const VERDICT = new NamedSchema(
@@ -30,10 +30,7 @@ export const showOkToStop = defineRoute({
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
-    majorityOnly: word('Ignore the quorums of buckets, indexes, slow disks and durability `os`.', [
-      'true',
-      'false',
-    ]),
+    majorityOnly: flag('Ignore the quorums of buckets, indexes, slow disks and durability `os`.'),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(VERDICT) } },
@@ -51,7 +48,7 @@ export const showOkToStop = defineRoute({
       const outcome = await new Promise<Viewed | Failure>((done) => database.view(request, done))
       return outcome.status === 'ok' ? asView(outcome.cluster) : undefined
     }
-    const request = { members, zones, majorityOnly: majorityOnly === 'true' }
+    const request = { members, zones, majorityOnly: majorityOnly === true }
     const buckets = request.majorityOnly ? [] : database.savedBuckets()
     judgeStop(request, asView(database.cluster()), database.ownerLists(), ask, buckets)
       .then((verdict) => {

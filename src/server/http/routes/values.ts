@@ -27,6 +27,7 @@ import {
   badParameter,
   bucketOf,
   EXPIRES_AT,
+  flag,
   keyOf,
   Query,
   quorum,
@@ -209,10 +210,9 @@ const ACCEPT = {
 const GET = ofOperation('get', {
   r: R,
   timeout: TIMEOUT,
-  versions: word(
+  versions: flag(
     'true: always answer with a list of all versions, including equal ones and tombstones.',
-    ['true', 'false'],
-    'false',
+    false,
   ),
 })
 const GET_QUERY = new Query(GET.query)
@@ -244,7 +244,7 @@ function readValue(exchange: Exchange): void {
   refuseReadConditions(exchange)
   refuseBody(exchange)
   const options: ReadOptions = {
-    versions: versions === 'true',
+    versions,
     accept: request.fields.accept,
     noneMatch: request.fields['if-none-match'],
   }
@@ -286,10 +286,9 @@ const PUT = ofOperation('put', {
   w: W,
   timeout: TIMEOUT,
   return: word('body: answer with the merged result as GET shows it.', ['body']),
-  replace: word(
+  replace: flag(
     'true: replace the versions that a quorum read sees now, so that consecutive puts leave one value. Not together with a context.',
-    ['true', 'false'],
-    'false',
+    false,
   ),
   ttl: TTL,
   expiresAt: EXPIRES_AT,
@@ -329,9 +328,8 @@ function writeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, return: returned, replace, ttl, expiresAt, seen } = PUT_QUERY.read(target)
+  const { w, timeout, return: returned, replace: replaces, ttl, expiresAt, seen } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
-  const replaces = replace === 'true'
   refuseWriteConditions(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
@@ -391,9 +389,8 @@ function touch(exchange: Exchange): void {
   })
 }
 
-export const ORDERED = word(
+export const ORDERED = flag(
   "For a change or a delete of a document. true: the key's first owner applies it, in turn with updates that have a digest.",
-  ['true', 'false'],
 )
 
 const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED })
@@ -423,7 +420,7 @@ function removeValue(exchange: Exchange): void {
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const isOrdered = ordered === 'true'
+  const isOrdered = ordered === true
   exchange.carryOut('delete', { bucket, key, context, operation, w, deadlineMs, isOrdered }, (written) =>
     answerWritten(exchange, bucket, key, written),
   )

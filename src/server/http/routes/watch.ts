@@ -15,11 +15,11 @@ import type { Exchange } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'
-import { keyOf, Query, rawText, storedBucketOf, word } from '../url.js'
+import { flag, keyOf, Query, rawText, storedBucketOf } from '../url.js'
 import { prefixIn } from './keys.js'
 
 const PARAMETERS = {
-  initial: word('For a watch. false: show only changes, not the existing keys.', ['true', 'false'], 'true'),
+  initial: flag('For a watch. false: show only changes, not the existing keys.', true),
   cursor: rawText('For a watch: the id of the event to resume after.'),
 }
 const OF_KEY = new Query(PARAMETERS)
@@ -69,7 +69,7 @@ function watch(exchange: Exchange, exact: boolean): void {
   refuseBody(exchange)
   const lastId = request.fields['last-event-id']
   const range = { bucket, prefix: exact ? keyOf(target) : prefixIn(prefix, target.base64), exact }
-  new StreamedWatch(exchange, { ...range, initial: initial === 'true', cursor: lastId || cursor })
+  new StreamedWatch(exchange, { ...range, initial, cursor: lastId || cursor })
 }
 
 class StreamedWatch {
