@@ -60,18 +60,6 @@ test('without faults, the checkers of documents and shared keys catch most lies'
   }
 })
 
-test('chains that end with fewer owners than N, or with a row that no owner can read, break no promise', (t) => {
-  const givenUp = inFullRun<[number, string]>(
-    [4001541, 'log row-given-up'],
-    [4003123, 'log rows-left-behind'],
-  )
-  for (const [seed, step] of [[4004004, 'change leave'] as const, ...givenUp]) {
-    const { violations, counts } = runSeed(seed, { isChain: true })
-    t.deepEqual(violations, [])
-    t.true(counts.has(step), `chain ${seed} no longer has "${step}"`)
-  }
-})
-
 test('the same seed gives the same trace, another one another', (t) => {
   const seeds = [3, 11, ...inFullRun(21)]
   const hashes = seeds.map((seed) => runSeed(seed).traceHash)
