@@ -40,22 +40,23 @@ export function cpuTime(pids: readonly number[]): CpuTime {
 /** Both are lower bounds: ticks are rounded down, and the nanoseconds of a thread go when it ends. */
 function usOf(path: string, threads: readonly string[]): number {
   const line = procFile(`${path}/stat`)
-  const exactNs = threads.reduce((sum, thread) => sum + schedstatOf(thread).runNs, 0)
-  return line === undefined ? 0 : Math.max(TICK_US * ticksOfStat(line), exactNs / 1_000)
+  return line === undefined ? 0 : Math.max(TICK_US * ticksOfStat(line), runUs(threads))
 }
 
 /** For short windows in which no thread ends. Once one has ended, `cpuTime` counts in steps of 10 ms. */
 export function liveThreadsUs(pids: readonly number[]): number {
   if (process.platform !== 'linux') return Number.NaN
-  return pids.flatMap(threadsOf).reduce((sum, thread) => sum + schedstatOf(thread).runNs / 1_000, 0)
+  return runUs(pids.flatMap(threadsOf))
 }
 
 /** The part of `cpuTime` that a JVM's compiler threads have used. V8 compiles on the threads of its collector. */
 export function compilerUs(pids: readonly number[]): number {
-  return pids
-    .flatMap(threadsOf)
-    .filter((thread) => /^C[12] CompilerThre/.test(procFile(`${thread}/comm`) ?? ''))
-    .reduce((sum, thread) => sum + schedstatOf(thread).runNs / 1_000, 0)
+  const isCompiler = (thread: string) => /^C[12] CompilerThre/.test(procFile(`${thread}/comm`) ?? '')
+  return runUs(pids.flatMap(threadsOf).filter(isCompiler))
+}
+
+function runUs(threads: readonly string[]): number {
+  return threads.reduce((sum, thread) => sum + schedstatOf(thread).runNs, 0) / 1_000
 }
 
 /** What a process has read from disks, as opposed to the page cache. 0 if it is gone. */
