@@ -250,9 +250,7 @@ export class RangeSource {
       if (tries > 0 && this.#only === undefined) await sleep(RETRY_MS)
       this.#ring = await this.#members.ring()
     }
-    throw new Fault(
-      `the rows from ${Buffer.from(from.subarray(0, 2)).toString('hex')} on cannot be read: ${why}`,
-    )
+    throw new Fault(`the rows from ${hex(from.subarray(0, 2))} on cannot be read: ${why}`)
   }
 
   async #attempt(from: Uint8Array, end: Uint8Array): Promise<Chunk> {

@@ -3,6 +3,11 @@ export class Fault extends Error {
   override name = 'Fault'
 }
 
+/** For `catch`: a Fault becomes undefined, and other errors are thrown again. */
+export function ignoreFault(error: unknown): undefined {
+  if (!(error instanceof Fault)) throw error
+}
+
 /** Arguments or configuration that cannot be used: one line on standard error, exit code 2. */
 export class UsageError extends Error {
   override name = 'UsageError'

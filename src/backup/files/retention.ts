@@ -8,7 +8,7 @@
 
 import { readdir, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Fault } from '../../config/errors.js'
+import { ignoreFault } from '../../config/errors.js'
 import { lossKey } from '../../diagnostics/storage/losses.js'
 import { PARTIAL } from '../../io/durable-file.js'
 import { syncDirectory } from '../../io/files.js'
@@ -29,10 +29,7 @@ export const KEEP_ALL: Cutoff = { host: '', cluster: '' }
 
 /** Undefined if it is damaged. */
 export function manifestOf(directory: string, point: Point): Promise<Manifest | undefined> {
-  return loadPoint(directory, point).catch((error: unknown) => {
-    if (!(error instanceof Fault)) throw error
-    return undefined
-  })
+  return loadPoint(directory, point).catch(ignoreFault)
 }
 
 /** The --keep that the series has had so far. If its last point records none, the time that its points span. */

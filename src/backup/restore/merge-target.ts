@@ -15,7 +15,7 @@ import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
 import { effectOfMerge } from '../../server/restore-effects.js'
 import { type CopiedRow, encodeRows } from '../../wire/backup-rows.js'
 import type { Manifest } from '../files/manifest.js'
-import type { Member, Members, RingSnapshot } from '../members.js'
+import type { Member, MemberRequest, Members, RingSnapshot } from '../members.js'
 import { type ComparedRow, RangeSource } from '../range-source.js'
 import type { Page } from '../sorted-rows.js'
 import type { Tally } from './tally.js'
@@ -32,7 +32,7 @@ interface Route {
   readonly mark: HistoryMark | undefined
 }
 
-export const BATCH_MS = 60_000
+const BATCH_MS = 60_000
 /** Attempts for rows that were refused or missed their quorum. */
 export const TRIES = 5
 
@@ -46,6 +46,17 @@ export interface RestoreTarget {
 /** What a request of a restore says about the whole, for the audit log. Builds before 0.3.0 refuse it. */
 export function describingQuery({ backup }: Manifest, { bucket, into, prefix, dryRun }: Settings) {
   return { backup, bucket: into ?? bucket, prefix, dryRun: dryRun ? 'true' : undefined }
+}
+
+export function rowsRequest(path: string, query: MemberRequest['query'], rows: Page): MemberRequest {
+  return {
+    method: 'POST',
+    path,
+    query: { ...query, timeout: String(BATCH_MS) },
+    headers: { 'Content-Type': 'application/octet-stream' },
+    body: encodeRows(rows),
+    timeoutMs: BATCH_MS,
+  }
 }
 
 interface MergeDeps {
@@ -160,20 +171,13 @@ export class MergeTarget implements RestoreTarget {
     let last: Outcome | undefined
     for (let tries = 0; tries < TRIES; tries++) {
       const { member, mark } = this.#routeFor(rows[0]!, tries)
-      const answer = await members.ask(member, {
-        method: 'POST',
-        path: '/v1/cluster/restore',
-        query: {
-          history: mark?.history,
-          rounds: mark?.rounds.toString(),
-          reaped: allowReaped ? 'allow' : undefined,
-          ...(members.isUpgraded && describingQuery(manifest, settings)),
-          timeout: String(BATCH_MS),
-        },
-        headers: { 'Content-Type': 'application/octet-stream' },
-        body: encodeRows(rows),
-        timeoutMs: BATCH_MS,
-      })
+      const query = {
+        history: mark?.history,
+        rounds: mark?.rounds.toString(),
+        reaped: allowReaped ? 'allow' : undefined,
+        ...(members.isUpgraded && describingQuery(manifest, settings)),
+      }
+      const answer = await members.ask(member, rowsRequest('/v1/cluster/restore', query, rows))
       if (answer === undefined) continue
       last = members.json<Outcome>(answer, ['written', 'known', 'held', 'failed'])
       if (last.failed > 0) continue

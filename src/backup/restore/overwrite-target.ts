@@ -14,13 +14,13 @@ import { resolvesNewest, type SavedBucket } from '../../protocol/backups/bucket-
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import { type RestoreEffect, shownIn } from '../../server/restore-effects.js'
 import { versionsOf } from '../../server/values.js'
-import { type CopiedRow, encodeRows } from '../../wire/backup-rows.js'
+import type { CopiedRow } from '../../wire/backup-rows.js'
 import { RANGES } from '../files/range-file.js'
 import { rowsOfBucket, type StoredBackup } from '../files/stored-backup.js'
 import type { Members } from '../members.js'
 import type { Warn } from '../output.js'
 import { ascending, type Page, RowCursor, RowSorter } from '../sorted-rows.js'
-import { BATCH_MS, describingQuery, type RestoreTarget, TRIES } from './merge-target.js'
+import { describingQuery, type RestoreTarget, rowsRequest, TRIES } from './merge-target.js'
 import { shownRow, type Tally } from './tally.js'
 
 const NOTHING = new Uint8Array(0)
@@ -214,18 +214,8 @@ export class OverwriteTarget implements RestoreTarget {
   }
 
   async #ask(rows: Page, query: Readonly<Record<string, string | undefined>>): Promise<Answer> {
-    const answer = await this.#members.askAny({
-      method: 'POST',
-      path: '/v1/cluster/overwrite',
-      query: {
-        ...describingQuery(this.#backup.manifest, this.#settings),
-        ...query,
-        timeout: String(BATCH_MS),
-      },
-      headers: { 'Content-Type': 'application/octet-stream' },
-      body: encodeRows(rows),
-      timeoutMs: BATCH_MS,
-    })
+    const described = { ...describingQuery(this.#backup.manifest, this.#settings), ...query }
+    const answer = await this.#members.askAny(rowsRequest('/v1/cluster/overwrite', described, rows))
     return this.#members.json<Answer>(answer, ['effects'])
   }
 

@@ -17,7 +17,7 @@ import { type RestoredIndexes, restoreIndexes } from '../indexes.js'
 import type { Members } from '../members.js'
 import type { Output, Progress } from '../output.js'
 import { inFullPages, type Page, type Pages } from '../sorted-rows.js'
-import { BATCH_MS, MergeTarget, type RestoreTarget } from './merge-target.js'
+import { MergeTarget, type RestoreTarget, rowsRequest } from './merge-target.js'
 import { MisplacedRows } from './misplaced-rows.js'
 import { OverwriteTarget } from './overwrite-target.js'
 import { RestoreProgress } from './restore-progress.js'
@@ -57,7 +57,7 @@ export class Restore {
   readonly #damaged: DamagedFile[] = []
   readonly #isChosen: (row: CopiedRow) => boolean
   readonly #misplaced: MisplacedRows
-  #floor: Promise<void> | undefined
+  #floor: Promise<unknown> | undefined
   /** A salvage has read layers below a damaged one. */
   #hasOlderRows = false
 
@@ -253,16 +253,9 @@ export class Restore {
   async #raiseFloor(): Promise<void> {
     const { atomicFloor } = this.#backup.manifest
     if (atomicFloor === undefined || this.#settings.dryRun || !this.#members.supportsAtomicKeys) return
-    this.#floor ??= this.#members
-      .askAny({
-        method: 'POST',
-        path: '/v1/cluster/restore',
-        query: { floor: String(atomicFloor), timeout: String(BATCH_MS) },
-        headers: { 'Content-Type': 'application/octet-stream' },
-        body: new Uint8Array(0),
-        timeoutMs: BATCH_MS,
-      })
-      .then(() => {})
+    this.#floor ??= this.#members.askAny(
+      rowsRequest('/v1/cluster/restore', { floor: String(atomicFloor) }, []),
+    )
     await this.#floor
   }
 }

@@ -7,7 +7,7 @@ import { hasData, ownerOf } from '../../assembly/data-directory.js'
 import { mysqlServer, setAsideAtMs } from '../../assembly/storage.js'
 import { coreName } from '../../common/core-names.js'
 import { Fault, UsageError } from '../../config/errors.js'
-import type { Invocation } from '../../config/settings.js'
+import type { Settings } from '../../config/settings.js'
 import { PARTIAL } from '../../io/durable-file.js'
 import { makeDirectory, syncDirectory } from '../../io/files.js'
 import { type Engine, EngineError } from '../../ports/engine.js'
@@ -30,8 +30,6 @@ import type { Output, Warn } from '../output.js'
 import { join as mergeObjects } from '../range-source.js'
 import { mergeSorted } from '../sorted-rows.js'
 import { StoredRows } from './stored-rows.js'
-
-type Settings = Invocation['settings']
 
 const CORE_DIRECTORY = /^core-(\d+)$/
 

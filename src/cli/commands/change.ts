@@ -4,7 +4,7 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { decodeText, TextFileError } from '../../io/text-file.js'
 import { ask, codeOf, errorBody } from '../remote/http.js'
-import { kvPath, reportWrite } from '../remote/keys.js'
+import { keyPath, reportWrite } from '../remote/keys.js'
 import { valueBytes } from './put.js'
 
 /** `rotunda change BUCKET KEY [CHANGE]`: changes a document by the operators in the argument, a file or standard input. */
@@ -12,7 +12,7 @@ export async function change({ settings, operands }: Invocation): Promise<number
   const [bucket, key, argument] = operands as [string, string, string | undefined]
   const answer = await ask(settings.url, {
     method: 'PATCH',
-    path: kvPath(bucket, key, settings.key64),
+    path: keyPath('kv', bucket, key, settings.key64),
     query: {
       w: settings.w,
       ttl: settings.ttl?.toString(),

@@ -1,7 +1,7 @@
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask } from '../remote/http.js'
-import { kvPath, reportWrite } from '../remote/keys.js'
+import { keyPath, reportWrite } from '../remote/keys.js'
 import { hasKey } from '../remote/other-kind.js'
 import { printError } from '../terminal.js'
 
@@ -10,7 +10,7 @@ export async function remove({ settings, operands }: Invocation): Promise<number
   const [bucket, key] = operands as [string, string]
   const answer = await ask(settings.url, {
     method: 'DELETE',
-    path: kvPath(bucket, key, settings.key64),
+    path: keyPath('kv', bucket, key, settings.key64),
     query: { w: settings.w, timeout: settings.timeout?.toString() },
     headers: { 'Rotunda-Context': settings.context, 'Rotunda-Operation': settings.operation },
     timeoutMs: settings.timeout,

@@ -1,6 +1,7 @@
 /** `rotunda dev`: plans, starts and supervises a cluster on this host, one process per node. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -44,7 +45,9 @@ export async function dev(invocation: Invocation): Promise<number> {
 
 async function runCluster(invocation: Invocation, root: string): Promise<number> {
   const { settings } = invocation
-  const stopped = new StopRequest()
+  // Aborted by a signal, or with the Fault of a node that could not start.
+  const stop = new AbortController()
+  const stopRequested = once(stop.signal, 'abort')
   const { nodes, port: firstPort, devListen: host } = settings
   const plans = await planNodes({ root, nodes, firstPort, host })
   const secretFile = ensureSecret(join(root, 'secret'))
@@ -56,45 +59,30 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
     level: settings.logLevel ?? 'warn',
   })
   onStopSignals(
-    () => stopped.give(),
+    () => stop.abort(),
     () => {
       supervisor.kill()
       if (settings.data === undefined) rmSync(root, { recursive: true, force: true, maxRetries: 3 })
       process.exit(1)
     },
   )
-  if (settings.stopWithParent) onParentGone(() => stopped.give())
-  onNpmGone(() => stopped.give())
-  supervisor.onFailedStart = (fault) => stopped.give(fault)
+  if (settings.stopWithParent) onParentGone(() => stop.abort())
+  onNpmGone(() => stop.abort())
+  supervisor.onFailedStart = (fault) => stop.abort(fault)
   announce(plans, root, settings.data === undefined)
   supervisor.start()
-  await Promise.race([untilReady(plans, stopped.signal), stopped.given])
-  if (!stopped.signal.aborted) {
+  await Promise.race([untilReady(plans, stop.signal), stopRequested])
+  if (!stop.signal.aborted) {
     supervisor.running()
     printReady(plans, supervisor)
   }
-  const fault = await stopped.given
+  await stopRequested
+  const fault = stop.signal.reason instanceof Fault ? stop.signal.reason : undefined
   if (fault === undefined) say('Stopping.')
   await supervisor.stop()
   if (settings.stopWithParent) process.stdin.destroy()
   if (fault !== undefined) throw fault
   return 0
-}
-
-/** Comes from a signal, or from a node that could not start. */
-class StopRequest {
-  readonly #controller = new AbortController()
-  readonly signal = this.#controller.signal
-  #resolve: (fault: Fault | undefined) => void = () => {}
-  /** Resolves with the fault that caused the stop, or undefined if the user asked for it. */
-  readonly given = new Promise<Fault | undefined>((resolve) => {
-    this.#resolve = resolve
-  })
-
-  give(fault?: Fault): void {
-    this.#resolve(fault)
-    this.#controller.abort()
-  }
 }
 
 /** All nodes get the same seeds, so they found a cluster together, and one that lost its directory finds the others. */

@@ -1,3 +1,4 @@
+import { ignoreFault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { duration } from '../../diagnostics/amounts.js'
 import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
@@ -5,7 +6,7 @@ import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
 import { joinNames, processesByHost } from '../../diagnostics/members.js'
 import { scrubAgeSeconds } from '../../diagnostics/storage/tables.js'
 import type { Survey } from '../../diagnostics/survey.js'
-import { ignoreFault, surveyCluster } from '../remote/member-routes.js'
+import { surveyCluster } from '../remote/member-routes.js'
 import { askAboutActivity } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 

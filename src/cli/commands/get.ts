@@ -2,7 +2,7 @@ import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, codeOf, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
+import { expiryOf, expirySentence, keyPath } from '../remote/keys.js'
 import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'
 
@@ -14,7 +14,7 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
   const every = settings.versions || settings.json
   const answer = await ask(settings.url, {
     method: 'GET',
-    path: kvPath(bucket, key, settings.key64),
+    path: keyPath('kv', bucket, key, settings.key64),
     query: { r: settings.r, timeout: settings.timeout?.toString(), versions: every ? 'true' : undefined },
     headers: { Accept: every ? 'application/json' : '*/*' },
     timeoutMs: settings.timeout,

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.js'
 import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
 import { lacksParameter, lacksRanges } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
-import { type Invocation, setting } from '../../config/settings.js'
+import { type Invocation, type Settings, setting } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import { jsonOrUndefined, plainJson } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
@@ -27,8 +27,6 @@ interface Entry {
 }
 
 type BucketName = string | { readonly bucket64: string }
-
-type Settings = Invocation['settings']
 
 interface Listing<Item> {
   /** The member of a page that holds the items. */

@@ -16,7 +16,7 @@ import {
   majorityLossForecast,
   wayBackText,
 } from '../../diagnostics/storage/losses.js'
-import { ask, errorBody, json } from '../remote/http.js'
+import { ask, errorBody, json, postJson } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
 
@@ -58,15 +58,7 @@ export async function record(
   told: (changed: Changed) => string,
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
-  const query = { timeout: timeoutMs?.toString() }
-  const send = (body: object) =>
-    ask(url, {
-      method: 'POST',
-      path: `/v1/cluster/${kind}`,
-      query,
-      body: Buffer.from(JSON.stringify(body)),
-      timeoutMs,
-    })
+  const send = (content: object) => postJson(url, `/v1/cluster/${kind}`, content, timeoutMs)
   // Earlier builds check no room and refuse the field, so it is only sent when it is needed.
   const post = async () => {
     const first = await send(wanted)
@@ -138,13 +130,7 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
 export async function acknowledgeLoss({ settings, operands }: Invocation): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const member = operands[0]!
-  const answer = await ask(url, {
-    method: 'POST',
-    path: '/v1/cluster/acknowledge-loss',
-    query: { timeout: timeoutMs?.toString() },
-    body: Buffer.from(JSON.stringify({ member })),
-    timeoutMs,
-  })
+  const answer = await postJson(url, '/v1/cluster/acknowledge-loss', { member }, timeoutMs)
   const content = json<{ readonly acknowledged: true }>(answer, url, ['acknowledged'])
   if (settings.json) await printJson(content)
   else await printLine(`The loss of data on ${member} is acknowledged, and no longer reported.`)

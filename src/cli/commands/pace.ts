@@ -1,14 +1,12 @@
 /** `rotunda pace`: shows how fast data may move, or sets it for all members. */
 import type { PaceSetJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
-import type { Invocation } from '../../config/settings.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { PACE_MEANINGS, paceRow, pacesOf, paceText } from '../../diagnostics/jobs/pace.js'
 import { joinNames } from '../../diagnostics/members.js'
-import { ask, json } from '../remote/http.js'
+import { json, postJson } from '../remote/http.js'
 import { surveyCluster, view } from '../remote/member-routes.js'
 import { printJson, printLine, table } from '../terminal.js'
-
-type Settings = Invocation['settings']
 
 export async function pace({ settings, operands }: Invocation): Promise<number> {
   const [wanted] = operands
@@ -36,9 +34,7 @@ async function show({ url, timeout: timeoutMs, json: asJson }: Settings): Promis
 
 async function set(pace: string, settings: Settings): Promise<void> {
   const { url, timeout: timeoutMs, paceFor: forSeconds } = settings
-  const body = Buffer.from(JSON.stringify({ pace, forSeconds }))
-  const query = { timeout: timeoutMs?.toString() }
-  const answer = await ask(url, { method: 'POST', path: '/v1/cluster/pace', query, body, timeoutMs })
+  const answer = await postJson(url, '/v1/cluster/pace', { pace, forSeconds }, timeoutMs)
   // `view` throws if the address is that of no node at all.
   if (answer.status === 404 && (await view(url, undefined, timeoutMs)) !== undefined)
     throw new Fault(

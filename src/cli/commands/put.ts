@@ -5,7 +5,7 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { whyUnreadable } from '../../io/text-file.js'
 import { ask } from '../remote/http.js'
-import { kvPath, reportWrite } from '../remote/keys.js'
+import { keyPath, reportWrite } from '../remote/keys.js'
 
 /** `rotunda put BUCKET KEY [VALUE]`: stores the argument, a file or standard input. */
 export async function put({ settings, operands }: Invocation): Promise<number> {
@@ -17,7 +17,7 @@ export async function put({ settings, operands }: Invocation): Promise<number> {
   const meta = settings.meta.map(([name, value]) => [`Rotunda-Meta-${name}`, value] as const)
   const answer = await ask(settings.url, {
     method: 'PUT',
-    path: kvPath(bucket, key, settings.key64),
+    path: keyPath('kv', bucket, key, settings.key64),
     query: {
       w: settings.w,
       ttl: settings.ttl?.toString(),

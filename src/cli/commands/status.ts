@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCoreName } from '../../common/core-names.js'
 import type { ClusterJson, MemberJson, RingJson } from '../../common/status/cluster-json.js'
-import type { Invocation } from '../../config/settings.js'
+import { ignoreFault } from '../../config/errors.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks, placement } from '../../diagnostics/cluster/configuration.js'
 import { away } from '../../diagnostics/cluster/reachability.js'
@@ -27,11 +28,9 @@ import { expiry } from '../../diagnostics/storage/expiry.js'
 import { lostData, lostMajority } from '../../diagnostics/storage/losses.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
-import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
+import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
 import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, table } from '../terminal.js'
-
-type Settings = Invocation['settings']
 
 const WATCH_MS = 2_000
 /** Other members get this long to tell their time. */

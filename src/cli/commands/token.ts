@@ -8,7 +8,7 @@ import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
 import { type Grant, parseScope } from '../../protocol/tokens/tokens.js'
 import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
 import { hasToken, isReadableByAll } from '../remote/credentials.js'
-import { ask, json } from '../remote/http.js'
+import { ask, json, postJson } from '../remote/http.js'
 import { printError, printJson, printLine, table } from '../terminal.js'
 
 interface Token {
@@ -128,9 +128,7 @@ function day(time: string): string {
 export async function revokeToken({ operands, settings }: Invocation): Promise<number> {
   const [token] = operands as [string]
   const { url, timeout: timeoutMs } = settings
-  const body = Buffer.from(JSON.stringify({ token }))
-  const query = { timeout: timeoutMs?.toString() }
-  const answer = await ask(url, { method: 'POST', path: `${PATH}/revoke`, query, body, timeoutMs })
+  const answer = await postJson(url, `${PATH}/revoke`, { token }, timeoutMs)
   const revoked = json<Token>(answer, url, ['id', 'name'])
   if (settings.json) await printJson(revoked)
   else await printLine(`${revoked.name} is revoked permanently.`)

@@ -3,7 +3,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
+import { expiryOf, expirySentence, keyPath } from '../remote/keys.js'
 import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 
@@ -16,7 +16,7 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
     throw new UsageError('touch cannot remove an expiry: put the value again with --ttl none')
   const answer = await ask(url, {
     method: 'PATCH',
-    path: kvPath(bucket, key, settings.key64),
+    path: keyPath('kv', bucket, key, settings.key64),
     query: { ttl: String(ttl), w: settings.w, timeout: settings.timeout?.toString() },
     timeoutMs: settings.timeout,
   })

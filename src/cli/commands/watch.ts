@@ -5,15 +5,13 @@ import { type Fields, type RawVersion, type Reply, versionsOf } from '../../clie
 import type { WatchMark } from '../../client/watch/watch.js'
 import { limits } from '../../common/limits.js'
 import { UsageError } from '../../config/errors.js'
-import type { Invocation } from '../../config/settings.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { plainJson } from '../../io/plain-json.js'
 import { untilPipeCloses } from '../closed-pipe.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64 } from '../remote/keys.js'
 import { onStopSignals } from '../stop-signal.js'
 import { isInteractive, oneLine, printError, printLine } from '../terminal.js'
-
-type Settings = Invocation['settings']
 
 /** A terminal shows this many characters of a value. */
 const SHOWN_CHARS = 200

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
 import type { ClusterJson, LastBackupJson, RingJson } from '../../common/status/cluster-json.js'
-import { Fault } from '../../config/errors.js'
+import { Fault, ignoreFault } from '../../config/errors.js'
 import {
   WIRE_OF_ATOMIC_KEYS,
   WIRE_OF_DRY_RESTORES,
@@ -14,7 +14,7 @@ import {
   WIRE_OF_RECOVERY,
 } from '../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from './http.js'
-import { ignoreFault, MemberRoutes, type Route } from './member-routes.js'
+import { MemberRoutes, type Route } from './member-routes.js'
 
 /** For one request, including all its retries. */
 const TIMEOUT_MS = 60_000

@@ -88,6 +88,12 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
   }
 }
 
+/** For the routes that change the cluster. The node is told `timeoutMs` too. */
+export function postJson(url: URL, path: string, content: object, timeoutMs?: number): Promise<HttpResponse> {
+  const query = { timeout: timeoutMs?.toString() }
+  return ask(url, { method: 'POST', path, query, body: Buffer.from(JSON.stringify(content)), timeoutMs })
+}
+
 function address(url: URL, { path, query = {} }: HttpRequest): URL {
   // Assigning to pathname would resolve `..` in keys; those go through /v1/kv64 (see keys.ts), so that nothing is swallowed here.
   const full = new URL(`${url.origin}${url.pathname.replace(/\/$/, '')}${path}`)

@@ -10,10 +10,6 @@ import { errorBody, type HttpResponse, isFromNode, refusal } from './http.js'
 /** The plain keys, or the atomic ones. */
 type KeySpace = 'kv' | 'atomic'
 
-export function kvPath(bucket: string, key: string, isKey64 = false): string {
-  return keyPath('kv', bucket, key, isKey64)
-}
-
 /** Encodes `.` and `..` in base64url, because URL parsers would resolve them. */
 export function keyPath(space: KeySpace, bucket: string, key: string, isKey64: boolean): string {
   if (isKey64) return `${bucketPath(bucket, space)}/${checked64(key, 'KEY')}`

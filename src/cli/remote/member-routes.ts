@@ -9,16 +9,15 @@
 
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
+import type { Member } from '../../backup/members.js'
 import { coreIn } from '../../common/network/core-address.js'
 import { lacksParameter } from '../../common/older-answers.js'
-import type { ClusterJson, MemberJson } from '../../common/status/cluster-json.js'
-import { Fault } from '../../config/errors.js'
+import type { ClusterJson } from '../../common/status/cluster-json.js'
+import { Fault, ignoreFault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { clientAddress } from '../../wire/client-address.js'
 import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from './http.js'
-
-export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 
 export interface Route {
   readonly url: URL
@@ -34,7 +33,7 @@ const PROBES = 4
 export class MemberRoutes {
   readonly #url: URL
   readonly #agentOf: ((url: URL) => Agent) | undefined
-  #members: readonly KnownMember[] = []
+  #members: readonly Member[] = []
   /** Probed direct routes, by member id and address. */
   readonly #own = new Map<string, Promise<Route | undefined>>()
   /** Addresses whose last request failed. */
@@ -46,12 +45,12 @@ export class MemberRoutes {
     this.#agentOf = agentOf
   }
 
-  setMembers(members: readonly KnownMember[]): void {
+  setMembers(members: readonly Member[]): void {
     this.#members = members
   }
 
   /** The routes to try, best first; empty if there is none. Throws Fault if the member's address is ambiguous. */
-  async to(member: KnownMember): Promise<readonly Route[]> {
+  async to(member: Member): Promise<readonly Route[]> {
     const own = await this.#ownOf(member)
     if (!supportsMemberProxy(member)) return own === undefined ? [] : [own]
     const given = { url: this.#url, isNamed: true }
@@ -60,7 +59,7 @@ export class MemberRoutes {
   }
 
   /** A route that may be unverified, for requests whose response identifies the member. */
-  async first(member: KnownMember): Promise<Route> {
+  async first(member: Member): Promise<Route> {
     if (supportsMemberProxy(member)) return (await this.to(member))[0]!
     return { url: this.#addressOf(member) ?? this.#url, isNamed: false }
   }
@@ -68,7 +67,7 @@ export class MemberRoutes {
   /** Undefined if the route does not reach the member now. */
   async ask(
     { url, isNamed }: Route,
-    member: KnownMember,
+    member: Member,
     httpRequest: HttpRequest,
   ): Promise<HttpResponse | undefined> {
     const query = isNamed ? { ...httpRequest.query, member: member.id } : httpRequest.query
@@ -84,7 +83,7 @@ export class MemberRoutes {
     return isLost ? undefined : answer
   }
 
-  #ownOf(member: KnownMember): Promise<Route | undefined> {
+  #ownOf(member: Member): Promise<Route | undefined> {
     const { id, address } = member
     const known = this.#own.get(`${id} ${address}`)
     if (known !== undefined) return known
@@ -93,13 +92,13 @@ export class MemberRoutes {
     return route
   }
 
-  async #named(member: KnownMember): Promise<Route | undefined> {
+  async #named(member: Member): Promise<Route | undefined> {
     const url = this.#addressOf(member)
     if (url === undefined) return undefined
     return (await selfAt(url, { member: member.id })) === member.id ? { url, isNamed: true } : undefined
   }
 
-  async #plain(member: KnownMember): Promise<Route | undefined> {
+  async #plain(member: Member): Promise<Route | undefined> {
     const { id, name, address } = member
     const twin = this.#members.find((other) => other.id !== id && other.address === address)
     if (twin !== undefined && address !== '')
@@ -116,7 +115,7 @@ export class MemberRoutes {
   }
 
   /** A member without TLS is asked with the protocol of --url, since a proxy may terminate TLS for it. */
-  #addressOf(member: KnownMember): URL | undefined {
+  #addressOf(member: Member): URL | undefined {
     const { address, tls } = clientAddress(member.address)
     const isSecure = tls || member.tls === true
     return address === '' ? undefined : new URL(`${isSecure ? 'https:' : this.#url.protocol}//${address}`)
@@ -141,10 +140,6 @@ async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<s
   return (jsonOrUndefined(answer.body.toString()) as Partial<ClusterJson> | undefined)?.self
 }
 
-export function ignoreFault(error: unknown): undefined {
-  if (!(error instanceof Fault)) throw error
-}
-
 /**
  * Asks all members through the --url node. If that has not joined yet, returns its explanation. Throws Fault if it is
  * unreachable.
@@ -160,8 +155,7 @@ export async function view(
   member: string | undefined,
   timeoutMs: number | undefined,
 ): Promise<View | undefined> {
-  const timeout = timeoutMs === undefined ? undefined : `${timeoutMs}`
-  const query = member === undefined ? {} : { member, timeout }
+  const query = member === undefined ? {} : { member, timeout: timeoutMs?.toString() }
   const askedMs = wallMs()
   const httpRequest = { method: 'GET', path: '/v1/cluster', query, timeoutMs } as const
   const answer = await ask(url, httpRequest).catch((error: unknown) => {

@@ -1,5 +1,5 @@
 /** Plain and atomic keys of one name are separate. A command that finds nothing must not hide those of the other kind. */
-import { Fault } from '../../config/errors.js'
+import { ignoreFault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { printError } from '../terminal.js'
 import { ask } from './http.js'
@@ -12,20 +12,9 @@ export const WITHIN = { timeout: `${TIMEOUT_MS}` }
 
 /** Undefined unless a node answers with a value. */
 export async function probe(url: URL, method: 'GET' | 'HEAD', path: string, query = {}) {
-  try {
-    const answer = await ask(url, {
-      method,
-      path,
-      query,
-      timeoutMs: TIMEOUT_MS,
-    })
-    return [200, 300].includes(answer.status) && answer.headers['rotunda-api'] !== undefined
-      ? answer
-      : undefined
-  } catch (error) {
-    if (error instanceof Fault) return undefined
-    throw error
-  }
+  const answer = await ask(url, { method, path, query, timeoutMs: TIMEOUT_MS }).catch(ignoreFault)
+  if (answer?.headers['rotunda-api'] === undefined) return undefined
+  return [200, 300].includes(answer.status) ? answer : undefined
 }
 
 /** False also if the cluster cannot tell, or the token may not read. */

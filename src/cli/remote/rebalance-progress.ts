@@ -1,5 +1,8 @@
 /** Waits for a rebalance and shows its progress: a bar on a terminal, otherwise lines. */
+
+import type { Member } from '../../backup/members.js'
 import type { ClusterJson, MoveJson } from '../../common/status/cluster-json.js'
+import { ignoreFault } from '../../config/errors.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,
@@ -13,7 +16,7 @@ import {
 } from '../../diagnostics/jobs/rebalance.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
 import { ask, type HttpResponse, json } from './http.js'
-import { ignoreFault, isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'
+import { isFromMember, MemberRoutes, surveyCluster } from './member-routes.js'
 
 const POLL_MS = 500
 /** The interval of progress lines without a terminal. */
@@ -148,13 +151,13 @@ export async function bytesAwaited(
   return bytesToArrive(move, await Promise.all(others.map((member) => moveAt(routes, member))))
 }
 
-async function moveAt(routes: MemberRoutes, member: KnownMember): Promise<MovedBytes> {
+async function moveAt(routes: MemberRoutes, member: Member): Promise<MovedBytes> {
   const late = new Promise<undefined>((resolve) => setTimeout(resolve, TIMEOUT_MS, undefined).unref())
   return Promise.race([late, askMove(routes, member).catch(() => undefined)])
 }
 
 /** Ignores a response from another member at that address. */
-async function askMove(routes: MemberRoutes, member: KnownMember): Promise<MovedBytes> {
+async function askMove(routes: MemberRoutes, member: Member): Promise<MovedBytes> {
   const route = await routes.first(member)
   const answer = await routes.ask(route, member, { method: 'GET', path: '/v1/cluster', withinMs: TIMEOUT_MS })
   if (answer === undefined) return undefined

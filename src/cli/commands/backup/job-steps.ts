@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson } from '../../../common/status/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import type { Settings } from '../../../config/settings.js'
+import { isAway } from '../../../diagnostics/members.js'
 import { ENDS_AT_HANGUP } from '../../hangup.js'
 import { chooseUrl } from '../../remote/choose-url.js'
 import { ask, json } from '../../remote/http.js'
@@ -33,9 +34,7 @@ async function awaitedAt(url: URL): Promise<string> {
     // Waiting does not help a wrong token.
     if (answer.status >= 400 && answer.status < 500) return ''
     const { members } = json<ClusterJson>(answer, url, ['members'])
-    const down = members.filter(
-      ({ status, liveness }) => status !== 'removed' && liveness !== 'self' && liveness !== 'up',
-    )
+    const down = members.filter(isAway)
     return down.map(({ name }) => name).join(', ')
   } catch (error) {
     if (error instanceof Fault) return url.origin

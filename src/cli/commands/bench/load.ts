@@ -4,6 +4,7 @@
  * time, so stalls are not hidden ("coordinated omission", Gil Tene).
  */
 
+import { randomFillSync } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../../client/client.js'
 import { RotundaError } from '../../../client/errors.js'
@@ -104,9 +105,7 @@ export class Load {
 
 /** Random text that compresses by a quarter, like typical data. */
 function randomText(length: number): Uint8Array {
-  const bytes = new Uint8Array(length)
-  for (let at = 0; at < length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536))
-  return bytes.map((byte) => 0x30 + (byte & 63))
+  return randomFillSync(new Uint8Array(length)).map((byte) => 0x30 + (byte & 63))
 }
 
 /** Normal timer lateness, which does not count as latency. */
