@@ -2,7 +2,9 @@
 
 import { UNKNOWN_PROGRESS } from '../protocol/identity/rollback.js'
 import type { Start } from '../protocol/membership/state.js'
-import { asFlag, ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
+import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
+import { counted, flag, record, repeated, text, u53 } from '../wire/layout.js'
+import { readVersioned, unlessMalformed, writeVersioned } from '../wire/records.js'
 import type { Lost, OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
 
 export interface OwnRecord {
@@ -171,38 +173,20 @@ export function encodeStandalone(reason: string): Uint8Array {
 /** Undefined if the record is missing or malformed. */
 export function decodeStandalone(bytes: Uint8Array | undefined): string | undefined {
   if (bytes === undefined) return undefined
-  try {
-    const reader = new ByteReader(bytes)
-    return reader.u8() === 1 ? reader.text() : undefined
-  } catch (error) {
-    if (error instanceof WireError) return undefined
-    throw error
-  }
+  const reader = new ByteReader(bytes)
+  return unlessMalformed(() => (reader.u8() === 1 ? reader.text() : undefined))
 }
 
+const STARTS = repeated(record<Start>({ boot: u53, session: text(16) }))
+
 export function encodeStarts(starts: readonly Start[]): Uint8Array {
-  const writer = new ByteWriter(256)
-  writer.u8(1)
-  for (const { boot, session } of starts) {
-    writer.u53(boot)
-    writer.text(session)
-  }
-  return writer.take()
+  return writeVersioned(1, STARTS, starts)
 }
 
 /** Empty if the record is missing or malformed. */
 export function decodeStarts(bytes: Uint8Array | undefined): readonly Start[] {
   if (bytes === undefined) return []
-  try {
-    const reader = new ByteReader(bytes)
-    const starts: Start[] = []
-    if (reader.u8() === 1)
-      while (reader.left > 0) starts.push({ boot: reader.u53(), session: reader.text(16) })
-    return starts
-  } catch (error) {
-    if (error instanceof WireError) return []
-    throw error
-  }
+  return readVersioned(bytes, 1, STARTS.read) ?? []
 }
 
 /** Version 2 adds the storage version. Storage version 1 is still written as version 1. */
@@ -238,25 +222,17 @@ export interface Restart {
 }
 
 const RESTART_BYTES = 8 + 1
+const RESTARTS = counted(record<Restart>({ atMs: u53, crashed: flag }), RESTART_BYTES)
 
 export function encodeRestarts(restarts: readonly Restart[]): Uint8Array {
-  const writer = new ByteWriter(128)
-  writer.u8(1)
-  writer.u32(restarts.length)
-  for (const { atMs, crashed } of restarts) {
-    writer.u53(atMs)
-    writer.u8(crashed ? 1 : 0)
-  }
-  return writer.take()
+  return writeVersioned(1, RESTARTS, restarts)
 }
 
 /** Throws WireError for any invalid input. */
 export function decodeRestarts(bytes: Uint8Array): readonly Restart[] {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== 1) throw new WireError('the version of the restarts is unknown')
-  const restarts = Array.from({ length: reader.count(RESTART_BYTES) }, () => {
-    return { atMs: reader.u53(), crashed: asFlag(reader.u8()) }
-  })
+  const restarts = RESTARTS.read(reader)
   reader.end()
   return restarts
 }
@@ -278,13 +254,10 @@ export function encodeScrubRound({ beganMs, endedMs, after, last }: ScrubRound):
   return writer.take()
 }
 
-/** Throws WireError for any invalid input. */
-export function decodeScrubRound(bytes: Uint8Array): ScrubRound {
-  const reader = new ByteReader(bytes)
-  if (reader.u8() !== 1) throw new WireError('the version of the scrub is unknown')
-  const round = { beganMs: reader.u53(), endedMs: reader.u53(), after: reader.u53(), last: reader.u53() }
-  reader.end()
-  return round
+/** Undefined if the record is missing or malformed. */
+export function decodeScrubRound(bytes: Uint8Array | undefined): ScrubRound | undefined {
+  const layout = record<ScrubRound>({ beganMs: u53, endedMs: u53, after: u53, last: u53 })
+  return bytes && readVersioned(bytes, 1, layout.read)
 }
 
 /** Decodes a record that the node can do without. A missing or malformed one is empty. */
@@ -293,10 +266,5 @@ export function listIn<Item>(
   decode: (bytes: Uint8Array) => readonly Item[],
 ): readonly Item[] {
   if (bytes === undefined) return []
-  try {
-    return decode(bytes)
-  } catch (error) {
-    if (error instanceof WireError) return []
-    throw error
-  }
+  return unlessMalformed(() => decode(bytes)) ?? []
 }

@@ -14,8 +14,8 @@ import { decodeState, encodeState } from '../protocol/membership/state-codec.js'
 import { tableOf } from '../protocol/membership/table.js'
 import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
-import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
+import { unlessMalformed } from '../wire/records.js'
 import {
   rangeText,
   SPEAKS,
@@ -106,7 +106,6 @@ export class Startup {
   readonly #options: NodeOptions
   readonly #guard: StorageGuard
   readonly #listener: StartupListener
-  #report: OpenReport | undefined
   #hasRows = false
   /** The node's own records by name, a damaged one as records.ts takes it. */
   readonly #records = new Map<string, Uint8Array | undefined>()
@@ -132,9 +131,8 @@ export class Startup {
           failure?.kind === 'corrupt' ? `${message} Keep the directory, and ${START_EMPTY}` : message,
         )
       }
-      this.#report = report
       this.#hasRows = report.hasRows
-      this.#readRecords(() => this.#decide())
+      this.#readRecords(() => this.#decide(report))
     })
   }
 
@@ -143,11 +141,6 @@ export class Startup {
     if (this.#options.place !== undefined)
       return 'this node is to take the place of a member, and does not start a cluster'
     return mayFound(report) ? undefined : 'this directory was used before, and its database is gone'
-  }
-
-  /** Founds the cluster when no other seed will, using the node id that the seeds know. */
-  found(nodeId: string, report: OpenReport): void {
-    this.#createCluster(report, nodeId)
   }
 
   /** Replaces `begin` when the process has abandoned a cluster that it founded by mistake. The directory has no rows. */
@@ -191,8 +184,8 @@ export class Startup {
     return this.#speaks.wire.max >= WIRE_OF_SESSIONS
   }
 
-  #decide(): void {
-    const [report, records] = [this.#report!, this.#records]
+  #decide(report: OpenReport): void {
+    const records = this.#records
     const [identity, membership] = [records.get(RECORDS.identity), records.get(RECORDS.membership)]
     this.#history = knownHistory(
       records.get(RECORDS.gcHistory),
@@ -207,7 +200,7 @@ export class Startup {
     })
     if (decision === 'resume') this.#resume(identity!, membership!, report)
     else if (decision === 'join') this.#listener.join(this.#hex(16), report)
-    else if (decision === 'found') this.#createCluster(report, this.#hex(16))
+    else if (decision === 'found') this.found(this.#hex(16), report)
     else this.#fail(decision === 'no database' ? LOST : identityError(this.#damage))
   }
 
@@ -270,8 +263,8 @@ export class Startup {
     return undefined
   }
 
-  /** A new cluster of one. */
-  #createCluster(report: OpenReport, nodeId: string): void {
+  /** Founds a cluster of one. If seeds were asked, `nodeId` is the id that they know. */
+  found(nodeId: string, report: OpenReport): void {
     const { name, n = DEFAULT_N, partitions = DEFAULT_PARTITIONS, weight, zone } = this.#options
     const bad = birthProblem(n, partitions)
     if (bad !== undefined) return this.#listener.failed({ kind: 'config', message: bad })
@@ -426,12 +419,7 @@ function knownHistory(
   report: OpenReport,
 ): GcHistory | undefined {
   if (bytes === undefined || validStamp('gcHistory', report) === NO_STAMP) return undefined
-  try {
-    return GcHistory.resume(bytes, report.boot, buckets)
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
+  return unlessMalformed(() => GcHistory.resume(bytes, report.boot, buckets))
 }
 
 function identityError(why = 'one of the two is missing'): string {

@@ -1,5 +1,6 @@
-/** Reading stored records that a node can do without. */
-import { ByteReader, WireError } from './bytes.js'
+/** Reading and writing stored records that a node can do without. */
+import { ByteReader, ByteWriter, WireError } from './bytes.js'
+import type { Field } from './layout.js'
 
 /** Undefined if `decode` throws WireError. */
 export function unlessMalformed<T>(decode: () => T): T | undefined {
@@ -24,4 +25,11 @@ export function readVersioned<T>(
     reader.end()
     return value
   })
+}
+
+export function writeVersioned<T>(version: number, layout: Field<T>, value: T): Uint8Array {
+  const writer = new ByteWriter(256)
+  writer.u8(version)
+  layout.write(writer, value)
+  return writer.take()
 }

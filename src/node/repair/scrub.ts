@@ -13,14 +13,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { ScrubStep, ScrubTarget, TableHealth } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import {
-  decodeScrubRound,
-  encodeScrubRound,
-  listIn,
-  RECORDS,
-  readRecord,
-  type ScrubRound,
-} from '../records.js'
+import { decodeScrubRound, encodeScrubRound, RECORDS, readRecord, type ScrubRound } from '../records.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 
@@ -66,7 +59,7 @@ export class Scrub implements Service {
     deps.guard.checkHealth()
     if (deps.guard.health === undefined) return
     readRecord(deps.guard, RECORDS.scrub, (record) => {
-      this.#round = listIn(record, (bytes) => [decodeScrubRound(bytes)])[0] ?? NO_ROUND
+      this.#round = decodeScrubRound(record) ?? NO_ROUND
     })
   }
 

@@ -13,9 +13,8 @@ import { definitionOf } from '../../protocol/indexes/definitions.js'
 import { filedTerms, type Path } from '../../protocol/indexes/extract.js'
 import { GROUP } from '../../protocol/indexes/terms.js'
 import type { KeyCommit } from '../../protocol/replica/key-queues.js'
-import { ByteWriter } from '../../wire/bytes.js'
 import { counted, f64, flag, record, text, u53 } from '../../wire/layout.js'
-import { readVersioned } from '../../wire/records.js'
+import { readVersioned, writeVersioned } from '../../wire/records.js'
 import { validStamp } from '../records.js'
 import { entryBytes } from '../storage/format.js'
 import type { EntryChanges, OpenReport, RowRead } from '../storage/index.js'
@@ -87,10 +86,7 @@ export class IndexBuilds {
   }
 
   record(boot: number): Uint8Array {
-    const writer = new ByteWriter(256)
-    writer.u8(VERSION)
-    RECORD.write(writer, { boot, builds: this.live.map((build) => stamped(build, boot)) })
-    return writer.take()
+    return writeVersioned(VERSION, RECORD, { boot, builds: this.live.map((build) => stamped(build, boot)) })
   }
 
   /** The oldest first. */

@@ -14,7 +14,7 @@ import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
 import { record, u32, u53 } from '../../wire/layout.js'
-import { readVersioned } from '../../wire/records.js'
+import { readVersioned, writeVersioned } from '../../wire/records.js'
 import { INDEX_HAS_GAPS, RECORDS, validStamp } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
 import type { BucketCounts } from './bucket-counts.js'
@@ -48,6 +48,8 @@ interface Mark {
   readonly pages: number
 }
 
+const MARK = record<Mark>({ base: u53, commit: u53, partitions: u32, pages: u32 })
+
 /** The periodic rebuild takes longer than many processes run. So a clean stop saves where it stands. */
 const TURN = record({ partition: u32, of: u32, leftMs: u53 })
 
@@ -63,7 +65,7 @@ export function loadTrees(
   record: RowRead,
   done: (trees: Trees) => void,
 ): void {
-  const mark = isBytes(record) ? readVersioned(record, VERSION, decodeMark) : undefined
+  const mark = isBytes(record) ? readVersioned(record, VERSION, MARK.read) : undefined
   if (mark?.commit !== validStamp('trees', report) || !isSplitOf(mark.partitions, partitions)) {
     done(new Trees(partitions, !report.hasRows))
     return
@@ -223,7 +225,7 @@ export class TreeStore {
   #writeMark(base: number, pages: number, done: () => void): void {
     const { guard, trees, tombstones, bucketCounts } = this.#deps
     const commit = guard.lastCommit + 1
-    const mark = encodeMark({ base, commit, partitions: trees.shape.partitions, pages })
+    const mark = writeVersioned(VERSION, MARK, { base, commit, partitions: trees.shape.partitions, pages })
     const records = [
       { type: 'system', name: RECORDS.trees, value: mark },
       { type: 'system', name: RECORDS.treeTurn, value: this.#encodeTurn() },
@@ -236,10 +238,7 @@ export class TreeStore {
   #encodeTurn(): Uint8Array {
     const { clock, trees } = this.#deps
     const leftMs = Math.max(0, Math.floor(this.#rebuildMs - clock.monotonicMs()))
-    const writer = new ByteWriter(32)
-    writer.u8(VERSION)
-    TURN.write(writer, { partition: this.#oldest, of: trees.shape.partitions, leftMs })
-    return writer.take()
+    return writeVersioned(VERSION, TURN, { partition: this.#oldest, of: trees.shape.partitions, leftMs })
   }
 
   #rebuildOldest(nowMs: number): void {
@@ -310,20 +309,6 @@ function pageKey(first: number): Uint8Array {
   const key = Buffer.allocUnsafe(4)
   key.writeUInt32BE(first)
   return key
-}
-
-function encodeMark({ base, commit, partitions, pages }: Mark): Uint8Array {
-  const writer = new ByteWriter(64)
-  writer.u8(VERSION)
-  writer.u53(base)
-  writer.u53(commit)
-  writer.u32(partitions)
-  writer.u32(pages)
-  return writer.take()
-}
-
-function decodeMark(reader: ByteReader): Mark {
-  return { base: reader.u53(), commit: reader.u53(), partitions: reader.u32(), pages: reader.u32() }
 }
 
 function encodePage({ packed }: TreePage, base: number): Uint8Array {

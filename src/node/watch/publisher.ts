@@ -23,7 +23,7 @@ import type { KeyCommit } from '../../protocol/replica/key-queues.js'
 import { ChangeLog } from '../../protocol/watch/change-log.js'
 import { logIdOf } from '../../protocol/watch/log-history.js'
 import { keptRange, RangeIndex, slotOfRange } from '../../protocol/watch/ranges.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { ByteReader, ByteWriter } from '../../wire/bytes.js'
 import {
   type ChangeNotice,
   type KeyRange,
@@ -35,6 +35,7 @@ import {
   type WatchScan,
   type WatchSubscribe,
 } from '../../wire/messages.js'
+import { unlessMalformed } from '../../wire/records.js'
 import { WIRE_OF_EXPIRY_REMAINDERS, WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS, validStamp } from '../records.js'
@@ -206,17 +207,14 @@ export class Publisher implements Service {
 
   /** Undefined if the record is malformed, or another run came between, perhaps of a build without the log. */
   #resume(id: number, saved: Uint8Array, stamp: number): ChangeLog | undefined {
-    try {
+    return unlessMalformed(() => {
       const reader = new ByteReader(saved)
       if (reader.u53() !== stamp) return undefined
       const toldUpToMs = reader.u53()
       const log = ChangeLog.resume(id, this.#deps.changeLogBytes, reader)
       this.#expiry = new ExpiryNotices(this.#deps, toldUpToMs)
       return log
-    } catch (error) {
-      if (error instanceof WireError) return undefined
-      throw error
-    }
+    })
   }
 
   /**
