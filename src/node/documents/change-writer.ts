@@ -21,12 +21,14 @@ const NOTHING = new Uint8Array(0)
 
 type WriteDone = (outcome: Written | Failure) => void
 
-interface ChangeWriterDeps {
+export interface ChangeWriterDeps {
   readonly clock: Clock
   readonly membership: Membership
   readonly conversations: Conversations
   readonly replica: Pick<Replica, 'indexBuilds'>
+  /** How many named changes a document remembers. */
   readonly documentOperations: number
+  /** Services that are created later. */
   readonly node: { readonly prunable: PrunableFingerprints; readonly membershipService: MembershipService }
 }
 

@@ -3,11 +3,8 @@
  * `PartitionTransfer` picks the exchanges, and anti-entropy carries them out.
  */
 
-import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import type { Trees } from '../../protocol/anti-entropy/trees.js'
-import { CLEANUP_UNITS, type Governor } from '../../protocol/background/governor.js'
-import type { Membership } from '../../protocol/membership/membership.js'
+import { CLEANUP_UNITS } from '../../protocol/background/governor.js'
 import { withTransferRecord } from '../../protocol/membership/moves.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import {
@@ -23,32 +20,19 @@ import { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js
 import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
 import type { LossRegister } from '../losses/loss-register.js'
-import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
 import { UnreadableRows } from '../repair/unreadable-rows.js'
-import type { Replica } from '../replica/replica.js'
 import type { PeerUnavailable, Service } from '../service.js'
-import type { StorageGuard } from '../storage/index.js'
 import type { StreamThrottle } from '../streaming/stream-throttle.js'
-import { Cleanup } from './cleanup.js'
+import { Cleanup, type CleanupDeps } from './cleanup.js'
 import { sizesOf } from './planning.js'
 
 /** Progress is recorded in batches, because each record goes to every member. */
 const RECORD_EVERY_MS = 200
 
-interface RebalancerDeps {
-  readonly clock: Clock
+interface RebalancerDeps extends CleanupDeps {
   readonly losses: Pick<LossRegister, 'found'>
   readonly log: Log
-  readonly guard: StorageGuard
-  readonly membership: Membership
-  readonly conversations: Conversations
-  readonly replica: Replica
-  readonly trees: Trees
-  readonly governor: Governor
-  readonly throttle: StreamThrottle
-  wireWith(peer: string): number
-  isConnected(peer: string): boolean
   offer(state: ClusterState): void
 }
 

@@ -4,7 +4,6 @@
  * ones. Where other owners have lost rows too, it reports what that may have cost.
  */
 import { latin1 } from '../../common/encoding/bytes.js'
-import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
@@ -43,7 +42,6 @@ const NO_DIGEST = new Uint8Array(0)
 const SUSPECT_ROWS = 100_000
 
 interface RebuilderDeps {
-  readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
   readonly membership: Membership

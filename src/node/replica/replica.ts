@@ -6,11 +6,8 @@
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { joinObjects, liveCount, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
-import type { Log } from '../../ports/log.js'
-import type { Scheduler } from '../../ports/scheduler.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { LocalFault } from '../../protocol/effects.js'
-import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import type { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyOperation } from '../../protocol/replica/key-operation.js'
 import {
@@ -33,7 +30,7 @@ import type {
 } from '../storage/index.js'
 import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
-import { Hints } from './hints.js'
+import { Hints, type HintsDeps, type HintsListener } from './hints.js'
 import { IndexBuilds } from './index-builds.js'
 import { localFault } from './local-fault.js'
 import { Tombstones, type UnseenRanges } from './tombstones.js'
@@ -47,12 +44,7 @@ export interface LocalRow {
   readonly isDamaged?: true
 }
 
-interface ReplicaDeps {
-  readonly guard: StorageGuard
-  readonly scheduler: Scheduler
-  readonly log: Log
-  /** The budget for hints. */
-  readonly hintBytes: number
+interface ReplicaDeps extends Omit<HintsDeps, 'touched'> {
   /** Ranges that may hold tombstones from earlier starts. */
   readonly unseen: UnseenRanges
   /** The number of obsolete entries that a version vector may keep without being pruned. */
@@ -64,11 +56,8 @@ interface ReplicaDeps {
   readonly indexBuilds?: IndexBuilds
 }
 
-export interface ReplicaListener {
-  hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void
+export interface ReplicaListener extends HintsListener {
   keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void
-  /** Requests a flush at the end of this turn. */
-  wake(): void
 }
 
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }

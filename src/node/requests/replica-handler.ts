@@ -2,12 +2,9 @@
 
 import { limits } from '../../common/limits.js'
 import { liveCount, metadataOf, objectDigest } from '../../kernel/index.js'
-import type { Clock } from '../../ports/clock.js'
-import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
-import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
@@ -24,17 +21,14 @@ import type { Outbox } from '../peers/outbox.js'
 import { PeerLatencySampler } from '../peers/peer-latency-sampler.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { Admission } from './admission.js'
-import { DeferredRequests } from './deferred-requests.js'
+import { DeferredRequests, type DeferredRequestsDeps } from './deferred-requests.js'
 import { GatheredWrites } from './gathered-writes.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
 
-export interface ReplicaHandlerDeps {
-  readonly clock: Clock
-  readonly scheduler: Scheduler
+export interface ReplicaHandlerDeps extends DeferredRequestsDeps {
   readonly replica: Replica
-  readonly membership: Membership
   readonly admission: Admission
   readonly governor: Governor
   /** Rows that were read and not yet sent. */

@@ -4,7 +4,6 @@
  */
 
 import { limits } from '../../common/limits.js'
-import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { isSiteQuorum, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import {
@@ -19,17 +18,13 @@ import { FULL_OF_EXPIRED } from '../../protocol/coordinator/write-outcomes.js'
 import type { CoordinatedWrite, WritePlan } from '../../protocol/coordinator/write-plan.js'
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
-import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
+import { resolvesNewest } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_SITES } from '../../wire/versions.js'
-import { ChangeWriter } from '../documents/change-writer.js'
-import type { MembershipService } from '../membership/membership-service.js'
+import { ChangeWriter, type ChangeWriterDeps } from '../documents/change-writer.js'
 import type { Counts } from '../metrics.js'
-import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { OVERLOADED } from '../refusals.js'
-import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
-import type { Replica } from '../replica/replica.js'
 import type { Failure, Written } from '../requests.js'
 import type { Durability, StorageGuard } from '../storage/index.js'
 import type { WriteDone } from './coordinated.js'
@@ -37,23 +32,12 @@ import { LargeWriteQueue } from './large-write-queue.js'
 import type { ReadReplicaSelector } from './read-replica-selector.js'
 import { type Spared, SpareOwners } from './spare-owners.js'
 
-export interface WriteRunnerDeps {
-  readonly clock: Clock
+export interface WriteRunnerDeps extends ChangeWriterDeps {
   readonly scheduler: Scheduler
-  readonly membership: Membership
   readonly peers: Peers
-  readonly conversations: Conversations
   readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
   readonly guard: StorageGuard
-  readonly replica: Pick<Replica, 'indexBuilds'>
   readonly durability: Durability
-  /** How many named changes a document remembers. */
-  readonly documentOperations: number
-  /** Services that are created after the runner. */
-  readonly node: {
-    readonly membershipService: MembershipService
-    readonly prunable: PrunableFingerprints
-  }
   reply(to: string, message: Message): void
 }
 

@@ -4,9 +4,6 @@
  */
 import { limits } from '../../common/limits.js'
 import { decodeObject, earliestExpiryMs, joinObjects } from '../../kernel/index.js'
-import type { Clock } from '../../ports/clock.js'
-import type { Scheduler } from '../../ports/scheduler.js'
-import type { Governor } from '../../protocol/background/governor.js'
 import { versionsToPurge } from '../../protocol/documents/deletes/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -16,17 +13,12 @@ import type { Cleanup } from '../rebalance/cleanup.js'
 import type { Replica } from '../replica/replica.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import { expiryKey, indexedExpiryMs } from '../storage/format.js'
-import type { StorageGuard } from '../storage/index.js'
-import { DocumentPurge } from './document-purge.js'
+import { DocumentPurge, type DocumentPurgeDeps } from './document-purge.js'
 import { REPORT, type SpaceReports } from './space-reports.js'
 
-export interface OldValuesDeps {
-  readonly clock: Clock
-  readonly scheduler: Scheduler
-  readonly guard: StorageGuard
+export interface OldValuesDeps extends DocumentPurgeDeps {
   readonly membership: Membership
   readonly peers: Pick<Peers, 'isUp'>
-  readonly governor: Pick<Governor, 'take'>
   readonly replica: Replica
   readonly coordinator: Pick<Coordinator, 'read' | 'changeDocument'>
   readonly cleanup: Pick<Cleanup, 'isClean' | 'dropped'>

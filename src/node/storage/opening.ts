@@ -186,6 +186,7 @@ const NOTHING = new Uint8Array(0)
 
 export interface Inspection {
   readonly mark: CommitMark | 'damaged' | undefined
+  /** The database holds nothing at all. */
   readonly empty: boolean
 }
 
@@ -251,11 +252,8 @@ function isOfCommit(rowKey: Uint8Array, row: Uint8Array | undefined, commit: num
   return row !== undefined && checkRow(rowKey, row) === 0 && rowCommit(row) === commit
 }
 
-export interface DirectoryState {
+export interface DirectoryState extends Inspection {
   readonly slots: readonly [Slot, Slot]
-  readonly mark: CommitMark | 'damaged' | undefined
-  /** The database holds nothing at all. */
-  readonly empty: boolean
   /** The engine has left out writes from the middle of its log. */
   readonly hasLogGap: boolean
   /** Unsynced batches may be gone, also those that came too late for the watermark to show it. */
@@ -265,16 +263,11 @@ export interface DirectoryState {
 /** One slot of the side file. Undefined if it was never written. */
 export type Slot = Watermark | 'damaged' | undefined
 
-interface Assessment {
-  readonly boot: number
+interface Assessment extends Omit<OpenReport, 'incarnation'> {
   /** `undefined`: a new one is needed. */
   readonly incarnation: string | undefined
-  readonly clean: boolean
-  readonly fresh: boolean
-  readonly shared: boolean
   /** A loss found now, or by an earlier start and not yet recorded by the node. */
   readonly lost: Lost
-  readonly hasRows: boolean
   /** Batches are numbered from here on; no row has a higher number. */
   readonly lastCommit: number
 }

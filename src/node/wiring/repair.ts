@@ -124,7 +124,6 @@ export function wireRepair(
   })
   const rebuilder: Rebuilder = new Rebuilder(
     {
-      clock,
       log,
       guard,
       membership,
