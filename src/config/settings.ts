@@ -998,7 +998,7 @@ export const SETTINGS = {
   },
   majorityOnly: {
     flag: 'majority-only',
-    help: 'Ask only for majorities, even if queries, or buckets with stricter quorums, then fail.',
+    help: 'Ask only for majorities, even if slow disks, unbuilt indexes or stricter quorums then fail calls.',
     parse: toggle,
     fallback: 'false',
   },
