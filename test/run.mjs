@@ -33,6 +33,8 @@ const QUICK = [
 ]
 /** These run with the slow tests, since the README asks for neither openssl nor git. */
 const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
+/** Only the full run has these further engines. */
+const ONLY_FULL = /\/storage-accidents-(?!rocksdb)/
 
 /**
  * Files in cluster/ wait for about half of their time, so more of them run side by side than of the others. These do
@@ -61,7 +63,7 @@ function testFiles() {
   return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
     .map((file) => file.replaceAll(path.sep, '/'))
     .filter((file) => file.endsWith('.test.js') && !file.startsWith('units/'))
-    .filter((file) => isQuick(file) !== isSlow)
+    .filter((file) => isQuick(file) !== isSlow && (isFull || !ONLY_FULL.test(file)))
     .map((file) => `dist/test/${file}`)
 }
 

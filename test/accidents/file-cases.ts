@@ -2,17 +2,17 @@
  * Each file of each engine meets each accident: after a clean stop, after a kill, and under the running node.
  *
  * One of three nodes may never give an old answer. A single node may, if it reports the loss. No start deletes an intact
- * file. The full run plays all cases, and other runs a draw on RocksDB. ACCIDENTS=PATTERN plays those whose names match.
+ * file. The full run plays all cases, and other runs a draw. ACCIDENTS=PATTERN plays those whose names match.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
-import { FileScene, filesIn } from '../accidents/file-scene.js'
+import { until } from '../cluster/until.js'
 import { IS_FULL } from '../full-run.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { Prng } from '../sim/prng.js'
-import { until } from './until.js'
+import { FileScene, filesIn } from './file-scene.js'
 
 const PATTERN = process.env.ACCIDENTS ?? (IS_FULL ? '' : undefined)
 const DRAWN = 1
@@ -142,7 +142,8 @@ function kindOf(file: string): string {
   return file.replace(/\d[\da-f]*/g, 'N')
 }
 
-for (const engine of PATTERN === undefined ? ['rocksdb'] : ['rocksdb', 'log', 'lmdb', 'mysql'])
+/** Declares the tests of one engine. Each engine has a test file, since together they would outlast a file's deadline. */
+export function testAccidents(engine: string): void {
   for (const nodes of [1, 3]) {
     const canRun = process.platform !== 'win32' && (engine !== 'mysql' || MYSQLD !== undefined)
     const title = `${engine}, ${nodes === 1 ? 'alone' : 'one of three'}: no accident of a file passes in silence`
@@ -167,3 +168,4 @@ for (const engine of PATTERN === undefined ? ['rocksdb'] : ['rocksdb', 'log', 'l
       t.deepEqual(faults, [])
     })
   }
+}

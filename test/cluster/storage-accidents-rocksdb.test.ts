@@ -1,0 +1,3 @@
+import { testAccidents } from '../accidents/file-cases.js'
+
+testAccidents('rocksdb')
