@@ -104,7 +104,7 @@ jobs:
   everything:
     name: everything, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.ref_type == 'tag' && 180 || 90 }}
+    timeout-minutes: ${{ github.ref_type == 'tag' && 300 || 90 }}
     strategy:
       fail-fast: false
       matrix:

@@ -18,7 +18,7 @@ jobs:
   slow:
     name: ${{ matrix.check.name }}, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     env:
       STRICT: '1' # as for a release, so that a runner that lacks a tool shows before the tag
     strategy:
