@@ -6,7 +6,6 @@ import { play } from '../../accidents/history.js'
 import { pairs, parsePlan, planText, ROLES, RUNS } from '../../accidents/plans.js'
 
 const HISTORIES = {
-  'a read that is held across the end of a refill does not count': 'member,kill,long-alone,wipe',
   'a revert and a damaged record of progress hide no write': 'member,recent-snapshot,alone,progress',
   'a revert and a damaged record of progress undo no delete': 'member,old-snapshot,down,progress',
   'a snapshot of a single node answers nothing before it has asked its seeds':
@@ -21,6 +20,12 @@ const HISTORIES = {
 
 for (const [title, plan] of Object.entries(HISTORIES))
   test(title, (t) => t.deepEqual(play(parsePlan(plan)), []))
+
+// Timing decides which read is held, so a single history may stop reaching this race.
+test('a read that is held across the end of a refill does not count', (t) => {
+  for (const plan of ['member,wipe,alone,wipe', 'founder,kill,long-alone,wipe', 'leaver,wipe,alone,wipe'])
+    t.deepEqual(play(parsePlan(plan)), [], plan)
+})
 
 test('the pairs of accidents cover every stored record, role and run', (t) => {
   const plans = [...pairs(1, true)]
