@@ -194,7 +194,7 @@ export class HintCheck {
     // Leaves on both sides of a network partition can leave fewer owners than N.
     const ring = ringOn(holder)
     const owners = ring?.listsOf(partitionOfRow(`d${rowKey}`, ring.partitions)).flat()
-    if (owners?.every((id) => holders.includes(copies.homeOf(id)!))) return
+    if (owners?.length && owners.every((id) => holders.includes(copies.homeOf(id)!))) return
     // The key may have been collected everywhere since.
     const key = rowNameOf(`d${rowKey}`)?.key
     if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return
