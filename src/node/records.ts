@@ -247,17 +247,20 @@ export interface ScrubRound {
   readonly last: number
 }
 
-export function encodeScrubRound({ beganMs, endedMs, after, last }: ScrubRound): Uint8Array {
-  const writer = new ByteWriter(64)
-  writer.u8(1)
-  for (const field of [beganMs, endedMs, after, last]) writer.u53(Math.max(0, Math.floor(field)))
-  return writer.take()
+const SCRUB_ROUND = record<ScrubRound>({ beganMs: u53, endedMs: u53, after: u53, last: u53 })
+
+export function encodeScrubRound(round: ScrubRound): Uint8Array {
+  const whole = (ms: number) => Math.max(0, Math.floor(ms))
+  return writeVersioned(1, SCRUB_ROUND, {
+    ...round,
+    beganMs: whole(round.beganMs),
+    endedMs: whole(round.endedMs),
+  })
 }
 
 /** Undefined if the record is missing or malformed. */
 export function decodeScrubRound(bytes: Uint8Array | undefined): ScrubRound | undefined {
-  const layout = record<ScrubRound>({ beganMs: u53, endedMs: u53, after: u53, last: u53 })
-  return bytes && readVersioned(bytes, 1, layout.read)
+  return bytes && readVersioned(bytes, 1, SCRUB_ROUND.read)
 }
 
 /** Decodes a record that the node can do without. A missing or malformed one is empty. */
