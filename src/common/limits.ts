@@ -533,6 +533,10 @@ export const limits = {
    * while down.
    */
   hearMembersMs: 2_000,
+  /** Requests wait during this much of a restart within the process. It covers `hearMembersMs`. */
+  restartHoldMs: 3_000,
+  /** Such a request is refused when it has only this long left, so that its client can still ask another node. */
+  restartReserveMs: 1_000,
   /** A sole member waits this long for its `--join` addresses. If they lead to members, its directory is an old copy. */
   askSeedsMs: 5_000,
   /**

@@ -158,6 +158,8 @@ export class RotundaNode implements Database {
   readonly #whenClosed: (() => void)[] = []
   /** The run is being closed after a loss of rows. A stop or a failure calls the next start off. */
   #startsAgain = false
+  /** Until then, requests wait for that start. */
+  #holdsUntilMs = 0
   /** Clients stay connected while the node starts again, and must not be told that their tokens are invalid. */
   #earlierTokens = new TokenSet()
   #isDraining = false
@@ -245,6 +247,7 @@ export class RotundaNode implements Database {
       return this.#fatal({ kind: 'fault', message: LOST_AT_START })
     this.#earlierTokens = this.tokenBook
     this.#startsAgain = true
+    this.#holdsUntilMs = this.clock.monotonicMs() + limits.restartHoldMs
     this.#endRun(() => {
       if (!this.#startsAgain) return
       this.#startsAgain = false
@@ -255,6 +258,30 @@ export class RotundaNode implements Database {
       this.#newStartup(this.#options.join).begin()
     })
     running.parts.tableRepair.ended(report)
+  }
+
+  /**
+   * True if the request waits for the start after a loss, and will be given to `serve` again. A load balancer has no
+   * warning of that start. The server's limit of requests in flight bounds those that wait.
+   *
+   * Requests that are refused after a pause must not wait, because a starting node notices no pause.
+   */
+  #holds<Request extends { readonly deadlineMs: number }, Done extends (failure: Failure) => void>(
+    serve: (request: Request, done: Done) => void,
+    request: Request,
+    done: Done,
+  ): boolean {
+    const untilMs = Math.min(this.#holdsUntilMs, request.deadlineMs - limits.restartReserveMs)
+    if (!this.#goesOn || this.clock.monotonicMs() >= untilMs) return false
+    this.#ports.scheduler.after(DRAIN_STEP_MS, () => {
+      if (this.clock.monotonicMs() < untilMs) serve.call(this, request, done)
+      else done(this.#notReady)
+    })
+    return true
+  }
+
+  get #goesOn(): boolean {
+    return this.#startsAgain || !this.#life.isOver
   }
 
   /** The node will stop soon. It still serves, but other members must not count on it. */
@@ -324,12 +351,15 @@ export class RotundaNode implements Database {
 
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
     const running = this.#serving()
+    if (running === undefined && this.#holds(this.get, request, done)) return
     if (running === undefined) return done(this.#notReady)
     running.parts.requests.coordinator.get(request, this.#timed(running, done))
   }
 
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
     const running = this.#serving()
+    if (running === undefined && request.operation === undefined && this.#holds(this.write, request, done))
+      return
     if (running === undefined) return done(this.#notReady)
     if (isAtomicBucket(request.bucket)) return done(NO_PLAIN_WRITE)
     // Clients retry a write with an operation id on another node. Applied here after a pause, it could replace newer
@@ -345,6 +375,12 @@ export class RotundaNode implements Database {
 
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
     const running = this.#serving()
+    if (
+      running === undefined &&
+      request.operation === undefined &&
+      this.#holds(this.changeDocument, request, done)
+    )
+      return
     if (running === undefined) return done(this.#notReady)
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
@@ -359,6 +395,8 @@ export class RotundaNode implements Database {
 
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
     const running = this.#serving()
+    if (running === undefined && request.operation.kind === 'get' && this.#holds(this.atomic, request, done))
+      return
     if (running === undefined) return done({ ...this.#notReady, begun: false })
     // The request may have waited through the pause, beyond its client's deadline.
     if (request.operation.kind !== 'get' && running.mayReadBacklog())
@@ -380,6 +418,7 @@ export class RotundaNode implements Database {
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
     const running = this.#serving()
+    if (running === undefined && !request.precedesWrites && this.#holds(this.list, request, done)) return
     if (running === undefined) return done(this.#notReady)
     if (request.precedesWrites && running.mayReadBacklog()) return done(WAS_PAUSED)
     // Long pages are bulk work, as of an export. Their times would hide how long other clients wait.
@@ -389,6 +428,7 @@ export class RotundaNode implements Database {
 
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {
     const running = this.#serving()
+    if (running === undefined && this.#holds(this.bucketNames, request, done)) return
     if (running === undefined) return done(this.#notReady)
     running.enter()
     running.parts.bucketNames.ask(request, done)
@@ -489,8 +529,7 @@ export class RotundaNode implements Database {
     const before = incarnation()
     const answer = (outcome: Repaired | Failure): void => {
       const isBehind = outcome.status === 'ok' && outcome.tables > 0 && incarnation() === before
-      const goesOn = this.#startsAgain || !this.#life.isOver
-      if (goesOn && (isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
+      if (this.#goesOn && (isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, () => answer(outcome))
       else done(outcome)
     }

@@ -104,7 +104,11 @@ export async function overwrite(server: ServerState, request: Overwrite): Promis
   const { rows, deadlineMs } = request
   const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
   const atOnce = Math.min(limits.bulkConcurrency, fitting)
-  const work = (row: CopiedRow) => new KeyOverwrite(server, request, row).run()
+  const work = async (row: CopiedRow): Promise<Outcome> => {
+    const bucket = server.database.bucket(request.bucket)
+    if (bucket === undefined) return { status: 'error', code: 'NOT_READY' }
+    return new KeyOverwrite(server, request, row, bucket.newest === true).run()
+  }
   const outcomes = await inBatches(server, rows, deadlineMs, work, atOnce)
   const effects = rows.map((_, index) => {
     const outcome = outcomes[index]
@@ -124,14 +128,13 @@ class KeyOverwrite {
   readonly #key: Uint8Array
   readonly #wanted: readonly Sibling[]
 
-  constructor(server: ServerState, request: Overwrite, { rowKey, object }: CopiedRow) {
+  constructor(server: ServerState, request: Overwrite, { rowKey, object }: CopiedRow, newest: boolean) {
     this.#server = server
     this.#request = request
     this.#saved = object
     this.#isAtomic = isAtomicRowKey(rowKey)
     this.#key = splitRowKey(rowKey).key
-    const newest = !this.#isAtomic && server.database.bucket(request.bucket)?.newest === true
-    this.#wanted = shownIn(object, server.clock.wallMs(), newest)
+    this.#wanted = shownIn(object, server.clock.wallMs(), newest && !this.#isAtomic)
   }
 
   async run(): Promise<Outcome> {

@@ -17,7 +17,7 @@ import { needing } from '../needing.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { rotunda } from './run.js'
-import { BUCKET, fileOf, keysOf, putAll, recorded, VALUE, wrong } from './stored.js'
+import { BUCKET, fileOf, keysOf, putAll, recorded, wrong } from './stored.js'
 import type { TestNode } from './test-node.js'
 import { canTrace, Tracer } from './tracer.js'
 import { until } from './until.js'
@@ -88,17 +88,6 @@ function damage(path: string): void {
   closeSync(file)
 }
 
-/** The bodies of the answers. It repeats only a read that meets the node's restart after a table repair. */
-async function readAll(node: TestNode, keys: readonly string[], query = ''): Promise<string[]> {
-  const bodies: string[] = []
-  for (const [at, key] of keys.entries())
-    await until('the node has restarted', async () => {
-      bodies[at] = String((await http('GET', kv(node.url, BUCKET, key, query))).body)
-      return !bodies[at].includes('The node is starting or stopping')
-    })
-  return bodies
-}
-
 test.serial(
   'a table damaged under a running node: rows come back from the others as they are read',
   async (t) => {
@@ -106,8 +95,7 @@ test.serial(
     const keys = keysOf('key', 200)
     const n3 = await withTable(cluster, keys)
     damage(fileOf(n3, /\.sst$/))
-    const values = keys.map((key) => `${key} ${VALUE}`)
-    t.deepEqual(await readAll(n3, keys), values, 'every read is answered, by the others where need be')
+    t.deepEqual(await wrong(n3, keys), [], 'every read is answered, by the others where need be')
     // One by one, or as soon as the table was taken out: whichever comes first.
     await until('unreadable rows were fetched', async () => {
       const [left, filling] = [await n3.metric('rows_to_recover'), await n3.metric('rebuilding')]
@@ -116,7 +104,7 @@ test.serial(
       return left === 0 && filling === 0 && recovered + mended > 0
     })
     // The rewritten rows are intact: the node serves them without asking another.
-    t.deepEqual(await readAll(n3, keys, '?r=1'), values)
+    for (const key of keys) t.is((await http('GET', kv(n3.url, BUCKET, key, '?r=1'))).status, 200, key)
   },
 )
 

@@ -6,7 +6,7 @@ import type { TestNode } from './test-node.js'
 import { until } from './until.js'
 
 export const BUCKET = 'stored'
-export const VALUE = 'v'.repeat(300)
+const VALUE = 'v'.repeat(300)
 
 export function keysOf(name: string, count: number): string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index}`)

@@ -1,0 +1,103 @@
+/** Requests that reach a node while it restarts within its process, after a table repair. */
+import test from 'ava'
+import type { RotundaNode } from '../../../../src/node/node.js'
+import type { Failure } from '../../../../src/node/requests.js'
+import { checkChange } from '../../../../src/protocol/documents/change.js'
+import type { SimHost } from '../../../sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+
+const NOTHING = Buffer.alloc(0)
+const PUT = { kind: 'put', value: NOTHING, attributes: NO_ATTRIBUTES, preferred: '', wallMs: 1 }
+const CHANGE = { change: checkChange({ set: { a: 1 } }), maxValueBytes: 1_000, wallMs: 1 }
+const LIST = { prefix: NOTHING, limit: 1 }
+
+type Call = readonly [
+  method: 'get' | 'write' | 'changeDocument' | 'atomic' | 'list' | 'bucketNames',
+  fields?: object,
+]
+const HELD: readonly Call[] = [
+  ['get'],
+  ['write', PUT],
+  ['changeDocument', CHANGE],
+  ['atomic', { operation: { kind: 'get' } }],
+  ['list', LIST],
+  ['bucketNames', { from: NOTHING, to: Buffer.of(255), limit: 1 }],
+]
+
+function restarting() {
+  const cluster = ScriptedCluster.formed(3)
+  const [first, , frail] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const node = frail.node as RotundaNode
+  cluster.write(first, 'put', 'key')
+  frail.disk.damageTable(frail.disk.keys().filter((key) => key[0] === 'd'))
+  cluster.has(frail, 'key')
+  const hasBegun = () => node.health().reasons.includes('the node is stopping')
+  cluster.timeline.runUntil(cluster.timeline.nowMs + 10_000, hasBegun)
+  if (!hasBegun()) throw new Error('the node does not restart')
+
+  /** The list grows by each call's "ok" or error code. */
+  const send = (calls: readonly Call[], timeoutMs = 5_000): string[] => {
+    const answers: string[] = []
+    const done = (outcome: { status: 'ok' } | Failure) =>
+      answers.push(outcome.status === 'ok' ? 'ok' : outcome.code)
+    const deadlineMs = frail.clock.monotonicMs() + timeoutMs
+    for (const [method, fields] of calls) {
+      const request = { bucket: BUCKET, key: Buffer.from(method), deadlineMs, ...fields }
+      frail.process!.enter('request', () => node[method](request as never, done))
+    }
+    return answers
+  }
+  return { cluster, first, frail, send }
+}
+
+const all = (answer: string, calls = HELD) => calls.map(() => answer)
+
+test('requests wait for the restart after a table repair, and are served', (t) => {
+  const { cluster, first, send } = restarting()
+  const answers = send(HELD)
+  cluster.wait(3_000)
+  t.deepEqual(answers, all('ok'))
+  t.is(cluster.has(first, 'write', 'quorum'), true)
+})
+
+test('requests that must not outlast a pause do not wait for a restart', (t) => {
+  const operation = Buffer.alloc(16, 1)
+  const calls: Call[] = [
+    ['write', { ...PUT, operation }],
+    ['changeDocument', { ...CHANGE, operation }],
+    ['atomic', { operation: { kind: 'increment', by: 1, ttlMs: 0 } }],
+    ['list', { ...LIST, precedesWrites: true }],
+  ]
+  t.deepEqual(restarting().send(calls), all('NOT_READY', calls))
+})
+
+test('a slow restart refuses requests before their deadlines, and later ones at once', (t) => {
+  const { cluster, frail, send } = restarting()
+  frail.disk.slowMs = 2_000
+  const [hurried, patient] = [send(HELD, 2_000), send(HELD, 60_000)]
+  cluster.wait(1_100)
+  t.deepEqual([hurried, patient], [all('NOT_READY'), []])
+  cluster.wait(2_000)
+  t.deepEqual([patient, send(HELD)], [all('NOT_READY'), all('NOT_READY')])
+})
+
+test('a request that waits for a restart is not applied after a long pause', (t) => {
+  const { cluster, first, frail, send } = restarting()
+  const answers = send(HELD)
+  const { timeline } = cluster
+  timeline.runUntil(timeline.nowMs + 3_000, () => frail.node!.health().ready)
+  frail.pause()
+  cluster.wait(10_000)
+  frail.resume()
+  cluster.settle()
+  t.deepEqual([answers, cluster.has(first, 'write')], [all('NOT_READY'), false])
+})
+
+test('a stop answers the requests that wait for a restart', (t) => {
+  const { cluster, frail, send } = restarting()
+  frail.disk.slowMs = 100
+  const answers = send(HELD)
+  frail.stop(() => {})
+  cluster.wait(20)
+  t.deepEqual(answers, all('NOT_READY'))
+})
