@@ -6,6 +6,7 @@ import type { Governor } from '../../protocol/background/governor.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
+import { gone } from '../../protocol/membership/state.js'
 import {
   type Digest64,
   type HintedWrite,
@@ -87,7 +88,7 @@ export class ReplicaHandler {
     }
     const isMine = holdersOf(placement).includes(membership.self)
     const fault =
-      this.#overload() ??
+      this.#refusalOf(from) ??
       this.#deps.replica.refusal(() => liveCount(object) === 0) ??
       (isMine ? undefined : 'refused')
     if (fault !== undefined) {
@@ -127,7 +128,7 @@ export class ReplicaHandler {
     const fault =
       isMine || object.length === 0
         ? 'refused'
-        : (this.#overload() ?? hints.refusal(rowKey.length + object.length, false))
+        : (this.#refusalOf(from) ?? hints.refusal(rowKey.length + object.length, false))
     if (fault !== undefined) this.#replyWritten(from, id, statusOf(fault), NOTHING)
     else
       hints.submit(rowKey, {
@@ -217,6 +218,14 @@ export class ReplicaHandler {
       reads.leave(begun)
     }
     replica.read(rowKey, tell, isWanted)
+  }
+
+  /**
+   * Tombstone GC does not ask a member that has left. It had no rows then, but a snapshot or a lost tail can bring back
+   * values that have been deleted since.
+   */
+  #refusalOf(sender: string): LocalFault | undefined {
+    return gone(this.#deps.membership.state).has(sender) ? 'unavailable' : this.#overload()
   }
 
   #overload(): LocalFault | undefined {

@@ -350,6 +350,16 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/replica/replica.js', find: 'retire() {', replace: 'retire() { return;' },
   ),
   canary(
+    'left-node-hands-over-old-rows',
+    'A node that has left returns from a snapshot, and the owners take values from it that were deleted since.',
+    ['node/identity/former-member', 'a snapshot with hints from before a leave brings no deleted value back'],
+    {
+      file: 'src/node/requests/replica-handler.js',
+      find: 'gone(this.#deps.membership.state).has(sender)',
+      replace: 'false',
+    },
+  ),
+  canary(
     'leaver-ends-unheard',
     'A node that has left ends before any member knows, and the others wait for it for ever.',
     ['node/cluster-races', 'a node that has left ends only when another member knows it'],

@@ -156,9 +156,12 @@ export class Copies {
     return !host.mayShowOldCopy && this.#cluster.deadHosts.goneSinceMs(host) === undefined
   }
 
-  /** True if the cluster takes the host's rows as they are. After a loss it does so only once the host is refilled. */
+  /**
+   * True if the cluster takes the host's rows as they are. After a loss it does so only once the host is refilled, and
+   * never if the host has left.
+   */
   isTrusted(host: SimHost): boolean {
-    return this.isCurrent(host) && (!hasEverLost(host) || isRefilled(host))
+    return this.isCurrent(host) && (!hasEverLost(host) || (isRefilled(host) && !hasLeft(host)))
   }
 
   /** True if the host has lost something that it had acknowledged since then, or is taken for dead. */
@@ -247,6 +250,11 @@ export function isRefilled({ state, node }: SimHost): boolean {
   if (state !== 'up') return false
   const { self, members } = node!.cluster()
   return members.some(({ id, incomplete }) => id === self && !incomplete)
+}
+
+function hasLeft({ node }: SimHost): boolean {
+  const { self, members } = node!.cluster()
+  return members.some((member) => member.id === self && member.hasLeft === true)
 }
 
 export const membershipIn = cached((record) => decodeState(record.subarray(RECORD_HEAD_BYTES)))

@@ -1,0 +1,65 @@
+/** Tombstone GC does not ask former members, so a machine that returns from a snapshot may hold deleted values. */
+import test from 'ava'
+import type { Changed } from '../../../../src/node/administration.js'
+import type { SimHost } from '../../../sim/host.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+
+const KEYS = [...'abcdefghijkl']
+
+/** The deleted keys that have a value again after the former member has run. */
+function resurrected(kind: 'leave' | 'remove', hasHints: boolean, gossipDelayMs: number): string[] {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [first, second, , former] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost]
+  const staying = cluster.hosts.slice(0, 3)
+  cluster.start([former], [first])
+  cluster.settle()
+
+  if (hasHints) cluster.kill([second])
+  for (const key of KEYS) cluster.write(first, 'put', key, 3, { sloppy: true })
+  const snapshot = former.disk.snapshot()
+  if (hasHints) cluster.start([second])
+  cluster.settle()
+
+  if (kind === 'remove') cluster.kill([former])
+  cluster.wait(1_000)
+  cluster.ask<Changed>(first, (node, deadlineMs, done) =>
+    node.change({ kind, member: former.name, deadlineMs }, done),
+  )
+  cluster.until('gone', () => former.state === 'off' && cluster.isSettled(staying))
+  for (const key of KEYS) cluster.write(first, 'delete', key)
+  cluster.until('collected', () => staying.every(({ disk }) => !disk.keys().some((key) => key[0] === 'd')))
+  // Owners refuse a row for a while after they have collected its tombstone. A restart ends that.
+  cluster.kill(staying)
+  cluster.start(staying)
+  cluster.settle(staying)
+
+  former.disk.restore(snapshot)
+  cluster.filter(({ type }, _from, to, send) => {
+    const isDelayed = to === former && type.startsWith('gossip')
+    if (isDelayed) cluster.timeline.after(gossipDelayMs, 'late gossip', send)
+    return isDelayed
+  })
+  cluster.start([former], [first])
+  cluster.until('ended', () => former.state === 'off')
+  return KEYS.filter((key) => cluster.has(first, key) !== false)
+}
+
+const nothingReturns = test.macro((t, kind: 'leave' | 'remove', hasHints: boolean) => {
+  for (const gossipDelayMs of [0, 2_000])
+    t.deepEqual(resurrected(kind, hasHints, gossipDelayMs), [], `gossip takes ${gossipDelayMs} ms`)
+})
+
+test('a snapshot with rows from before a leave brings no deleted value back', nothingReturns, 'leave', false)
+test('a snapshot with hints from before a leave brings no deleted value back', nothingReturns, 'leave', true)
+test(
+  'a snapshot with rows from before a removal brings no deleted value back',
+  nothingReturns,
+  'remove',
+  false,
+)
+test(
+  'a snapshot with hints from before a removal brings no deleted value back',
+  nothingReturns,
+  'remove',
+  true,
+)
