@@ -154,7 +154,7 @@ test.serial(
     const database = {
       largestRowBytes: 1_000,
       requestLimit: 100,
-      bucket: () => undefined,
+      bucket: (): object | undefined => ({}),
       get: ({ bucket }: { bucket: Buffer }, done: Done) =>
         done({ status: 'ok', object: `${bucket}` === 'b' ? undefined : objectOf('a', { value: 'v' }) }),
       write: ({ kind, context }: { kind: string; context: Uint8Array }, done: Done) => {
@@ -177,6 +177,9 @@ test.serial(
     t.like(await overwrite(server, { ...request, rows: [lacking], writtenBeforeMs: Date.now() }), {
       spared: 1,
     })
+    // A restarting node does not know the bucket's properties.
+    database.bucket = () => undefined
+    t.like(await overwrite(server, { ...request, rows }), { failure: { code: 'NOT_READY' } })
     t.deepEqual(asked, [
       ['put', 0],
       ['delete', 7],

@@ -10,6 +10,7 @@ import { openGate } from '../fake-node.js'
 
 const LOOK_MS = 25
 const RING = { high: 1, low: 2 }
+const STATE = { changes: [], moves: { left: ['former'] } }
 const NOTHING = new Uint8Array(0)
 
 function admissionOver(stats: GuardStats, operations = () => 0): Admission {
@@ -85,6 +86,7 @@ test('a replica that is flooded refuses writes, hints and reads without working 
     },
     membership: {
       self: 'me',
+      state: STATE,
       ring: {
         digest: RING,
         holdersOf: () => ['a'.repeat(32)],
@@ -170,6 +172,24 @@ test('a large row is not held for a congested peer: it is read again later', (t)
   t.like(replies[2], { id: 4, status: ReplicaStatus.ok })
 })
 
+test('a fallback takes no hint from a member that has left', (t) => {
+  const target = 'a'.repeat(32)
+  const [replies, keptFor]: [Message[], string[]] = [[], []]
+  const submit = (_: Uint8Array, { peer }: { peer: string }) => keptFor.push(peer)
+  const ring = { holdersOf: () => [target], placementOf: () => ({ ring: RING }) }
+  const answering = new ReplicaHandler({
+    replica: { hints: { refusal: () => undefined, submit } },
+    membership: { self: 'me', state: STATE, ring },
+    admission: { isFlooded: () => false },
+    reply: (_to: string, message: Message) => replies.push(message),
+  } as unknown as ReplicaHandlerDeps)
+  const row = { rowKey: new Uint8Array(20), object: new Uint8Array(9) }
+  for (const from of ['former', 'peer'])
+    answering.hint(from, { type: 'hintedWrite', id: 1, ring: RING, leftMs: 100, target, ...row })
+  t.deepEqual(keptFor, ['peer'])
+  t.like(replies, [{ status: ReplicaStatus.unavailable }])
+})
+
 test('a row is taken by its owners only, regardless of the sender', (t) => {
   const replies: Message[] = []
   const submitted: Uint8Array[] = []
@@ -179,6 +199,7 @@ test('a row is taken by its owners only, regardless of the sender', (t) => {
     replica: { refusal: () => undefined, submit: (rowKey: Uint8Array) => submitted.push(rowKey) },
     membership: {
       self: 'me',
+      state: STATE,
       ring: { placementOf: () => ({ ring: RING, owners }) },
       encoded: new Uint8Array(0),
     },
