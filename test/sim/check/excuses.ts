@@ -26,6 +26,7 @@ export const EXCUSES = {
   'change beside a delete': '**A deleted document may come back**',
   'delete at an old release': 'a change may undo a delete',
   'delete wins': 'A delete wins over a concurrent `update`',
+  'read before a pruning': 'it is also refused if its read is over an hour old',
   'condition at an old release': 'conditional changes are merged field by field',
   "site's only copy": "a site's only copy",
   'changed during the query': '**A key whose term changes during a query**',

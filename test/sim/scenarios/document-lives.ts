@@ -8,7 +8,10 @@ import type { DocumentRequest, Failure, Found, Written } from '../../../src/node
 import { versionsOf } from '../../../src/server/values.js'
 import type { ClientWorld } from '../caller.js'
 import { DOCUMENTS } from '../check/document-check.js'
+import type { Excuse } from '../check/excuses.js'
+import { engineKeyIn } from '../check/spread.js'
 import type { SimHost } from '../host.js'
+import { readObject } from '../object-reader.js'
 import type { Prng } from '../prng.js'
 
 export type Ask = <Outcome extends { status: 'ok' }>(
@@ -130,13 +133,15 @@ export class LifeStories {
         { change: { update: { from: { card: 0 }, to: { card }, ...read } }, readContext },
         (outcome) => {
           if (outcomes.push(outcome) < count) return
-          if (this.#deps.world.whyQuorumsMiss(false, {}) === undefined) this.#judge(outcomes, since, reruns)
+          if (this.#deps.world.whyQuorumsMiss(false, {}) === undefined)
+            this.#judge(object!, outcomes, since, reruns)
           this.next()
         },
       )
   }
 
   #judge(
+    read: Uint8Array,
     outcomes: readonly (Written | Failure | undefined)[],
     since: readonly Step[],
     reruns: boolean,
@@ -147,7 +152,8 @@ export class LifeStories {
     const [isDeleted, isRefused] = [since.includes('delete'), codes.includes('DOCUMENT_CHANGED')]
     if (isRefused && since.at(-1) === 'put') counters.count('updates of an earlier life refused')
     if (codes.includes('STALE_READ')) counters.count('stale updates refused')
-    if (isRefused && !isDeleted) this.#wrong(`counts as deleted after [${since}]`)
+    if (isRefused && !isDeleted && this.#whyRefused(read) === undefined)
+      this.#wrong(`counts as deleted after [${since}]`)
     if (coordinators.length > 0 && (isDeleted || (reruns && since.length > 0)))
       this.#wrong(`took an update${reruns ? ' with rerun' : ''} that had read before [${since}]`)
     // In a failover each coordinator may take one.
@@ -155,6 +161,15 @@ export class LifeStories {
       this.#wrong('took two updates with rerun of one read')
     if (since.length === 0 && codes.every((code) => code === 'STALE_READ'))
       this.#wrong('counts as changed, and nobody has changed it')
+  }
+
+  /** Simulated nodes prune a version vector after moments, where real ones wait an hour. */
+  #whyRefused(read: Uint8Array): Excuse | undefined {
+    const row = engineKeyIn(this.#strict)
+    const isPruned = readObject(read).siblings.every(({ dot }) =>
+      this.#deps.world.rows.wasCollected(row, dot),
+    )
+    return isPruned ? 'read before a pruning' : undefined
   }
 
   #wrong(what: string): void {
