@@ -104,7 +104,7 @@ test.serial(
       return left === 0 && filling === 0 && recovered + mended > 0
     })
     // The rewritten rows are intact: the node serves them without asking another.
-    for (const key of keys) t.is((await http('GET', kv(n3.url, BUCKET, key, '?r=1'))).status, 200, key)
+    t.deepEqual(await wrong(n3, keys, '?r=1'), [])
   },
 )
 

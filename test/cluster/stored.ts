@@ -20,10 +20,10 @@ export async function putAll(node: TestNode, keys: readonly string[]): Promise<v
 }
 
 /** The keys that this node does not return as written. */
-export async function wrong(node: TestNode, keys: readonly string[]): Promise<string[]> {
+export async function wrong(node: TestNode, keys: readonly string[], query = ''): Promise<string[]> {
   const found: string[] = []
   for (const key of keys) {
-    const { status, body } = await http('GET', kv(node.url, BUCKET, key))
+    const { status, body } = await http('GET', kv(node.url, BUCKET, key, query))
     if (status !== 200 || body.toString() !== `${key} ${VALUE}`) found.push(`${key}: ${status}`)
   }
   return found
