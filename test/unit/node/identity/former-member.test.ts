@@ -28,7 +28,7 @@ function resurrected(kind: 'leave' | 'remove', hasHints: boolean, gossipDelayMs:
   cluster.until('gone', () => former.state === 'off' && cluster.isSettled(staying))
   for (const key of KEYS) cluster.write(first, 'delete', key)
   cluster.until('collected', () => staying.every(({ disk }) => !disk.keys().some((key) => key[0] === 'd')))
-  // Owners refuse a row for a while after they have collected its tombstone. A restart ends that.
+  // The refusal must not depend on what the owners have in memory.
   cluster.kill(staying)
   cluster.start(staying)
   cluster.settle(staying)
