@@ -37,7 +37,7 @@ jobs:
           - { name: histories with cores, command: 'bash .ci/as-root npm run linearizability -- --minutes 5 --cores 2 --only kill,pause,cut-off,cut-one-way --seed $DAY' }
           - { name: histories of an upgrade, command: 'bash .ci/as-root npm run linearizability -- --minutes 5 --upgrade --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
-          - { name: copies of buckets, command: 'COPY_SEEDS=$((DAY * 1000))-$((DAY * 1000 + 999)) npm test -- dist/test/copies/buckets.test.js' }
+          - { name: copies of buckets, command: 'COPY_SEEDS=$((DAY * 1000))-$((DAY * 1000 + 999)) npm test -- dist/test/real/copies/buckets.test.js' }
           - { name: dumps of databases, command: 'bash .ci/as-root env COPY_SEEDS=$((DAY * 2000))-$((DAY * 2000 + 1999)) bash .ci/run install copies' }
           - { name: test runners and bundlers, command: 'npm run hosts' }
           - { name: frameworks, command: 'npm run frameworks' }

@@ -51,7 +51,7 @@ const SHRINKING = {
 } satisfies Partial<Record<keyof typeof limits, number>>
 
 /**
- * The same for what clients can fill and keep full, all at once (bench/budgets.ts). Together these are far larger than
+ * The same for what clients can fill and keep full, all at once (bench/limits/budgets.ts). Together these are far larger than
  * the queues, and have their full size only from `ROOMY_BYTES`.
  */
 const HELD_BY_CLIENTS = {

@@ -26,7 +26,10 @@ function crates(): string[] {
 }
 
 function goModules(): string[] {
-  const manifest = readFileSync(path.join(ROOT, 'test', 'linearizability', 'porcupine', 'go.mod'), 'utf8')
+  const manifest = readFileSync(
+    path.join(ROOT, 'test', 'real', 'linearizability', 'porcupine', 'go.mod'),
+    'utf8',
+  )
   return [...manifest.matchAll(/^require (\S+) v/gm)].map(([, name]) => name!)
 }
 

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { onPosix } from '../on-posix.js'
+import { onPosix } from '../support/on-posix.js'
 import { ROOT } from './repository.js'
 
 onPosix('the deadline of a test file ends a synchronous loop, and the processes of that file', (t) => {

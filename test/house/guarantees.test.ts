@@ -1,10 +1,10 @@
 /** Maps each guarantee of docs/guarantees.md to its simulator checks and test titles. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { CANARIES_OF_ROWS } from '../sim/canaries/guarantees.js'
-import { EXCUSES, IN_UPGRADE_NOTES } from '../sim/check/excuses.js'
-import { INVARIANTS, type Invariant } from '../sim/check/violation.js'
-import { VARIANTS } from '../variants.js'
+import { CANARIES_OF_ROWS } from '../generated/sim/canaries/guarantees.js'
+import { EXCUSES, IN_UPGRADE_NOTES } from '../generated/sim/check/excuses.js'
+import { INVARIANTS, type Invariant } from '../generated/sim/check/violation.js'
+import { VARIANTS } from '../support/runner/variants.js'
 
 interface Guarantee {
   /** The wording on the page. */
@@ -19,14 +19,14 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'synced to the disks of W nodes',
     simulated: ['A1', 'A6'],
     tests: {
-      'cluster/restart.test.ts': [
+      'real/cluster/operations/restart.test.ts': [
         'all nodes killed at once: every acknowledged write is there again',
         'a node whose directory was wiped is let back in, and filled by the others',
       ],
-      'cluster/storage-faults.test.ts': [
+      'real/cluster/storage/storage-faults.test.ts': [
         'killed while writing: every acknowledged write is there, under a new incarnation',
       ],
-      'conformance/engine.test.ts': [
+      'real/conformance/engine.test.ts': [
         'where its own sync is not enough, a batch is on the disk when the drive was flushed, and not if that failed',
       ],
     },
@@ -35,7 +35,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'in the memory of W nodes',
     simulated: ['A1'],
     tests: {
-      'cluster/buffered.test.ts': [
+      'real/cluster/storage/buffered.test.ts': [
         'memory: any one node is killed under load, one after the other; nothing acknowledged is lost',
         'memory: writes do not wait for disks that are slow',
       ],
@@ -45,7 +45,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'on the disk of one node, and in memory on the others',
     simulated: ['A1', 'A6'],
     tests: {
-      'cluster/buffered.test.ts': [
+      'real/cluster/storage/buffered.test.ts': [
         'buffered: any one node is killed under load, one after the other; nothing acknowledged is lost',
         'buffered: all nodes are killed at once; what was acknowledged is on one disk each, and found',
         'each node has its own mode: one in memory, one synced, one in between',
@@ -64,7 +64,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A single node in mode `buffered`',
     simulated: [],
     tests: {
-      'cluster/buffered.test.ts': [
+      'real/cluster/storage/buffered.test.ts': [
         'buffered: a node that is stopped has everything on its disk, also a single one',
       ],
       'unit/protocol/coordinator/durable-copy.test.ts': ['a single node has nothing but its memory'],
@@ -74,7 +74,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'While owners of a key are down',
     simulated: ['A4', 'A8'],
     tests: {
-      'cluster/handoff.test.ts': [
+      'real/cluster/replication/handoff.test.ts': [
         'three of five nodes are killed; writes go on, and when they are back all is handed to them',
         'with one node of five left every write is accepted at w=1, and found there at r=1',
       ],
@@ -84,7 +84,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A full or failing disk',
     simulated: ['A6'],
     tests: {
-      'cluster/storage-full.test.ts': [
+      'real/cluster/storage/storage-full.test.ts': [
         'the disk fills up: fenced, read, reopened when there is room; nothing acknowledged is lost by a kill',
         'a sync that fails once: fenced, reopened, and nothing acknowledged is lost by a kill',
       ],
@@ -94,14 +94,14 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Adding and removing nodes',
     simulated: ['A1'],
     tests: {
-      'property/moves.test.ts': [
+      'generated/property/moves.test.ts': [
         'with any number of concurrent joins, leaves, splits and changes of N no acknowledged write is missed by a later read, and none is lost',
         'nor where one of them dies for ever and is removed or replaced meanwhile',
       ],
-      'cluster/moving.test.ts': [
+      'real/cluster/membership/moving.test.ts': [
         'under load a fourth node joins, and an old one leaves and stops: nothing fails, nothing is missed',
       ],
-      'cluster/replacing.test.ts': [
+      'real/cluster/membership/replacing.test.ts': [
         'under load a newcomer takes the place of a dead member and owns what it owned; that one comes back and stands aside',
       ],
     },
@@ -110,7 +110,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'set [`sloppy: false`]',
     simulated: ['A1'],
     tests: {
-      'cluster/buckets.test.ts': [
+      'real/cluster/data/buckets.test.ts': [
         'a strict bucket counts owners only; nodes that stand in count for the others',
       ],
     },
@@ -119,7 +119,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A node that lost data never answers "not found" for it',
     simulated: ['A12'],
     tests: {
-      'cluster/storage-faults.test.ts': [
+      'real/cluster/storage/storage-faults.test.ts': [
         'a flipped bit in a table: each row is right or unreadable, no row is missing, no scan pretends to be whole',
         'a missing table: its rows are unreadable, never missing',
       ],
@@ -129,7 +129,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Replicas catch up without being read',
     simulated: ['A4', 'A14'],
     tests: {
-      'cluster/anti-entropy.test.ts': [
+      'real/cluster/replication/anti-entropy.test.ts': [
         'a node that was away holds the same bytes as the others again, and nobody reads',
       ],
     },
@@ -138,7 +138,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A node that hangs',
     simulated: ['A5'],
     tests: {
-      'cluster/paused.test.ts': [
+      'real/cluster/replication/paused.test.ts': [
         'nothing waits for a paused node once it is suspected; it is up again when it answers',
       ],
     },
@@ -147,7 +147,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'No write replaces a value that its client has not seen',
     simulated: ['A2'],
     tests: {
-      'cluster/causality.test.ts': [
+      'real/cluster/replication/causality.test.ts': [
         'causality on three nodes',
         'a hundred clients at once on one key through one node leave as many siblings as there are conflicts',
       ],
@@ -157,7 +157,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'they replace whatever a quorum shows',
     simulated: ['A2'],
     tests: {
-      'cluster/repeats.test.ts': [
+      'real/cluster/replication/repeats.test.ts': [
         'replace=true one after the other leaves one value, whichever node takes it',
       ],
     },
@@ -166,10 +166,10 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Deleted values do not come back',
     simulated: ['A3'],
     tests: {
-      'cluster/tombstone-gc.test.ts': [
+      'real/cluster/replication/tombstone-gc.test.ts': [
         'tombstones go when all members are there, and stay while one is away, who is named',
       ],
-      'cluster/backup.test.ts': [
+      'real/cluster/commands/backup.test.ts': [
         'an old copy loses nothing newer, and brings back nothing that was deleted unless it is asked to',
       ],
     },
@@ -187,7 +187,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'agrees with quorum reads of the keys',
     simulated: ['queries', 'indexes'],
     tests: {
-      'manual/indexes.test.ts': [
+      'real/manual/indexes.test.ts': [
         'an index is created and queried while a node is cut off, which then catches up',
       ],
     },
@@ -196,7 +196,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'It stays one write',
     simulated: ['A2', 'A3', 'A7'],
     tests: {
-      'cluster/repeats.test.ts': [
+      'real/cluster/replication/repeats.test.ts': [
         'a copy that one node alone has does not outlive a write that has seen the other one',
         'an answer is lost and the put goes to the next node: every node shows one version',
       ],
@@ -206,7 +206,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A node that was paused',
     simulated: [],
     tests: {
-      'cluster/client-faults.test.ts': [
+      'real/cluster/clients/client-faults.test.ts': [
         'what waited in a paused node is not carried out once its client has gone on',
       ],
     },
@@ -220,10 +220,10 @@ const GUARANTEES: readonly Guarantee[] = [
         'a reverted machine that has forgotten a vote is refilled in place before it votes again',
         'a log that loses its end after tombstone GC brings no deleted value back',
       ],
-      'cluster/membership.test.ts': [
+      'real/cluster/membership/membership.test.ts': [
         'a directory restored from an old copy is set aside, and the node filled again',
       ],
-      'cluster/clones.test.ts': [
+      'real/cluster/membership/clones.test.ts': [
         'snapshots that are started beside their originals end, stay ended, and can be read',
       ],
     },
@@ -242,7 +242,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: '(atomic.md) is linearizable',
     simulated: ['atomic'],
     tests: {
-      'cluster/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
+      'real/cluster/data/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
       'unit/protocol/atomic/atomic-round.test.ts': [
         'a refusal waits until a majority has accepted the state behind it',
       ],
@@ -252,7 +252,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Without a majority of its owners, a key is refused',
     simulated: [],
     tests: {
-      'cluster/atomic-rounds.test.ts': [
+      'real/cluster/data/atomic-rounds.test.ts': [
         'keys without a majority are refused at once, and nothing is written',
       ],
     },
@@ -261,7 +261,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Versions only grow',
     simulated: ['atomic'],
     tests: {
-      'cluster/atomic-rounds.test.ts': [
+      'real/cluster/data/atomic-rounds.test.ts': [
         'versions go on growing after tombstone GC, although the clocks went back',
       ],
     },
@@ -269,13 +269,15 @@ const GUARANTEES: readonly Guarantee[] = [
   {
     words: 'An expired value stays gone',
     simulated: ['atomic'],
-    tests: { 'cluster/atomic-rounds.test.ts': ['an expired value stays gone when the clocks go back'] },
+    tests: {
+      'real/cluster/data/atomic-rounds.test.ts': ['an expired value stays gone when the clocks go back'],
+    },
   },
   {
     words: 'A write counts once or says that it does not know',
     simulated: [],
     tests: {
-      'conformance/client-atomic-faults.test.ts': [
+      'real/conformance/client-atomic-faults.test.ts': [
         'a write whose answer was lost is repeated, and counts once',
         'an increment is repeated only while it cannot have begun',
       ],
@@ -285,7 +287,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'aborts before its lease can have ended',
     simulated: [],
     tests: {
-      'conformance/client-atomic-faults.test.ts': [
+      'real/conformance/client-atomic-faults.test.ts': [
         'a lock that cannot be renewed aborts before its lease ends',
       ],
     },

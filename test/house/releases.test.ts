@@ -4,7 +4,7 @@ import path from 'node:path'
 import test from 'ava'
 import { VERSION } from '../../src/common/version.js'
 import { SPEAKS } from '../../src/wire/versions.js'
-import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../releases/table.js'
+import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../real/releases/table.js'
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
 
@@ -43,7 +43,7 @@ test('every file that names the version names that of the package', (t) => {
     'package-lock.json': /"name": "rotunda",\s+"version": "(.+)"/g,
     'Cargo.toml': /^version = "(.+)"$/gm,
     'Cargo.lock': /^name = "rotunda-.+"\nversion = "(.+)"$/gm,
-    'test/fuzz/kernel/Cargo.lock': /^name = "rotunda-kernel"\nversion = "(.+)"$/gm,
+    'test/generated/fuzz/kernel/Cargo.lock': /^name = "rotunda-kernel"\nversion = "(.+)"$/gm,
     'examples/deployment/helm/Chart.yaml': /^(?:version|appVersion): (.+)$/gm,
     'README.md': /rotunda-([\d.]+)\.tgz/g,
     'docs/deployment.md': /\/rotunda:([\d.]+)/g,

@@ -50,8 +50,8 @@ test('names: wrong case and empty words are found', (t) => {
 })
 
 test('assertions: a test that asserts nothing is found, one that leans on a suite is not', (t) => {
-  const suite = file('test/conformance/engine.ts', 'export function suite(t) { t.is(1, 1) }')
-  const leans = file('test/conformance/memory.test.ts', `import { suite } from './engine.js'`)
+  const suite = file('test/real/conformance/engine.ts', 'export function suite(t) { t.is(1, 1) }')
+  const leans = file('test/real/conformance/memory.test.ts', `import { suite } from './engine.js'`)
   const empty = file('test/unit/empty.test.ts', `import test from 'ava'\ntest('x', () => {}) // t.is(1, 1)`)
   t.deepEqual(printed(assertions([suite, leans, empty])), ['test/unit/empty.test.ts:1 asserts nothing'])
 })
@@ -74,7 +74,7 @@ test('switched off: a choice by platform is fine', (t) => {
 test('signals: a test that would pause a process on Windows is found', (t) => {
   const body = joined("('x', () => {\n\n  node.signal('SIG", "STOP')\n})\n")
   const text = `test('y', () => {\n})\nonPosix${body}test.serial${body}`
-  t.like(signals([file('test/cluster/x.test.ts', text)]), [{ line: 7 }, undefined])
+  t.like(signals([file('test/real/cluster/x.test.ts', text)]), [{ line: 7 }, undefined])
 })
 
 test('leftovers: notes to oneself are found', (t) => {

@@ -35,7 +35,7 @@ type HandlerClass = new (context: HandlerContext) => Handler
 
 const WEEK_MS = 7 * 24 * 3_600_000
 
-/** This is no public API of Next.js, so the manual names only major versions that test/frameworks has run. */
+/** This is no public API of Next.js, so the manual names only major versions that test/real/ecosystem/frameworks has run. */
 async function importFileSystemCache(): Promise<HandlerClass | undefined> {
   if (process.env.NEXT_RUNTIME === 'edge') return undefined
   // biome-ignore-start lint/style/noRestrictedImports: this `server` is a folder of Next.js

@@ -19,7 +19,7 @@
  *
  * So a join works on each writer's `Count` in three steps: take from each total what the other version has removed, keep
  * the total that reaches further, and keep each increment that is neither removed nor in that total.
- * test/property/totals.test.ts holds all this to a model that keeps every increment.
+ * test/generated/property/totals.test.ts holds all this to a model that keeps every increment.
  */
 import { type Cut, type Document, hasSeen, latestOf, pathTo, termOf, writerOf } from './document.js'
 import { byDot, CELL, type Cell, type Field, newCell } from './fields.js'

@@ -7,8 +7,8 @@ import fc from 'fast-check'
 import * as manifests from '../../../src/backup/files/manifest.js'
 import { RangeFileWriter, rangeName, readRangeFile } from '../../../src/backup/files/range-file.js'
 import { type CopiedRow, decodeRows } from '../../../src/wire/backup-rows.js'
-import { rowsByRange } from '../../model/backup-objects.js'
-import { makeBackup } from '../../model/made-backup.js'
+import { rowsByRange } from '../../support/model/backup-objects.js'
+import { makeBackup } from '../../support/model/made-backup.js'
 
 const HEAD = { backup: 'b'.repeat(32), cluster: 'c'.repeat(32), range: 0x7f }
 

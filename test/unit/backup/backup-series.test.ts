@@ -13,11 +13,11 @@ import { RowSorter } from '../../../src/backup/sorted-rows.js'
 import { addPoint, type PointOptions } from '../../../src/backup/take/add-point.js'
 import { TERMINAL } from '../../../src/cli/commands/backup/progress-bar.js'
 import { joinObjects } from '../../../src/kernel/index.js'
-import { rotunda } from '../../cluster/run.js'
-import { canMount, fill, smallDisk } from '../../cluster/small-disk.js'
-import { cases } from '../../full-run.js'
-import { FakeMembers, type Rows } from '../../model/fake-members.js'
-import { objectOf } from '../../model/objects.js'
+import { cases } from '../../support/full-run.js'
+import { FakeMembers, type Rows } from '../../support/model/fake-members.js'
+import { objectOf } from '../../support/model/objects.js'
+import { rotunda } from '../../support/processes/run.js'
+import { canMount, fill, smallDisk } from '../../support/processes/small-disk.js'
 
 /** Keeps only the newest point. */
 const KEEP_NONE = -1

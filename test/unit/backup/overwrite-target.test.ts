@@ -19,8 +19,8 @@ import { type Overwrite, overwrite } from '../../../src/server/overwrite.js'
 import type { ServerState } from '../../../src/server/state.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { type CopiedRow, decodeRows } from '../../../src/wire/backup-rows.js'
-import { FakeMembers } from '../../model/fake-members.js'
-import { objectOf } from '../../model/objects.js'
+import { FakeMembers } from '../../support/model/fake-members.js'
+import { objectOf } from '../../support/model/objects.js'
 
 const SETTINGS = { bucket: 'b', overwrite: true, dryRun: false } as Settings
 const BACKUP = new StoredBackup('', manifests.begin({ cluster: '', n: 1, q: 1, ring: '', members: [] }))

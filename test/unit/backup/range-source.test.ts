@@ -6,8 +6,8 @@ import { RangeSource } from '../../../src/backup/range-source.js'
 import { HttpMembers } from '../../../src/cli/remote/http-members.js'
 import { digestOf, makeRowKey } from '../../../src/kernel/index.js'
 import { type CopiedRow, encodePage } from '../../../src/wire/backup-rows.js'
-import { balancer } from '../../model/balancer.js'
-import { objectOf, valuesOf } from '../../model/objects.js'
+import { balancer } from '../../support/model/balancer.js'
+import { objectOf, valuesOf } from '../../support/model/objects.js'
 
 const PAGE_ROWS = 3
 

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import * as option from '../../../bench/harness/options.js'
-import { inTurns, pairedRatio } from '../../../bench/measure/statistics.js'
+import * as option from '../../../bench/support/harness/options.js'
+import { inTurns, pairedRatio } from '../../../bench/support/measure/statistics.js'
 
 const TABLE = {
   valueBytes: option.valueBytes(),

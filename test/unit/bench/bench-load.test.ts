@@ -1,9 +1,15 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { decodeFrame, encodeFrame, type Message } from '../../../bench/baseline/frames.js'
-import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../../bench/load/connection.js'
-import { BlindWorkload, KeyedWorkload, KeySet, type Turn, Values } from '../../../bench/load/workload.js'
-import { XorShift } from '../../../bench/load/xorshift.js'
+import { decodeFrame, encodeFrame, type Message } from '../../../bench/requests/baseline/frames.js'
+import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../../bench/support/load/connection.js'
+import {
+  BlindWorkload,
+  KeyedWorkload,
+  KeySet,
+  type Turn,
+  Values,
+} from '../../../bench/support/load/workload.js'
+import { XorShift } from '../../../bench/support/load/xorshift.js'
 
 const NOTHING = Buffer.alloc(0)
 

@@ -1,17 +1,17 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { isSteady } from '../../../bench/databases/steady.js'
-import { countInReport } from '../../../bench/measure/counts.js'
-import { ticksOfStat } from '../../../bench/measure/cpu.js'
+import { isSteady } from '../../../bench/requests/databases/steady.js'
+import { countInReport } from '../../../bench/support/measure/counts.js'
+import { ticksOfStat } from '../../../bench/support/measure/cpu.js'
 import {
   type AllocationNode,
   asCpuProfile,
   functionTimes,
   ownerTimes,
-} from '../../../bench/measure/profile.js'
-import { median, ratioOfMedians, spread } from '../../../bench/measure/statistics.js'
+} from '../../../bench/support/measure/profile.js'
+import { median, ratioOfMedians, spread } from '../../../bench/support/measure/statistics.js'
 import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
-import { cases } from '../../full-run.js'
+import { cases } from '../../support/full-run.js'
 
 const latencies = fc.array(fc.oneof(fc.nat(300), fc.nat(100_000), fc.nat(0x7fffffff)), { minLength: 1 })
 

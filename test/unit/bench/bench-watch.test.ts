@@ -1,7 +1,7 @@
 /** The bookkeeping of `npm run bench -- watch`: it must not flatter a watch that skips or misses states. */
 import test from 'ava'
-import { figure, quantiles, ratio } from '../../../bench/harness/report.js'
-import { Ledger } from '../../../bench/watch/ledger.js'
+import { Ledger } from '../../../bench/features/watch/ledger.js'
+import { figure, quantiles, ratio } from '../../../bench/support/harness/report.js'
 
 function watchedKey() {
   const ledger = new Ledger(1)

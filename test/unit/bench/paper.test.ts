@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import fc from 'fast-check'
-import { daysIn } from '../../../bench/paper/days.js'
-import { busyness, DAY, figure6 } from '../../../bench/paper/figure6.js'
+import { daysIn } from '../../../bench/cluster/paper/days.js'
+import { busyness, DAY, figure6 } from '../../../bench/cluster/paper/figure6.js'
 import {
   EXTENT,
   figure8,
@@ -11,7 +11,7 @@ import {
   SIZES,
   STRATEGIES,
   type Strategy,
-} from '../../../bench/paper/figure8.js'
+} from '../../../bench/cluster/paper/figure8.js'
 import {
   arcLoads,
   arcsOf,
@@ -21,7 +21,7 @@ import {
   nodeLoads,
   outOfBalance,
   type Partitioning,
-} from '../../../bench/paper/partitioning.js'
+} from '../../../bench/cluster/paper/partitioning.js'
 import {
   figure4Picture,
   figure4Table,
@@ -32,9 +32,9 @@ import {
   figure8Cells,
   versionsTable,
   withTable,
-} from '../../../bench/paper/pictures.js'
-import { randomTokens, seeded, tokensOverPartitions } from '../../../bench/paper/strategies.js'
-import { cases } from '../../full-run.js'
+} from '../../../bench/cluster/paper/pictures.js'
+import { randomTokens, seeded, tokensOverPartitions } from '../../../bench/cluster/paper/strategies.js'
+import { cases } from '../../support/full-run.js'
 
 const FOLDER = new URL('../../../../docs/internals/paper/', import.meta.url)
 const PAGE = readFileSync(new URL('README.md', FOLDER), 'utf8')

@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { cells, grouped, HEAD, SIZES } from '../../../bench/scale/report.js'
-import { measure } from '../../../bench/scale/run.js'
-import { inFullRun } from '../../full-run.js'
+import { cells, grouped, HEAD, SIZES } from '../../../bench/cluster/scale/report.js'
+import { measure } from '../../../bench/cluster/scale/run.js'
+import { inFullRun } from '../../support/full-run.js'
 
 const PAGE = readFileSync(new URL('../../../../docs/internals/scale.md', import.meta.url), 'utf8')
 

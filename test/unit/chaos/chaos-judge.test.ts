@@ -1,7 +1,7 @@
 /** The judge of the chaos suite is given histories with one thing wrong in each: a judge that finds nothing here would find nothing anywhere. */
 import test from 'ava'
-import type { Completion, HistoryEvent, Invocation } from '../../chaos/history.js'
-import { Judge } from '../../chaos/judge.js'
+import type { Completion, HistoryEvent, Invocation } from '../../real/chaos/history.js'
+import { Judge } from '../../real/chaos/judge.js'
 
 interface Shown {
   readonly node?: string

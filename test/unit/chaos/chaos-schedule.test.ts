@@ -1,12 +1,12 @@
 /** What the chaos suite decides from a seed, what it takes from a command line, and what it says of a run. */
 import test from 'ava'
-import { Keys } from '../../chaos/keys.js'
-import { optionsFrom, UsageError } from '../../chaos/options.js'
-import type { HostCapabilities } from '../../chaos/probe.js'
-import { possible } from '../../chaos/probe.js'
-import { availabilityLines, faultLines, verdictLines } from '../../chaos/report.js'
-import { FAULTS, NETWORK_FAULTS, NODE_FAULTS, schedule } from '../../chaos/schedule.js'
-import type { Violation } from '../../sim/check/violation.js'
+import type { Violation } from '../../generated/sim/check/violation.js'
+import { Keys } from '../../real/chaos/keys.js'
+import { optionsFrom, UsageError } from '../../real/chaos/options.js'
+import type { HostCapabilities } from '../../real/chaos/probe.js'
+import { possible } from '../../real/chaos/probe.js'
+import { availabilityLines, faultLines, verdictLines } from '../../real/chaos/report.js'
+import { FAULTS, NETWORK_FAULTS, NODE_FAULTS, schedule } from '../../real/chaos/schedule.js'
 
 const COURSE = { nodes: 3, durationMs: 120_000 }
 

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
-import { Wires } from '../../chaos/wires.js'
-import { freePorts } from '../../cluster/free-ports.js'
-import { until } from '../../cluster/until.js'
+import { Wires } from '../../real/chaos/wires.js'
+import { freePorts } from '../../support/processes/free-ports.js'
+import { until } from '../../support/processes/until.js'
 
 const MY_ADDRESS = 'address-of-n1'
 

@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { changesSince } from '../../check/changes.js'
-import { type Job, runLanes } from '../../check/lanes.js'
-import { type ChangedFile, rankTests } from '../../check/ranking.js'
 import { ROOT } from '../../house/repository.js'
+import { changesSince } from '../../support/runner/check/changes.js'
+import { type Job, runLanes } from '../../support/runner/check/lanes.js'
+import { type ChangedFile, rankTests } from '../../support/runner/check/ranking.js'
 
 function ranked(files: Record<string, string>, change: Partial<ChangedFile>): string[] {
   const sources = Object.entries(files).map(([path, text]) => ({ path, text }))
@@ -32,8 +32,11 @@ test('a test that quotes a removed message is picked, though it imports nothing'
 })
 
 test('a test of real nodes is picked by the words of the change', (t) => {
-  const files = { 'test/cluster/a.test.ts': 'a lock is held', 'test/cluster/b.test.ts': 'a hint is held' }
-  t.deepEqual(ranked(files, { added: 'const heldHints = []' }), ['test/cluster/b.test.ts'])
+  const files = {
+    'test/real/cluster/a.test.ts': 'a lock is held',
+    'test/real/cluster/b.test.ts': 'a hint is held',
+  }
+  t.deepEqual(ranked(files, { added: 'const heldHints = []' }), ['test/real/cluster/b.test.ts'])
 })
 
 test('a changed test is picked, and a deleted one is not', (t) => {
@@ -83,7 +86,10 @@ test('a failure stops no other job, and only required jobs begin when the time i
 
 test('a wrong command line ends with exit code 2 and the usage', (t) => {
   for (const args of [['--minutes', 'few'], ['--since', 'no-such-commit'], ['--since=-p'], ['--quick']]) {
-    const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'dist/test/check/main.js'), ...args])
+    const { status, stderr } = spawnSync(process.execPath, [
+      join(ROOT, 'dist/test/support/runner/check/main.js'),
+      ...args,
+    ])
     t.is(status, 2, args.join(' '))
     t.regex(stderr.toString(), /Usage: npm run check/)
   }

@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
-import type { Ended } from '../../cluster/run.js'
+import type { Ended } from '../../support/processes/run.js'
 
 export interface Asked {
   readonly method: string

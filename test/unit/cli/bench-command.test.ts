@@ -4,7 +4,7 @@ import { resultJson, resultText } from '../../../src/cli/commands/bench/bench.js
 import { Load, type Workload } from '../../../src/cli/commands/bench/load.js'
 import type { Client } from '../../../src/client/client.js'
 import { RotundaError } from '../../../src/client/errors.js'
-import { NEVER_MS } from '../../cluster/until.js'
+import { NEVER_MS } from '../../support/processes/until.js'
 
 type Answer = (op: unknown, index: number) => Promise<unknown> | undefined
 

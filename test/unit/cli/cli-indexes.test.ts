@@ -1,6 +1,6 @@
-/** The commands for indexes against played nodes. test/cluster/index-commands.test.ts has real ones. */
+/** The commands for indexes against played nodes. test/real/cluster/commands/index-commands.test.ts has real ones. */
 import test from 'ava'
-import { rotunda } from '../../cluster/run.js'
+import { rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node } from './answering-server.js'
 
 test('a query is refused without its quotes or its index, and is no plain listing at an older node', async (t) => {

@@ -1,6 +1,6 @@
 /** `rotunda list`, and the keys that it shows given to the other commands. */
 import test from 'ava'
-import { rotunda } from '../../cluster/run.js'
+import { rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node, ofNode } from './answering-server.js'
 
 test('list pages through everything, asks again where a page is refused, and spells what is no text', async (t) => {

@@ -3,8 +3,8 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
 import { unreachable } from '../../../src/cli/remote/http.js'
 import { NO_SUCH_ROUTE } from '../../../src/common/errors.js'
-import { rotunda } from '../../cluster/run.js'
-import { inFullRun } from '../../full-run.js'
+import { inFullRun } from '../../support/full-run.js'
+import { rotunda } from '../../support/processes/run.js'
 import { isOneLine, json, node } from './answering-server.js'
 
 test('something else at the URL, which knows every path or none', async (t) => {

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { cleanEnvironment, LAUNCHER, rotunda } from '../../cluster/run.js'
+import { cleanEnvironment, LAUNCHER, rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node, ofNode } from './answering-server.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-cli-'))

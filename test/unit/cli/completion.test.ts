@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import test from 'ava'
 import { completion } from '../../../src/cli/commands/completion.js'
-import { rotunda } from '../../cluster/run.js'
+import { rotunda } from '../../support/processes/run.js'
 
 const hasBash = spawnSync('bash', ['--version']).status === 0
 const inBash = hasBash ? test : test.skip

@@ -6,7 +6,7 @@ import test from 'ava'
 import { prepareDataDirectory } from '../../../src/assembly/data-directory.js'
 import { leftOut, planNodes } from '../../../src/cli/commands/dev.js'
 import { Fault } from '../../../src/config/errors.js'
-import { freePorts } from '../../cluster/free-ports.js'
+import { freePorts } from '../../support/processes/free-ports.js'
 
 const root = mkdtempSync(join(tmpdir(), 'rotunda-plan-'))
 test.after.always(() => rmSync(root, { recursive: true, force: true }))

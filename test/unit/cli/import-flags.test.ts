@@ -2,7 +2,7 @@
 import test from 'ava'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { resolve } from '../../../src/cli/resolve.js'
-import { noFile } from '../../copies/command.js'
+import { noFile } from '../../real/copies/command.js'
 import { told } from './read-records.js'
 
 const IMPORT = COMMANDS.find(({ name }) => name === 'import')!

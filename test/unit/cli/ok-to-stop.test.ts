@@ -2,7 +2,7 @@ import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../../src/common/status/cluster-json.js'
 import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
 import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
-import { rotunda } from '../../cluster/run.js'
+import { rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 
 interface Told {

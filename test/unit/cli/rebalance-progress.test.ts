@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { MoveJson } from '../../../src/common/status/cluster-json.js'
 import { barText, TransferMeter } from '../../../src/diagnostics/jobs/rebalance.js'
-import { rotunda } from '../../cluster/run.js'
+import { rotunda } from '../../support/processes/run.js'
 
 const MOVE: MoveJson = {
   ...{ partitions: 144, left: 100, perSecond: null, leftSeconds: null, rowsSent: 5, bytesSent: 999 },

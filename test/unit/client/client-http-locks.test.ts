@@ -4,7 +4,7 @@ import { connect } from '../../../src/client/node.js'
 import type { Platform } from '../../../src/client/platform.js'
 import { HttpTargets } from '../../../src/client/transport/http-targets.js'
 import { startTestCluster } from '../../../src/testing/index.js'
-import { until } from '../../cluster/until.js'
+import { until } from '../../support/processes/until.js'
 
 test('a long wait is repeated within 300 seconds, and keeps its place in the queue', async (t) => {
   const cluster = await startTestCluster()

@@ -25,7 +25,7 @@ import {
   path,
 } from '../../../src/config/parsers.js'
 import { environmentVariable, setting, settingKeys } from '../../../src/config/settings.js'
-import { cases } from '../../full-run.js'
+import { cases } from '../../support/full-run.js'
 import { commandsPage, settingsPage } from './settings-pages.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!

@@ -1,7 +1,7 @@
 /** The tools' verdicts against the truth, in a few simulated states. `npm run verdicts` draws fresh ones. */
 import test from 'ava'
-import { sized } from '../../full-run.js'
-import { judge } from '../../verdicts/judge.js'
+import { judge } from '../../generated/verdicts/judge.js'
+import { sized } from '../../support/full-run.js'
 
 /** States in which a verdict was wrong. The pattern shows that the seed still draws that state. */
 const FOUND = [

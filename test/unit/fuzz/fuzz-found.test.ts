@@ -1,7 +1,7 @@
 /** Inputs that the fuzzer has found (docs/internals/testing.md), each of which once broke a promise of its decoder. */
 import test from 'ava'
-import { runMeasured } from '../../fuzz/fuzzer.js'
-import { TARGETS } from '../../fuzz/targets/index.js'
+import { runMeasured } from '../../generated/fuzz/fuzzer.js'
+import { TARGETS } from '../../generated/fuzz/targets/index.js'
 
 /** A state of one member who joined, and whose change claims to follow 65,534 others. */
 const FOLLOWS_MANY =

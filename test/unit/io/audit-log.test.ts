@@ -15,7 +15,7 @@ import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { AuditLog, AuditLogError, checkAuditLog } from '../../../src/io/audit-log.js'
 import type { AuditEntry } from '../../../src/ports/audit.js'
-import { until } from '../../cluster/until.js'
+import { until } from '../../support/processes/until.js'
 
 const DONE: AuditEntry = {
   act: 'POST /v1/x',

@@ -3,7 +3,7 @@ import { appendFileSync, chmodSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import type { CertificateFiles } from '../../../src/io/certificate.js'
 import { CertificateError, certificateOf, RenewedCertificate } from '../../../src/io/certificate.js'
-import { Certificates, type Pair } from '../../model/certificates.js'
+import { Certificates, type Pair } from '../../support/model/certificates.js'
 
 const DAY_MS = 86_400_000
 const made = new Certificates((remove) => test.after.always(remove))

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { createDurablyNow, writeDurably, writeDurablyNow } from '../../../src/io/durable-file.js'
-import { canTrace } from '../../cluster/tracer.js'
+import { canTrace } from '../../support/processes/tracer.js'
 
 const root = mkdtempSync(join(tmpdir(), 'rotunda-durable-'))
 test.after.always(() => rmSync(root, { recursive: true, force: true }))

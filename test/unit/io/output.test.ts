@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { Output } from '../../../src/io/output.js'
-import { NEVER_MS } from '../../cluster/until.js'
+import { NEVER_MS } from '../../support/processes/until.js'
 
 const gap = (lines: number): string => `${lines} lost\n`
 

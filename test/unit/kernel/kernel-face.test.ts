@@ -44,7 +44,7 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../../src/kernel/index.js'
-import { bytes, written } from '../../model/golden.js'
+import { bytes, written } from '../../support/model/golden.js'
 
 const NONE = new Uint8Array(0)
 const ACTOR = bytes('a1a2a3a4a5a6a7a8000000000001')

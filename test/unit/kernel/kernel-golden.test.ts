@@ -41,7 +41,7 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../../src/kernel/index.js'
-import { bytes, golden, hex, written } from '../../model/golden.js'
+import { bytes, golden, hex, written } from '../../support/model/golden.js'
 
 interface Invalid {
   readonly why: string

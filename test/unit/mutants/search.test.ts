@@ -1,7 +1,7 @@
 /** The search blames a mutant only for what it does alone. */
 
 import test from 'ava'
-import { search } from '../../mutants/search.js'
+import { search } from '../../generated/mutants/search.js'
 
 async function caughtIf(fails: (on: string) => boolean): Promise<string> {
   const play = async (reached: readonly string[]) => ({

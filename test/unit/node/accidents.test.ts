@@ -1,9 +1,9 @@
-/** Histories of test/accidents/ that have shown a fault. The full run plays all pairs. */
+/** Histories of test/generated/accidents/ that have shown a fault. The full run plays all pairs. */
 import test from 'ava'
 import { OWN_RECORDS } from '../../../src/node/records.js'
-import { ACCIDENTS } from '../../accidents/accidents.js'
-import { play } from '../../accidents/history.js'
-import { pairs, parsePlan, planText, ROLES, RUNS } from '../../accidents/plans.js'
+import { ACCIDENTS } from '../../generated/accidents/accidents.js'
+import { play } from '../../generated/accidents/history.js'
+import { pairs, parsePlan, planText, ROLES, RUNS } from '../../generated/accidents/plans.js'
 
 const HISTORIES = {
   'a revert and a damaged record of progress hide no write': 'member,recent-snapshot,alone,progress',

@@ -12,10 +12,10 @@ import type {
 } from '../../../src/node/requests.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { versionsOf } from '../../../src/server/values.js'
-import { valuesOf } from '../../model/objects.js'
-import { partitionOfKey } from '../../sim/check/final-check.js'
-import type { SimHost } from '../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from './scripted-cluster.js'
+import { partitionOfKey } from '../../generated/sim/check/final-check.js'
+import type { SimHost } from '../../generated/sim/host.js'
+import { valuesOf } from '../../support/model/objects.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 type Three = [SimHost, SimHost, SimHost]
 const NOTHING = new Uint8Array(0)

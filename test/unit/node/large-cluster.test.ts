@@ -1,7 +1,7 @@
 /** What must not grow with the number of members: the messages of tombstone GC, and the rows that joins move. */
 import test from 'ava'
+import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import { change, keysOf } from './groups/grouped-cluster.js'
-import { ScriptedCluster } from './scripted-cluster.js'
 
 function total({ hosts }: ScriptedCluster, metric: string): number {
   return hosts.reduce((sum, { node }) => sum + (node?.measurements().get(metric as never) ?? 0), 0)

@@ -1,7 +1,7 @@
 /** A node's own records, when reading them fails for a reason that passes. */
 import test from 'ava'
 import { decodeRestarts, RECORDS } from '../../../src/node/records.js'
-import { ScriptedCluster } from './scripted-cluster.js'
+import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 /** Seal and commit number. */
 const HEAD_BYTES = 13

@@ -18,8 +18,8 @@ import { QuorumTally } from '../../../src/protocol/coordinator/quorum.js'
 import { Zones } from '../../../src/protocol/membership/zones.js'
 import { ByteReader, ByteWriter } from '../../../src/wire/bytes.js'
 import { SPEAKS } from '../../../src/wire/versions.js'
-import type { SimHost } from '../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from './scripted-cluster.js'
+import type { SimHost } from '../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 const FAR_MS = 200
 const KEYS = Array.from({ length: 8 }, (_, at) => `k${at}`)

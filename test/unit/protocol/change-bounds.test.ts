@@ -5,7 +5,7 @@ import { decodeOrder, encodeOrder } from '../../../src/protocol/documents/order.
 import { decodeChange, encodeChange } from '../../../src/protocol/membership/change-codec.js'
 import { clusterAct, nextChange } from '../../../src/protocol/membership/state.js'
 import { ByteReader, ByteWriter, WireError } from '../../../src/wire/bytes.js'
-import { idOf } from '../../model/moving-cluster.js'
+import { idOf } from '../../support/model/moving-cluster.js'
 
 test('a forwarded change of a document that is no JSON, or no change, is a WireError', (t) => {
   const write = { operation: new Uint8Array(0), wallMs: 1, expiryMs: 0 }

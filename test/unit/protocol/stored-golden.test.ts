@@ -16,7 +16,7 @@ import { decodeCovered, encodeCovered } from '../../../src/protocol/replica/rebu
 import { decodeTokens, encodeTokens } from '../../../src/protocol/tokens/tokens.js'
 import { decodeHistory, encodeHistory } from '../../../src/protocol/watch/log-history.js'
 import { Copy } from '../../../src/wire/scans.js'
-import { bytes, golden, hex } from '../../model/golden.js'
+import { bytes, golden, hex } from '../../support/model/golden.js'
 
 interface Case {
   bucket: string

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { verdictOf } from '../../releases/compatibility/verdict.js'
+import { verdictOf } from '../../real/releases/compatibility/verdict.js'
 
 const REPORT = '\n  ---\n    message: one\n\n      two\n  ...'
 const RESULTS = `TAP version 13\nok 1 - get\nnot ok 2 - put${REPORT}\nok 3 - lock # SKIP\n`

@@ -12,7 +12,7 @@ import type { GuardStats } from '../../../src/node/storage/index.js'
 import type { Caller } from '../../../src/server/access.js'
 import { ActivityRecorder } from '../../../src/server/activity.js'
 import { SPEAKS, WIRE_OF_ACTIVITY } from '../../../src/wire/versions.js'
-import { ScriptedCluster } from '../node/scripted-cluster.js'
+import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 function recording(nodeName = 'n1') {
   const time = { nowMs: 0 }

@@ -4,7 +4,7 @@ import { ERRORS } from '../../../src/common/errors.js'
 import { openapiDocument } from '../../../src/server/http/openapi.js'
 import { ROUTES } from '../../../src/server/http/routes/index.js'
 import { fits, type Json, type NamedSchema } from '../../../src/server/http/schema.js'
-import { TestServer } from '../../model/test-server.js'
+import { TestServer } from '../../support/model/test-server.js'
 
 interface Operation {
   readonly operationId: string

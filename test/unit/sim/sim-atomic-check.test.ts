@@ -1,7 +1,7 @@
 /** The simulator's checker of atomic keys accepts what the contract allows, and rejects what it does not. */
 import test from 'ava'
-import { AtomicHistory, type Change, type Heard } from '../../sim/check/atomic-history.js'
-import type { Call } from '../../sim/check/linearizability.js'
+import { AtomicHistory, type Change, type Heard } from '../../generated/sim/check/atomic-history.js'
+import type { Call } from '../../generated/sim/check/linearizability.js'
 
 type Step = (history: AtomicHistory) => void
 type Attempt = readonly [start: number, heard: Heard]

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import test from 'ava'
-import { ban } from '../../sim/bans.js'
+import { ban } from '../../generated/sim/bans.js'
 
 /** Runs without awaiting anything: the bans hold for this whole process. */
 function underBan(run: () => unknown): string {

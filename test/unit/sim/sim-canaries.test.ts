@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { transform } from 'esbuild'
-import { BUILDS } from '../../cluster/builds.js'
-import { CANARIES } from '../../sim/canaries/index.js'
-import { newOrEdited, oneForEachPromise } from '../../sim/canary-choice.js'
-import { patched } from '../../sim/canary-hooks.js'
-import { INVARIANTS } from '../../sim/check/violation.js'
+import { CANARIES } from '../../generated/sim/canaries/index.js'
+import { newOrEdited, oneForEachPromise } from '../../generated/sim/canary-choice.js'
+import { patched } from '../../generated/sim/canary-hooks.js'
+import { INVARIANTS } from '../../generated/sim/check/violation.js'
+import { BUILDS } from '../../support/processes/builds.js'
 
 const builds = Object.entries(BUILDS).map(([name, patches]) => ({ name: `build ${name}`, patches }))
 const canaries = CANARIES.map(({ name, patches }) => ({ name: `canary ${name}`, patches }))

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { AnswerCheck } from '../../sim/check/answer-check.js'
-import { RowBook } from '../../sim/check/row-book.js'
-import { type Invariant, Violations } from '../../sim/check/violation.js'
+import { AnswerCheck } from '../../generated/sim/check/answer-check.js'
+import { RowBook } from '../../generated/sim/check/row-book.js'
+import { type Invariant, Violations } from '../../generated/sim/check/violation.js'
 import {
   KNOWS_NOTHING,
   type Knowledge,
@@ -9,8 +9,8 @@ import {
   operationOf,
   valueBytesOf,
   type WriteEntry,
-} from '../../sim/ledger.js'
-import { ReadClock, type ReadObject, type ReadSibling } from '../../sim/object-reader.js'
+} from '../../generated/sim/ledger.js'
+import { ReadClock, type ReadObject, type ReadSibling } from '../../generated/sim/object-reader.js'
 
 const ACTOR = 'aa'.repeat(14)
 

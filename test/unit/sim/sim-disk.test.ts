@@ -1,6 +1,6 @@
 import test from 'ava'
-import { SimDisk } from '../../sim/disk.js'
-import { Prng } from '../../sim/prng.js'
+import { SimDisk } from '../../generated/sim/disk.js'
+import { Prng } from '../../generated/sim/prng.js'
 
 const value = (text: string) => Buffer.from(text)
 const put = (key: string, text: string) => [{ key, value: value(text) }]

@@ -7,9 +7,9 @@ import {
   rowObject,
 } from '../../../src/kernel/index.js'
 import { GcHistory } from '../../../src/protocol/tombstone-gc/history.js'
-import { putRow, valuesOf } from '../../model/objects.js'
-import { readHistory } from '../../sim/history-reader.js'
-import { hasSeen, readObject, UnreadableBytes } from '../../sim/object-reader.js'
+import { readHistory } from '../../generated/sim/history-reader.js'
+import { hasSeen, readObject, UnreadableBytes } from '../../generated/sim/object-reader.js'
+import { putRow, valuesOf } from '../../support/model/objects.js'
 
 /** Seal and commit number, which the guard puts before every record. */
 const HEAD = Buffer.alloc(13)

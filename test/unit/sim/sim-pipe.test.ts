@@ -1,9 +1,9 @@
 import test from 'ava'
-import { Link } from '../../sim/link.js'
-import { Pipe } from '../../sim/pipe.js'
-import { Prng } from '../../sim/prng.js'
-import { Timeline } from '../../sim/timeline.js'
-import { Trace } from '../../sim/trace.js'
+import { Link } from '../../generated/sim/link.js'
+import { Pipe } from '../../generated/sim/pipe.js'
+import { Prng } from '../../generated/sim/prng.js'
+import { Timeline } from '../../generated/sim/timeline.js'
+import { Trace } from '../../generated/sim/trace.js'
 
 const NUMBERS = Array.from({ length: 200 }, (_, number) => number)
 

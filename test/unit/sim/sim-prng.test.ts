@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Prng } from '../../sim/prng.js'
+import { Prng } from '../../generated/sim/prng.js'
 
 test('the same path gives the same numbers, another path others', (t) => {
   const numbers = (path: string) => {

@@ -1,6 +1,6 @@
 import test from 'ava'
-import type { Lie } from '../../sim/check/violation.js'
-import { Shares } from '../../sim/shares.js'
+import type { Lie } from '../../generated/sim/check/violation.js'
+import { Shares } from '../../generated/sim/shares.js'
 
 /** Each seed has 100 falsified answers. The seeds take turns in how many of them are caught. */
 function fails(lie: Lie, seeds: number, caught: readonly number[], excuse = 'sloppy'): boolean {

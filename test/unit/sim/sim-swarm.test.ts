@@ -2,12 +2,12 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { RELEASES } from '../../releases/table.js'
-import { DRAWN, NOT_DRAWN } from '../../sim/drawn-limits.js'
-import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../sim/features.js'
-import { directedSeeds, PAIRS, PairCounts, tookEffect } from '../../sim/pairs.js'
-import { seedsFrom } from '../../sim/seed-ranges.js'
-import { configure } from '../../sim/swarm.js'
+import { DRAWN, NOT_DRAWN } from '../../generated/sim/drawn-limits.js'
+import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../generated/sim/features.js'
+import { directedSeeds, PAIRS, PairCounts, tookEffect } from '../../generated/sim/pairs.js'
+import { seedsFrom } from '../../generated/sim/seed-ranges.js'
+import { configure } from '../../generated/sim/swarm.js'
+import { RELEASES } from '../../real/releases/table.js'
 
 /** As in a full run of .ci/run. */
 const CI_SEEDS = [...seedsFrom(1, 250)]

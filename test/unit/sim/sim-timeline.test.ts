@@ -1,8 +1,8 @@
 import test from 'ava'
-import { Prng } from '../../sim/prng.js'
-import { SimProcess } from '../../sim/process.js'
-import { Timeline } from '../../sim/timeline.js'
-import { Trace } from '../../sim/trace.js'
+import { Prng } from '../../generated/sim/prng.js'
+import { SimProcess } from '../../generated/sim/process.js'
+import { Timeline } from '../../generated/sim/timeline.js'
+import { Trace } from '../../generated/sim/trace.js'
 
 function timeline(seed = 'timeline'): Timeline {
   return new Timeline(new Prng(seed), new Trace(false))

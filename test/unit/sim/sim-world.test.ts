@@ -1,14 +1,14 @@
 /** Rules of the simulated world that checkers rely on. No node runs here. */
 import test from 'ava'
-import { RowBook } from '../../sim/check/row-book.js'
-import { Violations } from '../../sim/check/violation.js'
-import { Counters } from '../../sim/counters.js'
-import { Ledger } from '../../sim/ledger.js'
-import { Prng } from '../../sim/prng.js'
-import { configure } from '../../sim/swarm.js'
-import { Timeline } from '../../sim/timeline.js'
-import { Trace } from '../../sim/trace.js'
-import { World } from '../../sim/world.js'
+import { RowBook } from '../../generated/sim/check/row-book.js'
+import { Violations } from '../../generated/sim/check/violation.js'
+import { Counters } from '../../generated/sim/counters.js'
+import { Ledger } from '../../generated/sim/ledger.js'
+import { Prng } from '../../generated/sim/prng.js'
+import { configure } from '../../generated/sim/swarm.js'
+import { Timeline } from '../../generated/sim/timeline.js'
+import { Trace } from '../../generated/sim/trace.js'
+import { World } from '../../generated/sim/world.js'
 
 function worldOf(seed: number) {
   const config = configure(seed, { only: [], nodes: 4, cores: 2, clocksApartMs: 60_000 })

@@ -2,7 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { RowArena, SortedOffsets } from '../../../../src/io/engines/memory.js'
-import { cases } from '../../../full-run.js'
+import { cases } from '../../../support/full-run.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB

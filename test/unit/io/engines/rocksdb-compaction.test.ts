@@ -1,6 +1,6 @@
 import test from 'ava'
 import { type CompactionBounds, RocksdbCompaction } from '../../../../src/io/engines/rocksdb/compaction.js'
-import { until } from '../../../cluster/until.js'
+import { until } from '../../../support/processes/until.js'
 
 const BOUNDS: CompactionBounds = {
   deletions: 100,

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { type ReclaimBounds, RocksdbReclaim } from '../../../../src/io/engines/rocksdb/reclaim.js'
 import { nextSlice, rewrittenBytes } from '../../../../src/io/engines/rocksdb/slices.js'
-import { until } from '../../../cluster/until.js'
+import { until } from '../../../support/processes/until.js'
 
 const MiB = 1024 * 1024
 const NEVER_MS = 3_600_000

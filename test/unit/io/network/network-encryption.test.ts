@@ -4,8 +4,8 @@ import type { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { acceptEncrypted, bindingOf, dialEncrypted, ownIdentity } from '../../../../src/io/network/tls.js'
 import type { WsNetwork, WsNetworkOptions } from '../../../../src/io/network/ws-network.js'
-import { helloOf, TestNode } from '../../../conformance/network-node.js'
-import { eventually, WsWorld } from '../../../conformance/ws-world.js'
+import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
+import { eventually, WsWorld } from '../../../real/conformance/ws-world.js'
 
 const MARK = Buffer.from('what only these two may read')
 const TLS = 0x16

@@ -6,8 +6,8 @@ import {
   type WsNetwork,
   type WsNetworkOptions,
 } from '../../../../src/io/network/ws-network.js'
-import { connect, helloOf, numberOf, TestNode, u32 } from '../../../conformance/network-node.js'
-import { eventually, QUICK, SECRET, WsWorld, wsOptions } from '../../../conformance/ws-world.js'
+import { connect, helloOf, numberOf, TestNode, u32 } from '../../../real/conformance/network-node.js'
+import { eventually, QUICK, SECRET, WsWorld, wsOptions } from '../../../real/conformance/ws-world.js'
 
 async function pair(
   t: ExecutionContext,

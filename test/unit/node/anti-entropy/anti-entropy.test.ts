@@ -24,8 +24,7 @@ import type { TreeNodes } from '../../../../src/wire/anti-entropy.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
-import { putRow } from '../../../model/objects.js'
-import { NOTHING } from '../../protocol/state-machines.js'
+import { putRow } from '../../../support/model/objects.js'
 import {
   A,
   AS_IS,
@@ -43,7 +42,8 @@ import {
   RING,
   type Twist,
   withRow,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { NOTHING } from '../../protocol/state-machines.js'
 
 const ROW = putRow(NOTHING, 'x', { value: 'v' })
 const ASKS = {

@@ -10,9 +10,9 @@ import { endOfBlock } from '../../../../src/protocol/atomic/streak.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import { partitionOfKey } from '../../../sim/check/final-check.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEY = 'counter'
 const GET: AtomicOperation = { kind: 'get' }

@@ -11,8 +11,8 @@ import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { WireError } from '../../../../src/wire/bytes.js'
 import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS, WIRE_OF_STREAKS } from '../../../../src/wire/versions.js'
+import { A, AS_IS, B, C, D, FakeNode, type Twist } from '../../../support/scripted/fake-node.js'
 import { begin, KEY } from '../../protocol/state-machines.js'
-import { A, AS_IS, B, C, D, FakeNode, type Twist } from '../fake-node.js'
 
 const NAME = { bucket: Buffer.from('b'), key: Buffer.from('k') }
 const GET = { kind: 'get' } as const

@@ -25,7 +25,7 @@ import {
 } from '../../../../src/protocol/membership/state.js'
 import type { JoinPrepare, JoinRequest } from '../../../../src/wire/messages.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import { idOf } from '../../../model/moving-cluster.js'
+import { idOf } from '../../../support/model/moving-cluster.js'
 
 const IDS = [1, 2, 3, 4, 5].map(idOf)
 const [N1, N2, N3, N4, N5] = IDS as [string, string, string, string, string]

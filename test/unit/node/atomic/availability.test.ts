@@ -7,8 +7,8 @@ import type { Explained } from '../../../../src/node/administration.js'
 import type { Found, QuorumChoice, Watch, WriteRequest, Written } from '../../../../src/node/requests.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const STRICT = Buffer.from('strict')
 const NOTHING = new Uint8Array(0)

@@ -9,7 +9,7 @@ import type { AtomicRequest, WatchEvent } from '../../../../src/node/requests.js
 import { decide } from '../../../../src/protocol/atomic/decide.js'
 import { encodeAccepted, encodeRemoved, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
 import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
-import { FakeNode } from '../fake-node.js'
+import { FakeNode } from '../../../support/scripted/fake-node.js'
 
 const LOCK = { bucket: Buffer.from('b'), key: Buffer.from('job') }
 const CLAIM = { label: '', ttlMs: 10_000 }

@@ -3,7 +3,7 @@ import test from 'ava'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { LockSeen } from '../../../../src/node/requests.js'
 import { ANY } from '../../../../src/wire/atomic-operation.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const LOCK = { bucket: BUCKET, key: Buffer.from('job') }
 const CLAIM = { ...LOCK, label: '', ttlMs: 60_000, timeoutMs: 5_000 }

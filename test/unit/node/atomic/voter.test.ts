@@ -13,8 +13,7 @@ import type { LocalFault } from '../../../../src/protocol/effects.js'
 import type { AtomicAsk } from '../../../../src/wire/atomic.js'
 import { ReplicaStatus, WireError } from '../../../../src/wire/bytes.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../../../src/wire/versions.js'
-import { objectOf } from '../../../model/objects.js'
-import { KEY, NOTHING } from '../../protocol/state-machines.js'
+import { objectOf } from '../../../support/model/objects.js'
 import {
   AS_IS,
   B,
@@ -28,7 +27,8 @@ import {
   type Twist,
   UNCONFIRMED,
   withRow,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { KEY, NOTHING } from '../../protocol/state-machines.js'
 
 const ROW_KEY = makeRowKey(atomicBucket(Buffer.from('b')), Buffer.from('k'))
 const STATE = {

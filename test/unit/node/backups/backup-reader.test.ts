@@ -8,8 +8,8 @@ import { Slices } from '../../../../src/node/slices.js'
 import type { RecordPage, ScanPage } from '../../../../src/node/storage/index.js'
 import { encodeFallback } from '../../../../src/protocol/hints/record.js'
 import { type CopiedPage, decodePage } from '../../../../src/wire/backup-rows.js'
-import { putRow } from '../../../model/objects.js'
-import { openGate } from '../fake-node.js'
+import { putRow } from '../../../support/model/objects.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 
 const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
 const RING = { high: 1, low: 2 }

@@ -10,7 +10,7 @@ import { encodeAccepted } from '../../../../src/protocol/atomic/register.js'
 import type { RestoreRowMachine, RowRestored } from '../../../../src/protocol/backups/restore-row.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
-import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
+import { objectOf, putRow, valuesOf } from '../../../support/model/objects.js'
 
 const NAME = '00112233aabbccdd'
 const KEY = Uint8Array.of(0x10, 0, 1, 98, 107)

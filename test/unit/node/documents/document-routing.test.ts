@@ -5,8 +5,8 @@ import { limits } from '../../../../src/common/limits.js'
 import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEY = { bucket: BUCKET, key: Buffer.from('k') }
 const VISIT = { increment: { visits: 1 } }

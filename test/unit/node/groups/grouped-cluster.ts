@@ -6,8 +6,8 @@ import { liveCount } from '../../../../src/kernel/index.js'
 import type { Changed, ChangeRequest, Explained } from '../../../../src/node/administration.js'
 import type { Listed, ListRequest, Watch, WatchRequest } from '../../../../src/node/requests.js'
 import { clusterJson } from '../../../../src/server/http/routes/cluster.js'
-import type { SimHost } from '../../../sim/host.js'
-import type { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import type { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 export function keysOf(group: string, count = 8): string[] {
   return Array.from({ length: count }, (_, at) => `${group}${100 + at}`)

@@ -5,9 +5,9 @@ import { groupOfRange } from '../../../../src/common/groups.js'
 import { makeRowKey, makeRowKeys } from '../../../../src/kernel/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
-import { partitionOfKey } from '../../../sim/check/final-check.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { change, keysOf, ScriptedBucket } from './grouped-cluster.js'
 
 const [ANN, BO] = [keysOf('ann/'), keysOf('bo/')]

@@ -2,8 +2,8 @@
 import test from 'ava'
 import { largeGroups } from '../../../../src/diagnostics/storage/groups.js'
 import type { Planned } from '../../../../src/node/administration.js'
-import { imposeLimits } from '../../../sim/drawn-limits.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, problemsOf, ScriptedBucket } from './grouped-cluster.js'
 
 test.serial('anti-entropy reaches the end of a group that takes longer than an exchange may', (t) => {

@@ -3,8 +3,8 @@ import test from 'ava'
 import { HintReplay } from '../../../../src/node/hints/hint-replay.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import type { HintRef } from '../../../../src/protocol/hints/replay.js'
+import { AS_IS, B, C, FakeNode } from '../../../support/scripted/fake-node.js'
 import { KEY } from '../../protocol/state-machines.js'
-import { AS_IS, B, C, FakeNode } from '../fake-node.js'
 
 function replaying(twist = AS_IS) {
   const node = new FakeNode()

@@ -10,9 +10,9 @@ import type { IdentityFacts } from '../../../../src/protocol/identity/handshake-
 import { adviceFor, NO_PROGRESS, type OtherCopy } from '../../../../src/protocol/identity/rollback.js'
 import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import type { Prng } from '../../../sim/prng.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import type { Prng } from '../../../generated/sim/prng.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 type Three = readonly [SimHost, SimHost, SimHost]
 

@@ -1,9 +1,9 @@
 /** How a second cluster is prevented, given up or reported, on whole simulated clusters. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { SimHost } from '../../../sim/host.js'
-import type { Prng } from '../../../sim/prng.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import type { Prng } from '../../../generated/sim/prng.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 type Five = readonly [SimHost, SimHost, SimHost, SimHost, SimHost]
 

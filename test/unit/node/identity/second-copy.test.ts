@@ -4,9 +4,9 @@ import type { Recorded } from '../../../../src/node/administration.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import type { Prng } from '../../../sim/prng.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import type { Prng } from '../../../generated/sim/prng.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 type Three = readonly [SimHost, SimHost, SimHost]
 

@@ -1,9 +1,9 @@
 /** A directory from a time when its node was the only member, on whole simulated clusters. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { increment } from '../../../accidents/scene.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { increment } from '../../../generated/accidents/scene.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 type Three = readonly [SimHost, SimHost, SimHost]
 

@@ -7,9 +7,9 @@ import type { NodeOptions } from '../../../../src/node/options.js'
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
 import { equalTo } from '../../../../src/protocol/indexes/terms.js'
 import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
-import { isOwner } from '../../../sim/check/copies.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import { isOwner } from '../../../generated/sim/check/copies.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const INDEX = { bucket: BUCKET, field: 'status' }
 const entriesOn = ({ disk }: SimHost) => disk.keys().filter((key) => key.startsWith('e'))

@@ -3,7 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { mayHaveTooManyTerms, withinTermLimit } from '../../../../src/node/indexes/term-limit.js'
 import { termsOfValue } from '../../../../src/protocol/indexes/extract.js'
-import { DocumentReplica } from '../../../model/document-replica.js'
+import { DocumentReplica } from '../../../support/model/document-replica.js'
 
 const LIMIT = limits.indexTerms
 const numbers = (length: number) => Array.from({ length }, (_, at) => at)

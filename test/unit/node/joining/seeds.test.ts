@@ -3,7 +3,7 @@ import test from 'ava'
 import { SeedDialer } from '../../../../src/node/joining/seed-dialer.js'
 import { randomSample } from '../../../../src/node/membership/membership-service.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
-import { Prng } from '../../../sim/prng.js'
+import { Prng } from '../../../generated/sim/prng.js'
 
 const AFTER_MS = 1000
 

@@ -1,6 +1,6 @@
 /** A sponsor records a join, dies before anyone has heard of it, and is removed. That makes the join void. */
 import test from 'ava'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 test('a node renews a join that is already void when it is let in', (t) => {
   const cluster = ScriptedCluster.formed(5, { partitions: 8 }, 4)

@@ -3,9 +3,9 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Listed } from '../../../../src/node/requests.js'
 import { SPEAKS, WIRE_OF_LIST_DEADLINES } from '../../../../src/wire/versions.js'
-import { SimEngine } from '../../../sim/engine.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import { SimEngine } from '../../../generated/sim/engine.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${1_000 + at}`)
 const RANGE = { bucket: BUCKET, prefix: Buffer.alloc(0), after: undefined, limit: 1_000 }

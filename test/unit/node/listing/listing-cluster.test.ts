@@ -12,8 +12,8 @@ import type {
 } from '../../../../src/node/requests.js'
 import { Patience } from '../../../../src/protocol/tombstone-gc/attendance.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const NOTHING = new Uint8Array(0)
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${100 + at}`)

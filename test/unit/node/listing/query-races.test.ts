@@ -8,10 +8,10 @@ import type { IndexPage } from '../../../../src/node/storage/index.js'
 import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
 import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
-import { entryFaults, INDEXED } from '../../../sim/check/index-check.js'
-import type { SimHost } from '../../../sim/host.js'
-import { openGate } from '../fake-node.js'
-import { NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import { entryFaults, INDEXED } from '../../../generated/sim/check/index-check.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
+import { NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const bucket = Buffer.from(INDEXED)
 

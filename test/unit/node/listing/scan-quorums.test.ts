@@ -4,9 +4,9 @@ import type { ListRequest } from '../../../../src/node/requests.js'
 import { countedOwners, cutoverReport } from '../../../../src/protocol/membership/cutovers.js'
 import type { Ring } from '../../../../src/protocol/membership/ring.js'
 import { clearStep } from '../../../../src/server/buckets.js'
-import type { SimHost } from '../../../sim/host.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
 
 const KEYS = keysOf('k', 24)
 

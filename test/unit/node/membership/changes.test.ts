@@ -23,7 +23,7 @@ import {
 } from '../../../../src/protocol/membership/state.js'
 import type { JoinPrepare, JoinPrepared } from '../../../../src/wire/messages.js'
 import { WIRE_OF_CANCELLED_LEAVES } from '../../../../src/wire/versions.js'
-import { idOf } from '../../../model/moving-cluster.js'
+import { idOf } from '../../../support/model/moving-cluster.js'
 
 type Request = Partial<ChangeRequest> | Partial<ClusterChangeRequest>
 

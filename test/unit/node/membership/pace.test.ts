@@ -5,9 +5,9 @@ import type { PaceSet } from '../../../../src/node/administration.js'
 import { decodePace, encodePace, paceAt, withPace } from '../../../../src/protocol/background/pace-setting.js'
 import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import type { Prng } from '../../../sim/prng.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import type { Prng } from '../../../generated/sim/prng.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const { decode: decodeRegister, encode: encodeRegister, withEntry } = CLUSTER_REGISTER
 

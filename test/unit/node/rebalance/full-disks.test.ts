@@ -5,8 +5,8 @@ import type { Series } from '../../../../src/node/metrics.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const FLOOR = 64 * 1024
 const VALUE = { value: Buffer.alloc(4_000) }

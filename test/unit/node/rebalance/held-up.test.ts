@@ -1,8 +1,8 @@
 /** One row or one peer must not hold up a job, and a job that stands still says so. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 function three(options = {}) {
   const cluster = ScriptedCluster.formed(4, { n: 3, ...options }, 3)

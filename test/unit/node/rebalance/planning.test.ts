@@ -1,6 +1,6 @@
 /** Plans against what happens when the change is recorded. */
 import test from 'ava'
-import { makeRow } from '../../../../bench/anti-entropy/replica.js'
+import { makeRow } from '../../../../bench/cluster/anti-entropy/replica.js'
 import { zoneCopies } from '../../../../src/common/status/zone-copies.js'
 import type { Planned, PlanRequest } from '../../../../src/node/administration.js'
 import { plan, sizesOf } from '../../../../src/node/rebalance/planning.js'

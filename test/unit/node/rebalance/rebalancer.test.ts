@@ -8,8 +8,7 @@ import { UnreadableRows } from '../../../../src/node/repair/unreadable-rows.js'
 import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import { tableOf } from '../../../../src/protocol/membership/table.js'
-import { putRow } from '../../../model/objects.js'
-import { NOTHING } from '../../protocol/state-machines.js'
+import { putRow } from '../../../support/model/objects.js'
 import {
   A,
   AS_IS,
@@ -23,7 +22,8 @@ import {
   NO_OWNER,
   type Twist,
   UNCONFIRMED,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { NOTHING } from '../../protocol/state-machines.js'
 
 const ROW = putRow(NOTHING, 'x', { value: 'v' })
 const SAME = { ...NOT_BEGUN, result: 'same' } as const

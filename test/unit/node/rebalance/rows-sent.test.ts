@@ -1,7 +1,7 @@
 /** How often a move sends a row. */
 import test from 'ava'
 import type { Message } from '../../../../src/wire/messages.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEYS = Array.from({ length: 240 }, (_, number) => `${number}`.padEnd(1_000, '.'))
 

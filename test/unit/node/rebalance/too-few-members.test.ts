@@ -6,7 +6,7 @@ import type {
   ClusterChangeRequest,
   Planned,
 } from '../../../../src/node/administration.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const LEAVE = { kind: 'leave', member: 'n3' } as const
 const FEWER = /^The cluster has 2 members, so each key has 2 copies, fewer than N = 3, and writes stop/

@@ -3,11 +3,11 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Repaired } from '../../../../src/node/administration.js'
 import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/records.js'
-import { SimEngine } from '../../../sim/engine.js'
-import type { SimHost } from '../../../sim/host.js'
-import { Prng } from '../../../sim/prng.js'
+import { SimEngine } from '../../../generated/sim/engine.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { Prng } from '../../../generated/sim/prng.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
 
 const rowsOn = ({ disk }: SimHost) => disk.keys().filter((key) => key.startsWith('d'))
 const lossesAt = ({ node }: SimHost) => node!.cluster().condition!.losses!.map(({ cause }) => cause)

@@ -11,7 +11,7 @@ import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { BY_TREES, encodeCovered } from '../../../../src/protocol/replica/rebuild.js'
 import { Copy } from '../../../../src/wire/scans.js'
-import { A, AS_IS, B, C, D, FakeNode, INCOMPLETE, keyIn } from '../fake-node.js'
+import { A, AS_IS, B, C, D, FakeNode, INCOMPLETE, keyIn } from '../../../support/scripted/fake-node.js'
 
 function rebuilding(twist = AS_IS, start = {}, more = {}) {
   const node = new FakeNode()

@@ -1,8 +1,8 @@
 import test from 'ava'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
-import { inFullRun } from '../../../full-run.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { inFullRun } from '../../../support/full-run.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const PARTITIONS = 8
 const LOSSES: Record<string, (host: SimHost) => void> = {

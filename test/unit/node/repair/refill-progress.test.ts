@@ -6,9 +6,9 @@ import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { Copy } from '../../../../src/wire/scans.js'
 import { SPEAKS, WIRE_OF_REFILL_PROGRESS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import { B, C, FakeNode } from '../fake-node.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { B, C, FakeNode } from '../../../support/scripted/fake-node.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 /** Node `a` holds two of four partitions, and has nothing of them. */
 function emptyReplica() {

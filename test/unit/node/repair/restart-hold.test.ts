@@ -3,8 +3,8 @@ import test from 'ava'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const NOTHING = Buffer.alloc(0)
 const PUT = { kind: 'put', value: NOTHING, attributes: NO_ATTRIBUTES, preferred: '', wallMs: 1 }

@@ -2,10 +2,19 @@
 import test from 'ava'
 import { RepairHistory, TableRepair } from '../../../../src/node/repair/table-repair.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'
-import { SimEngine } from '../../../sim/engine.js'
-import type { SimHost } from '../../../sim/host.js'
-import { A, AS_IS, B, C, FakeNode, FENCED, INCOMPLETE, type Twist } from '../fake-node.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { SimEngine } from '../../../generated/sim/engine.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import {
+  A,
+  AS_IS,
+  B,
+  C,
+  FakeNode,
+  FENCED,
+  INCOMPLETE,
+  type Twist,
+} from '../../../support/scripted/fake-node.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 function damaged(twist = AS_IS, more = {}) {
   const node = new FakeNode()

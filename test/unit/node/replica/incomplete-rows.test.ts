@@ -8,7 +8,7 @@ import { Publisher, type PublisherDeps } from '../../../../src/node/watch/publis
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { WatchRows } from '../../../../src/wire/messages.js'
-import { openGate } from '../fake-node.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 import { rowKeyOf, World } from '../storage/storage-world.js'
 
 const [WHOLE, MARKED] = [rowKeyOf('whole'), rowKeyOf('marked')]

@@ -14,9 +14,9 @@ import type { OpenReport, RowRead } from '../../../../src/node/storage/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeFallback, hintKey, hintsOf } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { putRow } from '../../../model/objects.js'
+import { putRow } from '../../../support/model/objects.js'
+import { AS_IS, B, C, FakeNode, FENCED, keyIn, type Twist } from '../../../support/scripted/fake-node.js'
 import { KEY, NOTHING } from '../../protocol/state-machines.js'
-import { AS_IS, B, C, FakeNode, FENCED, keyIn, type Twist } from '../fake-node.js'
 
 const recordsOf = (...keys: Uint8Array[]) => keys.map((key) => ({ key, value: NOTHING }))
 const TOMBSTONE = putRow(NOTHING, 'x', { tombstone: true })

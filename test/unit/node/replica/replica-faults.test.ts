@@ -8,9 +8,9 @@ import { EngineError } from '../../../../src/ports/engine.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { KeyOperation } from '../../../../src/protocol/replica/key-operation.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
+import { FakeNode } from '../../../support/scripted/fake-node.js'
 import { FIELDS, NOTHING } from '../../protocol/state-machines.js'
-import { FakeNode } from '../fake-node.js'
 import { nameOf, rowKeyOf, World } from '../storage/storage-world.js'
 
 const actors = () => new ActorSource('00'.repeat(8), 1)

@@ -8,8 +8,8 @@ import { Replica, type ReplicaListener } from '../../../../src/node/replica/repl
 import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { cases } from '../../../full-run.js'
-import { objectOf } from '../../../model/objects.js'
+import { cases } from '../../../support/full-run.js'
+import { objectOf } from '../../../support/model/objects.js'
 import { nameOf, rowKeyOf, World } from '../storage/storage-world.js'
 
 const MIN_FREE_BYTES = 10_000

@@ -9,7 +9,7 @@ import { type OpenReport, StorageFault } from '../../../../src/node/storage/inde
 import { EngineError } from '../../../../src/ports/engine.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
-import { putRow } from '../../../model/objects.js'
+import { putRow } from '../../../support/model/objects.js'
 import { Disk } from '../storage/scripted-engine.js'
 import { rowKeyOf, World } from '../storage/storage-world.js'
 

@@ -6,7 +6,7 @@ import { ReplicaHandler, type ReplicaHandlerDeps } from '../../../../src/node/re
 import { newStats } from '../../../../src/node/storage/guard.js'
 import type { GuardStats } from '../../../../src/node/storage/index.js'
 import { type Message, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { openGate } from '../fake-node.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 
 const LOOK_MS = 25
 const RING = { high: 1, low: 2 }

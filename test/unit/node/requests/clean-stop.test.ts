@@ -3,9 +3,9 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { PING } from '../../../../src/node/peers/peers.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
-import { inFullRun } from '../../../full-run.js'
-import { partitionOfKey } from '../../../sim/check/final-check.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
+import { inFullRun } from '../../../support/full-run.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEY = 'k'
 const WRITE = { bucket: BUCKET, key: Buffer.from(KEY), operation: undefined, returnObject: false }

@@ -1,7 +1,7 @@
 /** Reads after an owner has crashed with writes that it had acknowledged from memory. */
 import test from 'ava'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 test('an owner that has crashed in mode memory counts for no read until it has caught up', (t) => {
   const cluster = ScriptedCluster.formed(3, { durability: 'memory' })

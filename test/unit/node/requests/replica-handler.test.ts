@@ -4,8 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { digestOf } from '../../../../src/kernel/index.js'
 import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
 import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../../../src/wire/versions.js'
-import { objectOf } from '../../../model/objects.js'
-import { KEY, NOTHING } from '../../protocol/state-machines.js'
+import { objectOf } from '../../../support/model/objects.js'
 import {
   A,
   AS_IS,
@@ -21,7 +20,8 @@ import {
   RING,
   type Twist,
   withRow,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { KEY, NOTHING } from '../../protocol/state-machines.js'
 
 const VALUE = objectOf('x', { value: 'v' })
 const LARGE = objectOf('x', { value: 'v'.repeat(limits.largeValueBytes + 1) })

@@ -6,9 +6,9 @@ import type { Series } from '../../../../src/node/metrics.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
-import type { SimHost } from '../../../sim/host.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { KEY } from '../../protocol/state-machines.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
 import { textOf } from '../storage/scripted-engine.js'
 
 const sumOf = ({ hosts }: ScriptedCluster, series: Series) =>

@@ -22,9 +22,21 @@ import {
   WIRE_OF_SITES,
   WIRE_OF_STALE_READS,
 } from '../../../../src/wire/versions.js'
-import { objectOf, valuesOf } from '../../../model/objects.js'
+import { objectOf, valuesOf } from '../../../support/model/objects.js'
+import {
+  A,
+  AS_IS,
+  B,
+  C,
+  D,
+  E,
+  FakeNode,
+  having,
+  NO_OWNER,
+  OTHER_RING,
+  type Twist,
+} from '../../../support/scripted/fake-node.js'
 import { begin, FIELDS, KEY, NOTHING, outcome, step } from '../../protocol/state-machines.js'
-import { A, AS_IS, B, C, D, E, FakeNode, having, NO_OWNER, OTHER_RING, type Twist } from '../fake-node.js'
 
 const NAME = { bucket: Buffer.from('b'), key: Buffer.from('k'), deadlineMs: 100 }
 const PUT = {

@@ -4,8 +4,8 @@ import type { Failure } from '../../../../src/common/errors.js'
 import type { Explained } from '../../../../src/node/administration.js'
 import type { Found, WriteRequest, Written } from '../../../../src/node/requests.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEY = { bucket: BUCKET, key: Buffer.from('k') }
 const FIELDS = { ...KEY, operation: undefined, returnObject: false, wallMs: 1 }

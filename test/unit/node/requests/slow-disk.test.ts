@@ -4,9 +4,9 @@ import { limits } from '../../../../src/common/limits.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure, Listed } from '../../../../src/node/requests.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
-import { inFullRun } from '../../../full-run.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { inFullRun } from '../../../support/full-run.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const SLOW_MS = 900
 const USUAL_SYNC_MS = 10

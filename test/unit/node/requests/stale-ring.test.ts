@@ -1,7 +1,7 @@
 /** How often requests are sent again while one owner keeps saying that it has another ring. */
 import test from 'ava'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const OTHER_RING = { high: 1, low: 2 }
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { AtomicDone, Failure, Written } from '../../../../src/node/requests.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 /** Starts the hosts with two cores each. Their second processes are returned, and do not run yet. */
 function startWithCores(cluster: ScriptedCluster, hosts: readonly SimHost[]): SimHost[] {

@@ -5,8 +5,8 @@ import type { Explained } from '../../../../src/node/administration.js'
 import type { WriteRequest, Written } from '../../../../src/node/requests.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEY = { bucket: BUCKET, key: Buffer.from('k') }
 const FIELDS = { ...KEY, operation: undefined, returnObject: false, wallMs: 1 }

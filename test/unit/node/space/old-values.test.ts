@@ -2,9 +2,9 @@
 import test from 'ava'
 import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { OldValues } from '../../../../src/node/space/old-values.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
+import { FakeNode, INCOMPLETE } from '../../../support/scripted/fake-node.js'
 import { KEY, NOTHING } from '../../protocol/state-machines.js'
-import { FakeNode, INCOMPLETE } from '../fake-node.js'
 
 test('OldValues waits for moved rows, a refill and hidden documents', (t) => {
   const node = new FakeNode()

@@ -5,7 +5,7 @@ import type { Usage } from '../../../../src/node/administration.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
 import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import { NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+import { NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { write } from './writes.js'
 
 function usage(cluster: ScriptedCluster): Usage {

@@ -1,6 +1,6 @@
 import type { WriteRequest, Written } from '../../../../src/node/requests.js'
-import type { SimHost } from '../../../sim/host.js'
-import { NO_ATTRIBUTES, type ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { NO_ATTRIBUTES, type ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 /** Replaces the value at `bucket/key`, or deletes it. Throws unless that is acknowledged. */
 export function write(

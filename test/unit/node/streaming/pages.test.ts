@@ -8,8 +8,7 @@ import { PageSender } from '../../../../src/node/streaming/page-sender.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
 import { WIRE_OF_DISK_LOSSES, WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
-import { objectOf, putRow } from '../../../model/objects.js'
-import { NOTHING } from '../../protocol/state-machines.js'
+import { objectOf, putRow } from '../../../support/model/objects.js'
 import {
   A,
   AS_IS,
@@ -24,7 +23,8 @@ import {
   OTHER_RING,
   RING,
   type Twist,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { NOTHING } from '../../protocol/state-machines.js'
 
 const ROW = putRow(NOTHING, 'x', { value: 'v' })
 const READ = {

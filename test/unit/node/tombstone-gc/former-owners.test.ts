@@ -2,8 +2,8 @@
 import test from 'ava'
 import { objectClock } from '../../../../src/kernel/index.js'
 import type { Found } from '../../../../src/node/requests.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const KEYS = Array.from({ length: 40 }, (_, at) => `k${at}`)
 

@@ -12,8 +12,8 @@ import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
 import { type GcMessage, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { objectOf } from '../../../model/objects.js'
-import { openGate } from '../fake-node.js'
+import { objectOf } from '../../../support/model/objects.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 
 type Written = readonly (WriteOperation & { readonly type: 'system' })[]
 

@@ -18,8 +18,7 @@ import { allKeys, keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import type { GcKey } from '../../../../src/wire/tombstone-gc.js'
-import { objectOf, putRow } from '../../../model/objects.js'
-import { KEY, NOTHING } from '../../protocol/state-machines.js'
+import { objectOf, putRow } from '../../../support/model/objects.js'
 import {
   A,
   AS_IS,
@@ -34,7 +33,8 @@ import {
   type Twist,
   UNCONFIRMED,
   withRow,
-} from '../fake-node.js'
+} from '../../../support/scripted/fake-node.js'
+import { KEY, NOTHING } from '../../protocol/state-machines.js'
 
 const TOMBSTONE = putRow(NOTHING, 'x', { tombstone: true })
 const EXPIRING = objectOf('x', { value: 'v', expiryMs: 5 })

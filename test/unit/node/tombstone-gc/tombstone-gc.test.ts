@@ -7,8 +7,8 @@ import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
-import { objectOf } from '../../../model/objects.js'
-import { openGate } from '../fake-node.js'
+import { objectOf } from '../../../support/model/objects.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 
 const SELF = 'me'
 const GONE = objectOf('x', { tombstone: true })

@@ -4,10 +4,10 @@ import { ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import type { Started } from '../../../../src/node/startup.js'
 import { Publisher } from '../../../../src/node/watch/publisher.js'
 import type { KeyCommit } from '../../../../src/protocol/replica/key-queues.js'
-import { putRow } from '../../../model/objects.js'
-import { imposeLimits } from '../../../sim/drawn-limits.js'
+import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
+import { putRow } from '../../../support/model/objects.js'
+import { B, FakeNode } from '../../../support/scripted/fake-node.js'
 import { FIELDS, KEY, NOTHING } from '../../protocol/state-machines.js'
-import { B, FakeNode } from '../fake-node.js'
 
 function publishing() {
   const node = new FakeNode()

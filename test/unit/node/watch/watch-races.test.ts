@@ -10,7 +10,7 @@ import { Watches, type WatchesDeps } from '../../../../src/node/watch/watches.js
 import { decodeProgress, encodeProgress } from '../../../../src/protocol/watch/cursor.js'
 import type { ChangeNotice, Message } from '../../../../src/wire/messages.js'
 import { encodeExpiry } from '../../../../src/wire/watch.js'
-import { objectOf, type Put, valuesOf } from '../../../model/objects.js'
+import { objectOf, type Put, valuesOf } from '../../../support/model/objects.js'
 
 const MEMBERS = ['a', 'b', 'c']
 const bucket = Buffer.from('b')

@@ -1,13 +1,13 @@
 /** Two replicas that differ, an exchange between them, and what is on the wire meanwhile. Real trees, real codec, no processes. */
 import test from 'ava'
-import { Conversation } from '../../../../bench/anti-entropy/conversation.js'
+import { Conversation } from '../../../../bench/cluster/anti-entropy/conversation.js'
 import {
   byRowKey,
   MemoryReplica,
   makeRow,
   RING,
   type StoredRow,
-} from '../../../../bench/anti-entropy/replica.js'
+} from '../../../../bench/cluster/anti-entropy/replica.js'
 import { limits } from '../../../../src/common/limits.js'
 import { mergeObjects, mergeObjectsBound, rowObject } from '../../../../src/kernel/index.js'
 import {

@@ -18,7 +18,7 @@ import {
   type Register,
 } from '../../../../src/protocol/atomic/register.js'
 import { placeInBlock } from '../../../../src/protocol/atomic/streak.js'
-import { A, B, D, E, FakeNode } from '../../node/fake-node.js'
+import { A, B, D, E, FakeNode } from '../../../support/scripted/fake-node.js'
 import { KEY, NOTHING } from '../state-machines.js'
 
 const STATE = {

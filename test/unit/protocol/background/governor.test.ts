@@ -1,8 +1,8 @@
 import test from 'ava'
-import { XorShift } from '../../../../bench/load/xorshift.js'
+import { XorShift } from '../../../../bench/support/load/xorshift.js'
 import type { Pace } from '../../../../src/common/status/cluster-json.js'
 import { type BackgroundTask, Governor, TASKS } from '../../../../src/protocol/background/governor.js'
-import { cases } from '../../../full-run.js'
+import { cases } from '../../../support/full-run.js'
 
 const TICK_MS = 25
 const OPTIONS = { least: 100, most: 20_000, windowMs: 500, longestMs: 5_000 }

@@ -13,7 +13,7 @@ import { Membership, type MembershipEffect } from '../../../../src/protocol/memb
 import { type ClusterState, mergeStates, movesOf } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../../../src/wire/bytes.js'
-import { cases } from '../../../full-run.js'
+import { cases } from '../../../support/full-run.js'
 
 const ids = ['1', '2', '3'].map((digit) => digit.repeat(32))
 const quorumChoice = fc.option(

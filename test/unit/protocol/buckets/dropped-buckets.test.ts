@@ -15,9 +15,9 @@ import { countSettings, freedUpTo } from '../../../../src/protocol/buckets/dropp
 import { storedRegisters } from '../../../../src/protocol/buckets/site-quorums.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import { IS_FULL } from '../../../full-run.js'
-import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../../node/scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { IS_FULL } from '../../../support/full-run.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const AUTHORS = ['1', '2'].map((digit) => digit.repeat(32))
 const merged = (...all: (readonly BucketRegister[])[]) => all.reduce(mergeBuckets, [])

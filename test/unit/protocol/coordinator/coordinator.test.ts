@@ -31,7 +31,7 @@ import { Zones } from '../../../../src/protocol/membership/zones.js'
 import { RecoverRowMachine } from '../../../../src/protocol/replica/recover-row.js'
 import { RowTransferMachine } from '../../../../src/protocol/transfer/row-transfer.js'
 import { type Message, type ReplicaRow, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { actorOf, objectOf, putRow, valuesOf } from '../../../model/objects.js'
+import { actorOf, objectOf, putRow, valuesOf } from '../../../support/model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from '../state-machines.js'
 
 const RING = { high: 1, low: 2 }

@@ -2,7 +2,7 @@ import test from 'ava'
 import { WriteMachine } from '../../../../src/protocol/coordinator/write.js'
 import type { DurableBy, Effect } from '../../../../src/protocol/effects.js'
 import { type Message, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { actorOf, objectOf } from '../../../model/objects.js'
+import { actorOf, objectOf } from '../../../support/model/objects.js'
 import { begin, closes, FIELDS, NOTHING, outcome, step } from '../state-machines.js'
 
 /** Rows are acknowledged from memory (durability `buffered`): one copy must be on a disk before the client is answered. */

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { ForwardMachine } from '../../../../src/protocol/coordinator/forward.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from '../state-machines.js'
 
 const FORWARD = {

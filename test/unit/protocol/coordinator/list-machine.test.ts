@@ -8,7 +8,7 @@ import {
   type ListTask,
 } from '../../../../src/protocol/coordinator/list.js'
 import { type KeyState, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
 
 const NOTHING = new Uint8Array(0)
 const OBJECT = objectOf('x', { value: 'v' })

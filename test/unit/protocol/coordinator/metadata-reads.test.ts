@@ -15,8 +15,8 @@ import {
   type ReplicaRow,
   ReplicaStatus,
 } from '../../../../src/wire/messages.js'
-import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
-import { openGate } from '../../node/fake-node.js'
+import { objectOf, putRow, valuesOf } from '../../../support/model/objects.js'
+import { openGate } from '../../../support/scripted/fake-node.js'
 import { begin, closes, KEY, NOTHING, outcome, sent, step } from '../state-machines.js'
 
 const RING = { high: 1, low: 2 }

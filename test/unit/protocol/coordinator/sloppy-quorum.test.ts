@@ -5,7 +5,7 @@ import { WriteMachine } from '../../../../src/protocol/coordinator/write.js'
 import type { Effect, Input, StateMachine } from '../../../../src/protocol/effects.js'
 import { HintReplayMachine } from '../../../../src/protocol/hints/replay.js'
 import { type Message, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { actorOf, objectOf, valuesOf } from '../../../model/objects.js'
+import { actorOf, objectOf, valuesOf } from '../../../support/model/objects.js'
 import { closes, FIELDS, KEY, NOTHING, outcome } from '../state-machines.js'
 
 const PLACEMENT = { ring: { high: 1, low: 2 }, owners: ['a', 'b', 'c'], beyond: ['d', 'e'] }

@@ -1,7 +1,7 @@
 /** The put of an update, beside deletes and other writes. */
 import test from 'ava'
 import { isDeleted } from '../../../../src/protocol/documents/versions.js'
-import { DocumentReplica, exchange } from '../../../model/document-replica.js'
+import { DocumentReplica, exchange } from '../../../support/model/document-replica.js'
 
 type Step = (replica: DocumentReplica) => unknown
 

@@ -6,8 +6,8 @@ import { type Change, checkChange, type JsonObject } from '../../../../src/proto
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DOCUMENT_TYPE } from '../../../../src/protocol/documents/origins.js'
 import { showDocuments, showsConflict, visibleVersions } from '../../../../src/protocol/documents/versions.js'
-import { sized } from '../../../full-run.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+import { sized } from '../../../support/full-run.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
 
 /** Two replicas that share a first change. */
 function pair(first = {}, rules = {}) {

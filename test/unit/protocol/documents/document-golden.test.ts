@@ -5,7 +5,7 @@ import { decodeDocument, encodeDocument } from '../../../../src/protocol/documen
 import { joinDocuments } from '../../../../src/protocol/documents/join.js'
 import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'
-import { goldenReplicas } from '../../../model/golden-documents.js'
+import { goldenReplicas } from '../../../support/model/golden-documents.js'
 
 const { versions, joined } = JSON.parse(readFileSync('test/vectors/documents.json', 'utf8')) as {
   versions: { bytes: string; json: string }[]

@@ -7,7 +7,7 @@ import { ChangeMachine } from '../../../../src/protocol/documents/change-machine
 import { DocumentWrite } from '../../../../src/protocol/documents/document-write.js'
 import type { ChangeOrder } from '../../../../src/protocol/documents/order.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
 
 const NOTHING = new Uint8Array(0)
 const RULES = {

@@ -9,8 +9,8 @@ import type { Field } from '../../../../src/protocol/documents/fields.js'
 import { joinDocuments as join } from '../../../../src/protocol/documents/join.js'
 import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'
-import { cases, inFullRun } from '../../../full-run.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+import { cases, inFullRun } from '../../../support/full-run.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
 
 const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
 

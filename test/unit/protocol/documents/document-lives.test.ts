@@ -5,7 +5,7 @@ import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import { limits } from '../../../../src/common/limits.js'
 import { unusedEntries, withoutExpired } from '../../../../src/kernel/index.js'
 import type { JsonObject } from '../../../../src/protocol/documents/change.js'
-import { type Asked, DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+import { type Asked, DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
 
 const [ANNA, BEN] = [{ name: 'Anna' }, { name: 'Ben' }]
 const CARD = { card: 'of Anna' }

@@ -2,8 +2,8 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
-import { sized } from '../../../full-run.js'
-import { DocumentReplica } from '../../../model/document-replica.js'
+import { sized } from '../../../support/full-run.js'
+import { DocumentReplica } from '../../../support/model/document-replica.js'
 
 const ONE = { increment: { n: 1 } }
 const LATE = { change: { increment: { late: 1 } }, operation: Buffer.from('late') }

@@ -11,8 +11,8 @@ import {
 } from '../../../../src/protocol/documents/change.js'
 import { parseExact, stringifyExact } from '../../../../src/protocol/documents/encoding/exact-numbers.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
-import { cases } from '../../../full-run.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+import { cases } from '../../../support/full-run.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
 
 const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
 

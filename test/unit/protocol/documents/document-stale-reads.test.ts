@@ -5,8 +5,8 @@ import { readContext } from '../../../../src/kernel/index.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
 import type { Change, JsonObject } from '../../../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
-import { BUCKET, ScriptedCluster } from '../../node/scripted-cluster.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const USER = { email: 'a@example.com', plan: 'free', tags: ['new', 'trial'] }
 const VISIT = { increment: { visits: 1 } }

@@ -7,9 +7,9 @@ import { decodeDocument } from '../../../../src/protocol/documents/encoding/form
 import { DOCUMENT_TYPE, hasRemains } from '../../../../src/protocol/documents/origins.js'
 import { splitDocument } from '../../../../src/protocol/documents/split.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, ScriptedCluster } from '../../node/scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const TELEVISION = { increment: { items: { television: 1 } }, set: { coupon: 'used' } }
 const GUM = { increment: { items: { gum: 1 } } }

@@ -9,7 +9,7 @@ import {
   withoutExpired,
 } from '../../../../src/kernel/index.js'
 import { hintAgrees, isOnlyVersionExpired, removalOf } from '../../../../src/protocol/hints/expiry.js'
-import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
+import { objectOf, putRow, valuesOf } from '../../../support/model/objects.js'
 
 const EXPIRY = { expiryMs: 100, newest: false }
 const ENDED = { value: 'ended', expiryMs: 100 }

@@ -5,7 +5,7 @@ import type { HintCommit, HintEffect, HintOperation } from '../../../../src/prot
 import { HintQueues } from '../../../../src/protocol/hints/hint-queues.js'
 import type { FallbackRecord } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { objectOf, valuesOf } from '../../../model/objects.js'
+import { objectOf, valuesOf } from '../../../support/model/objects.js'
 import { FIELDS } from '../state-machines.js'
 
 const NOTHING = new Uint8Array(0)

@@ -1,4 +1,4 @@
-/** The bootstrap cases that an operator meets. test/property/bootstrap.test.ts checks that two clusters never form. */
+/** The bootstrap cases that an operator meets. test/generated/property/bootstrap.test.ts checks that two clusters never form. */
 import test from 'ava'
 import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../../../src/protocol/joining/bootstrap.js'
 import type { BootstrapMessage } from '../../../../src/wire/messages.js'

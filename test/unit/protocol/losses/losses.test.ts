@@ -17,7 +17,7 @@ import {
   withChange,
   withMoves,
 } from '../../../../src/protocol/membership/state.js'
-import { idOf } from '../../../model/moving-cluster.js'
+import { idOf } from '../../../support/model/moving-cluster.js'
 
 const [A, B, C, D, E] = [1, 2, 3, 4, 5].map(idOf) as [string, string, string, string, string]
 const isThere = (id: string) => id === A || id === B

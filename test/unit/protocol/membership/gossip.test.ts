@@ -27,7 +27,7 @@ import {
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { cases } from '../../../full-run.js'
+import { cases } from '../../../support/full-run.js'
 
 const idOf = (number: number) => number.toString(16).padStart(32, '0')
 

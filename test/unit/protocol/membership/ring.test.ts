@@ -15,7 +15,7 @@ import {
   withChangeWithoutTransfer,
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
-import { idOf } from '../../../model/moving-cluster.js'
+import { idOf } from '../../../support/model/moving-cluster.js'
 
 function joined(state: ClusterState, number: number, add = withChangeWithoutTransfer): ClusterState {
   const join = nextChange(state, idOf(1), { kind: 'join', member: idOf(number), weight: 1, zone: '' }, 0)

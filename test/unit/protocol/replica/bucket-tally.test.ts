@@ -4,7 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
 import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
-import { putRow } from '../../../model/objects.js'
+import { putRow } from '../../../support/model/objects.js'
 import { NOTHING } from '../state-machines.js'
 
 const nameOf = (bucket: string, key = 0) => makeRowKey(Buffer.from(bucket), Buffer.from(String(key)))

@@ -17,8 +17,8 @@ import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { KeyOperation } from '../../../../src/protocol/replica/key-operation.js'
 import { type KeyEffect, KeyQueues } from '../../../../src/protocol/replica/key-queues.js'
 import type { RowMemory } from '../../../../src/protocol/replica/row-memory.js'
-import { DocumentReplica, START_MS } from '../../../model/document-replica.js'
-import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
+import { DocumentReplica, START_MS } from '../../../support/model/document-replica.js'
+import { objectOf, putRow, valuesOf } from '../../../support/model/objects.js'
 
 const NOTHING = new Uint8Array(0)
 const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))

@@ -1,7 +1,7 @@
 /** The gate beside a model that remembers every moment. */
 import test from 'ava'
 import { ReadGate } from '../../../../src/protocol/replica/read-gate.js'
-import { Prng } from '../../../sim/prng.js'
+import { Prng } from '../../../generated/sim/prng.js'
 
 type Role = 'owner' | 'holder' | 'none'
 

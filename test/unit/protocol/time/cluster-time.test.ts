@@ -6,8 +6,8 @@ import type { AtomicDone } from '../../../../src/node/requests.js'
 import { ClusterTime } from '../../../../src/protocol/time/cluster-time.js'
 import { ABSENT } from '../../../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
-import type { SimHost } from '../../../sim/host.js'
-import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../node/scripted-cluster.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

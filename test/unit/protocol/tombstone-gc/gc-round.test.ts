@@ -14,7 +14,7 @@ import {
 } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
 
 const STATE = new Uint8Array(16)
 const key = (name: string) => makeRowKey(Buffer.from('b'), Buffer.from(name))

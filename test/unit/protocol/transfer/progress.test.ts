@@ -7,7 +7,7 @@ import {
   partitionsMoved,
   waitsFor,
 } from '../../../../src/protocol/transfer/progress.js'
-import { A, B, C, D, FakeNode } from '../../node/fake-node.js'
+import { A, B, C, D, FakeNode } from '../../../support/scripted/fake-node.js'
 
 const TARGET = { level: 5, table: 'f'.repeat(16), gone: ['b'], list: ['a', 'c', 'd'] }
 /** b died, and d takes its place. */

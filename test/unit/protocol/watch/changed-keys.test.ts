@@ -2,7 +2,7 @@ import test from 'ava'
 import { makeRowKey, visibleObject } from '../../../../src/kernel/index.js'
 import { type ChangedKeyEffect, ChangedKeys } from '../../../../src/protocol/watch/changed-keys.js'
 import { encodeExpiry } from '../../../../src/wire/watch.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf } from '../../../support/model/objects.js'
 
 const EXPIRY_MS = 1_000_000
 const placement = { ring: { high: 1, low: 2 }, owners: ['a', 'b', 'c'], beyond: [] }

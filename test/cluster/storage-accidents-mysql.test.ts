@@ -1,3 +1,0 @@
-import { testAccidents } from '../accidents/file-cases.js'
-
-testAccidents('mysql')

@@ -1,0 +1,77 @@
+import test from 'ava'
+import fc from 'fast-check'
+import { RangeCache, type TextRange } from '../../../src/node/storage/range-cache.js'
+
+const key = fc.nat(15).map((at) => `i${at.toString(16)}`)
+const range = fc.record({
+  from: key,
+  to: key,
+  reverse: fc.boolean(),
+  maxRows: fc.integer({ min: 1, max: 4 }),
+})
+const kind = fc.constantFrom('put', 'put', 'put', 'del', 'begin', 'begin', 'snapshot', 'end', 'end', 'clear')
+const steps = fc.array(fc.record({ kind, key, range }), { minLength: 60, maxLength: 100 })
+
+function scan(stored: Set<string>, { from, to, reverse, maxRows }: TextRange) {
+  const all = [...stored].filter((one) => from <= one && one < to).sort()
+  return { keys: (reverse ? all.reverse() : all).slice(0, maxRows), done: all.length <= maxRows }
+}
+
+test('the range cache gives what a scan would, however commits and scans interleave', (t) => {
+  let hits = 0
+  fc.assert(
+    fc.property(steps, fc.constantFrom(700, 1e6), (all, budget) => {
+      const [cache, stored] = [new RangeCache(budget), new Set<string>()]
+      const scans: {
+        part: TextRange
+        found: ReturnType<typeof scan>
+        end: ReturnType<RangeCache['expect']>
+      }[] = []
+      for (const { kind, key, range } of all) {
+        const [first] = scans
+        if (kind === 'put' || kind === 'del') {
+          stored[kind === 'put' ? 'add' : 'delete'](key)
+          cache.committed([{ type: kind, key: Buffer.from(key), value: Buffer.alloc(0) }])
+        } else if (kind === 'begin') {
+          const part = cache.unknownPart(range)
+          scans.push({ part, found: scan(stored, part), end: cache.expect(part) })
+        } else if (kind === 'snapshot' && first) first.found = scan(stored, first.part)
+        else if (kind === 'end') scans.shift()?.end(first!.found)
+        else if (kind === 'clear' && key < 'i3' && stored.delete(range.from)) cache.clear()
+        const [found, wanted] = [cache.find(range), scan(stored, range)]
+        if (found?.keys.length) hits++
+        if (found && (`${found.keys}` !== `${wanted.keys}` || found.done > wanted.done)) return false
+        if (cache.bytes > budget || cache.bytes < 0) return false
+      }
+      return true
+    }),
+    { seed: 1, numRuns: 400 },
+  )
+  t.true(hits > 1_000, `${hits} hits`)
+})
+
+test('a scan goes on behind the known part of its range, whose keys have all been deleted', (t) => {
+  const cache = new RangeCache(1e6)
+  const head = { from: 'i', to: 'j', reverse: false, maxRows: 2 }
+  cache.expect(head)({ keys: ['ia', 'ib'], done: false })
+  cache.committed(['ia', 'ib'].map((one) => ({ type: 'del', key: Buffer.from(one) })))
+  t.is(cache.find(head), undefined)
+  t.is(cache.unknownPart(head).from, 'ib\0')
+})
+
+test('pages all over a range that is longer than a span are nearly always known', (t) => {
+  const all = Array.from({ length: 5_000 }, (_, at) => `i${10_000 + at}`)
+  const cache = new RangeCache(1e6)
+  let misses = 0
+  for (const [turn, at] of fc.sample(fc.nat(4_900), { seed: 1, numRuns: 4_000, unbiased: true }).entries()) {
+    const page = { from: all[at]!, to: 'j', reverse: false, maxRows: 20 }
+    if (cache.find(page) === undefined) {
+      const part = cache.unknownPart(page)
+      const first = all.findIndex((one) => one >= part.from)
+      cache.expect(part)({ keys: all.slice(first, first + 20), done: false })
+      if (turn >= 2_000) misses++
+    }
+    t.is(`${cache.find(page)?.keys}`, `${all.slice(at, at + 20)}`)
+  }
+  t.true(misses < 100, `${misses} of 2,000`)
+})

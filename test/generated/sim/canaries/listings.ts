@@ -1,0 +1,102 @@
+/** Bugs of listings, and of the other work that goes on while a zone is away. */
+import { type Canary, CROWD, plus } from './canary.js'
+
+const LIST = 'src/protocol/coordinator/list.js'
+const GUARD = 'src/node/storage/guard.js'
+const ATTENDANCE = 'src/protocol/tombstone-gc/attendance.js'
+
+/** Keys keep being added. */
+const GROWING = plus(CROWD, ['listings'], { keys: 8, coldKeys: 20, isSmall: true })
+
+export const LISTING_CANARIES: readonly Canary[] = [
+  {
+    name: 'listing-passes-horizon',
+    description:
+      'A listing in reverse goes beyond the end of the shortest unfinished answer, and skips keys.',
+    patches: [
+      {
+        file: LIST,
+        find: 'ends.sort(this.#order)[0]',
+        replace: 'this.#task.reverse ? undefined : ends.sort(this.#order)[0]',
+      },
+    ],
+    test: {
+      file: 'unit/protocol/coordinator/list-machine',
+      title: 'a page ends where the shortest unfinished answer does, in both directions',
+    },
+  },
+  {
+    name: 'listing-trusts-one-owner',
+    description: 'A page takes the value of one owner, although the others hold a newer one.',
+    patches: [
+      { file: LIST, find: 'return held.every(agrees) ? first : undefined;', replace: 'return first;' },
+    ],
+    breaks: ['A1', 'A2', 'A3'],
+    focus: { only: ['listings', 'kill'], nodes: 3 },
+  },
+  {
+    name: 'range-cache-ignores-commits',
+    description: 'A cached range lacks the keys that were written after its scan.',
+    patches: [{ file: GUARD, find: 'this.#ranges.committed(batch);', replace: '' }],
+    breaks: ['A1'],
+    focus: GROWING,
+  },
+  {
+    name: 'range-cache-loses-commit-during-scan',
+    description: 'A scan is cached as its snapshot was, without the commits since then.',
+    patches: [
+      {
+        file: 'src/node/storage/range-cache.js',
+        find: 'for (const change of changes)',
+        replace: 'for (const change of [])',
+      },
+    ],
+    test: {
+      file: 'generated/property/range-cache',
+      title: 'the range cache gives what a scan would, however commits and scans interleave',
+    },
+  },
+  {
+    name: 'range-cache-outlives-reopen',
+    description: 'Cached ranges lack a batch that has failed, and has reached the disk even so.',
+    patches: [
+      {
+        file: GUARD,
+        find: 'this.#failedFlight = undefined;\n        this.#ranges.clear();',
+        replace: 'this.#failedFlight = undefined;',
+      },
+    ],
+    test: {
+      file: 'unit/node/listing/query-races',
+      title: 'a cached range shows a failed batch that is on the disk after the reopen',
+    },
+  },
+  {
+    name: 'listing-spares-too-many',
+    description: 'A listing asks one owner of each partition, and misses the keys that this one lacks.',
+    patches: [
+      { file: 'src/node/listing/spare-members.js', find: "owned, 'quorum',", replace: "owned, 'one'," },
+    ],
+    breaks: ['A1'],
+    focus: plus(GROWING, ['slow-disk', 'clog'], { steadyMs: 0 }),
+  },
+  {
+    name: 'expiry-forsakes-zone-at-once',
+    description:
+      'Expired values are removed as soon as a zone is cut off, with the touches that it has acknowledged.',
+    patches: [{ file: ATTENDANCE, find: 'ids.every((id) => this.#isOver.has(id)) && ', replace: '' }],
+    test: {
+      file: 'unit/node/listing/listing-cluster',
+      title: 'expired values wait for a zone at first, and then leave the disks without it',
+    },
+  },
+  {
+    name: 'expiry-without-majorities',
+    description: 'Expired values are removed without most owners of a partition, so on both sides of a cut.',
+    patches: [{ file: ATTENDANCE, find: 'hasMajorities(ring, (id) => !ids.includes(id))', replace: 'true' }],
+    test: {
+      file: 'unit/node/listing/listing-cluster',
+      title: 'expired values stay while a partition has no majority',
+    },
+  },
+]

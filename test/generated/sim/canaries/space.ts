@@ -1,0 +1,38 @@
+/** Bugs of `rotunda compact`. */
+import { type Canary, CROWD, plus } from './canary.js'
+
+const COMPACTION = 'unit/node/space/compaction'
+
+function without(check: string) {
+  return [{ file: 'src/node/space/compaction.js', find: `oldValues.${check}(done)`, replace: 'done()' }]
+}
+
+export const SPACE_CANARIES: readonly Canary[] = [
+  {
+    name: 'compaction-of-a-stale-replica',
+    description: 'A replica that has missed a delete is compacted with the value.',
+    breaks: ['claims'],
+    focus: plus(CROWD, ['compact', 'deletes', 'partition-single'], { keys: 4, isSmall: true }),
+    patches: without('inStaleRows'),
+  },
+  {
+    name: 'compaction-skips-hints',
+    description: 'A hint keeps a deleted value through a compaction.',
+    test: {
+      file: COMPACTION,
+      title: 'compaction takes deleted values out of hints, and names the member that is down',
+    },
+    patches: without('inHints'),
+  },
+  {
+    name: 'compaction-skips-the-last-level',
+    description: "A table of RocksDB's last level keeps a value that a snapshot once needed.",
+    test: {
+      file: 'real/conformance/engine-rewrite',
+      title: 'RocksdbEngine: a rewrite removes a value that the last level has kept for a snapshot',
+    },
+    patches: [
+      { file: 'src/io/engines/rocksdb/rewrite.js', find: 'firstSequence !== lastSequence', replace: 'false' },
+    ],
+  },
+]

@@ -1,0 +1,225 @@
+/**
+ * Renders the chart with the real helm, and plays a StatefulSet and its disruption budget on real nodes. Arguments,
+ * probe and budget come from the manifests; only addresses and mounts are exchanged.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import test, { type ExecutionContext } from 'ava'
+import { parseAllDocuments } from 'yaml'
+import { ROOT } from '../../../house/repository.js'
+import { TestCluster } from '../../../support/processes/cluster.js'
+import type { Manifest } from '../../../support/processes/control-plane.js'
+import { http } from '../../../support/processes/http.js'
+import { rotunda } from '../../../support/processes/run.js'
+import { TestNode } from '../../../support/processes/test-node.js'
+import { until } from '../../../support/processes/until.js'
+
+const hasHelm = spawnSync('helm', ['version']).status === 0
+const withHelm = (title: string, run: (t: ExecutionContext) => unknown) =>
+  hasHelm ? test(title, run as () => void) : test.skip(`${title} (not run: helm is not installed)`, () => {})
+
+function render(...values: string[]) {
+  const args = [
+    'template',
+    'db',
+    '--namespace=shop',
+    join(ROOT, 'examples/deployment/helm'),
+    ...values.flatMap((one) => ['--set', one]),
+  ]
+  const all: Manifest[] = parseAllDocuments(execFileSync('helm', args, { encoding: 'utf8' })).map(
+    (document) => {
+      if (document.errors.length > 0) throw document.errors[0]
+      return document.toJS()
+    },
+  )
+  const find = (kind: string, name = 'db') =>
+    all.find((one) => one.kind === kind && one.metadata.name === name)
+  const set = find('StatefulSet').spec
+  return { find, set, container: set.template.spec.containers[0] }
+}
+
+/** A low transfer rate stands for much data. */
+const VALUES = ['drainSeconds=0', 'flags={--transfer-rate=1MiB,--partitions=16}']
+const WAIT_MS = 90_000
+
+class StatefulSet {
+  chart = render(...VALUES)
+  readonly pods: TestNode[] = []
+  readonly secretFile: string
+  readonly #slots: readonly TestNode[]
+
+  constructor(t: ExecutionContext, { nodes, directory }: TestCluster) {
+    this.#slots = nodes
+    this.secretFile = join(directory, 'secret')
+    t.teardown(async () => {
+      await Promise.all(this.pods.map((pod) => pod.kill()))
+      if (!t.passed) for (const { lines } of this.pods) t.log(lines.slice(-20).join('\n'))
+    })
+  }
+
+  /** `helm upgrade`: scales, and replaces the pods from the last one down if their template has changed. */
+  async apply(...values: string[]): Promise<void> {
+    const [before, running] = [this.chart.set.template, this.pods.length]
+    this.chart = render(...VALUES, ...values)
+    const { replicas, template } = this.chart.set
+    for (const pod of this.pods.splice(replicas)) await pod.stop()
+    for (let ordinal = running; ordinal < replicas; ordinal++) this.create(ordinal)
+    if (isDeepStrictEqual(before, template)) return
+    for (let ordinal = Math.min(running, replicas) - 1; ordinal >= 0; ordinal--) {
+      await this.pods[ordinal]!.stop()
+      this.create(ordinal)
+      await until(`pod ${ordinal} is ready`, () => this.isReady(this.pods[ordinal]!), WAIT_MS)
+    }
+  }
+
+  create(ordinal: number): void {
+    const { container, find } = this.chart
+    const { port, peerPort, directory } = this.#slots[ordinal]!.setup
+    const variable = (wanted: string): string => {
+      const { fieldRef, configMapKeyRef: map } = container.env.find(
+        ({ name }: Manifest) => name === wanted,
+      ).valueFrom
+      return fieldRef === undefined ? find('ConfigMap', map.name).data[map.key] : `db-${ordinal}`
+    }
+    const address = (number: number, isPeers: boolean) =>
+      `127.0.0.1:${this.#slots[number]!.setup[isPeers ? 'peerPort' : 'port']}`
+    const args: string[] = container.args.map((text: string) =>
+      text
+        .replace(/\$\((\w+)\)/g, (_, name) => variable(name))
+        .replace(/db-(\d+)\.db:(7[45]00)/g, (_, number, at) => address(Number(number), at === '7500'))
+        .replace('/etc/rotunda/secret', this.secretFile),
+    )
+    const name = args.find((one) => one.startsWith('--name='))!.slice('--name='.length)
+    const flags = args.slice(1).filter((one) => !/^--(name|data|listen|peer-listen)=/.test(one))
+    this.pods[ordinal] = new TestNode({ name, port, peerPort, directory, flags })
+    this.pods[ordinal].launch()
+  }
+
+  isReady(pod: TestNode): Promise<boolean> {
+    return pod.passes(this.chart.container.readinessProbe.httpGet.path)
+  }
+
+  async countReady(): Promise<number> {
+    return (await Promise.all(this.pods.map((pod) => this.isReady(pod)))).filter(Boolean).length
+  }
+
+  untilAllReady(): Promise<void> {
+    return until('all pods are ready', async () => (await this.countReady()) === this.pods.length, WAIT_MS)
+  }
+
+  /** Drains the pod's machine as soon as the budget allows. Its volume is local, and stays behind. */
+  async evict(ordinal: number): Promise<void> {
+    const needed = this.pods.length - this.chart.find('PodDisruptionBudget').spec.maxUnavailable
+    await until('the budget allows an eviction', async () => (await this.countReady()) > needed, WAIT_MS)
+    await this.pods[ordinal]!.stop()
+    this.deleteVolume(ordinal)
+    this.create(ordinal)
+  }
+
+  deleteVolume(ordinal: number): void {
+    rmSync(this.#slots[ordinal]!.setup.directory, { recursive: true })
+  }
+}
+
+withHelm('the chart limits memory, lets unready pods find each other, and renders with every option', (t) => {
+  const { find, set, container } = render()
+  t.is(container.resources.limits.memory, container.resources.requests.memory)
+  t.is(set.podManagementPolicy, 'Parallel')
+  t.true(find('Service', set.serviceName).spec.publishNotReadyAddresses)
+  t.is(container.livenessProbe.httpGet.path, '/health/live')
+  t.is(render('replicas=5').find('ConfigMap').data.join.split(',').length, 5)
+  const all = render('tlsSecretName=tls', 'zones=true', 'monitor.enabled=true', 'allowHosts={a.example}')
+  t.is(all.container.readinessProbe.httpGet.scheme, 'HTTPS')
+  t.truthy(all.find('PodMonitor'))
+})
+
+withHelm('the CronJob adds a point with a token, and is not taken for a node', async (t) => {
+  t.is(render().find('CronJob', 'db-backup'), undefined)
+  t.regex(
+    JSON.stringify(render('backup.enabled=true', 'backup.flags={--adopt}').find('CronJob', 'db-backup')),
+    /"--adopt"\]/,
+  )
+  t.truthy(render('backup.enabled=true', 'tlsSecretName=tls').find('CronJob', 'db-backup'))
+  const { find, set } = render('backup.enabled=true')
+  const { metadata, spec } = find('CronJob', 'db-backup').spec.jobTemplate.spec.template
+  t.notDeepEqual(metadata.labels, set.selector.matchLabels)
+  t.truthy(find('PersistentVolumeClaim', spec.volumes[0].persistentVolumeClaim.claimName))
+  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1, flags: ['--require-auth'] })
+  nodes[0]!.launch()
+  await nodes[0]!.untilReady()
+  const { url } = nodes[0]!
+  const secret = ['--secret-file', join(directory, 'secret'), '--out', join(directory, 'token')]
+  await rotunda(['token', 'create', 'backup', '--scope', 'admin', ...secret, '--url', url])
+  const args = (spec.containers[0].args as string[]).map((arg) =>
+    arg.replace(/\/backups|\/etc\/rotunda-token/, directory).replace('http://db-clients:7400', url),
+  )
+  const { code, stderr } = await rotunda(args)
+  t.deepEqual([code, stderr], [0, ''])
+})
+
+withHelm('install, upgrade, drains with lost volumes, a cold start and scaling lose no key', async (t) => {
+  t.timeout(600_000)
+  const set = new StatefulSet(t, await TestCluster.prepare(t, { nodes: 4 }))
+  await set.apply()
+  await set.untilAllReady()
+  const statusAs = async (host: string) =>
+    (await http('GET', `${set.pods[0]!.url}/v1/kv/b/k`, { headers: { host } })).status
+  for (const host of [
+    'db-clients',
+    'db-clients.shop',
+    'db-clients.shop.svc.cluster.local',
+    'db-0.db.shop.svc',
+  ])
+    t.is(await statusAs(host), 401, host)
+  t.is(await statusAs('db-clients.other'), 421)
+  const url = ['--url', set.pods[0]!.url]
+  const made = await rotunda([
+    'token',
+    'create',
+    'root',
+    '--scope',
+    'admin',
+    '--secret-file',
+    set.secretFile,
+    ...url,
+  ])
+  const token = made.stdout.toString().trim()
+  const headers = { Authorization: `Bearer ${token}` }
+  const paths = Array.from({ length: 30 }, (_, index) => `/v1/kv/b/k${index}`)
+  for (const path of paths)
+    t.like(await set.pods[0]!.request('PUT', `${path}?w=all`, { headers, body: randomBytes(60_000) }), {
+      status: 204,
+    })
+  const hasAllKeys = async (after: string) => {
+    await set.untilAllReady()
+    for (const path of paths) t.is((await set.pods[0]!.request('HEAD', path, { headers })).status, 200, after)
+  }
+
+  const upgraded = 'image=rotunda:next'
+  await set.apply(upgraded)
+  for (const ordinal of [0, 1, 2]) await set.evict(ordinal)
+  await hasAllKeys('the drains')
+
+  await Promise.all(set.pods.map((pod) => pod.kill()))
+  for (const ordinal of [0, 1, 2]) set.create(ordinal)
+  await hasAllKeys('a cold start')
+
+  const first = [...set.pods]
+  await set.apply(upgraded, 'replicas=4')
+  await set.untilAllReady()
+  t.like(await rotunda(['leave', 'db-3', '--wait', ...url], { env: { ROTUNDA_TOKEN: token } }), { code: 0 })
+  await set.apply(upgraded)
+  await set.apply(upgraded, 'replicas=4')
+  await set.pods[3]!.ended()
+  t.regex(set.pods[3]!.lines.join('\n'), /has left the cluster.*delete its volume claim/)
+  set.deleteVolume(3)
+  set.create(3)
+  await hasAllKeys('scaling down and up')
+  t.true(
+    first.every((pod) => pod.isRunning),
+    'scaling restarts no pod',
+  )
+})

@@ -1,0 +1,122 @@
+/** Installs and upgrades the chart with the real helm on a real control plane. chart.test.ts runs the pods' commands. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import {
+  ControlPlane,
+  type Manifest,
+  missingProgram,
+  WAIT_MS,
+} from '../../../support/processes/control-plane.js'
+import { isInHistory, MIXED, notRun, type Release, ROOT } from '../../releases/table.js'
+
+const CHART = 'examples/deployment/helm'
+const WAIT = ['--wait', `--timeout=${WAIT_MS}ms`]
+const missing = missingProgram()
+let plane: ControlPlane
+
+function onKubernetes(title: string, run: (t: ExecutionContext) => Promise<void>, release?: Release): void {
+  const lacking = release === undefined || isInHistory(release) ? undefined : notRun(release)
+  const why = missing === undefined ? lacking : `not run: ${missing} is not installed`
+  const declare = why === undefined ? test.serial : test.skip
+  declare(why === undefined ? title : `${title} (${why})`, (t) => {
+    t.timeout(3 * WAIT_MS)
+    return run(t)
+  })
+}
+
+if (missing === undefined) {
+  test.before(async (t) => {
+    t.timeout(3 * WAIT_MS)
+    plane = new ControlPlane()
+    await plane.start()
+    await plane.addMachine('control', [
+      { key: 'node-role.kubernetes.io/control-plane', effect: 'NoSchedule' },
+    ])
+    for (const name of ['worker-1', 'worker-2']) await plane.addMachine(name)
+    await plane.addVolumes(20)
+  })
+  test.after.always(() => plane.stop())
+}
+
+/** Makes a namespace, and returns a way to run helm in it and one to list its objects. */
+async function namespace(name: string) {
+  await plane.addNamespace(name)
+  return {
+    helm: (...args: string[]) => plane.playKubelet(plane.helm(...args, '--namespace', name)),
+    list: async (kind: string, api = 'api/v1'): Promise<Manifest[]> =>
+      (await plane.call('GET', `/${api}/namespaces/${name}/${kind}`)).items,
+  }
+}
+
+function releasedChart({ ref }: Release): string {
+  const folder = join(plane.directory, ref)
+  const git = { cwd: ROOT, env: { ...process.env, GIT_INDEX_FILE: `${folder}.index` } }
+  execFileSync('git', ['read-tree', `--prefix=${CHART}/`, `${ref}:${CHART}`], git)
+  execFileSync('git', ['checkout-index', '--all', `--prefix=${folder}/`], git)
+  return join(folder, CHART)
+}
+
+/** The arguments of the command in the manual, for the image `rotunda:new`. */
+function documentedUpgrade(): string[] {
+  const [, command] = /helm (upgrade [^`\n]+IMAGE)/.exec(
+    readFileSync(join(ROOT, 'docs/upgrading.md'), 'utf8'),
+  )!
+  return command!
+    .split(' ')
+    .map((word) => (word === CHART ? join(ROOT, CHART) : word.replace('IMAGE', 'rotunda:new')))
+}
+
+onKubernetes(
+  'helm --wait ends on two workers beside a tainted control plane, before any backup',
+  async (t) => {
+    const { helm, list } = await namespace('new')
+    const values = 'backup.enabled=true,backup.schedule=0 0 1 1 *,tlsSecretName=tls,zones=true'
+    await helm('install', 'rotunda', join(ROOT, CHART), '--set', values, ...WAIT)
+    const nodes = (await list('pods')).filter(({ metadata }) => metadata.labels.app === 'rotunda')
+    t.is(nodes.length, 3)
+    t.deepEqual([...new Set(nodes.map(({ spec }) => spec.nodeName))].sort(), ['worker-1', 'worker-2'])
+    t.deepEqual(
+      (await list('persistentvolumeclaims')).map(({ status }) => status.phase),
+      Array(4).fill('Bound'),
+    )
+
+    // The API server would refuse a new image in the job that exists.
+    await helm(...documentedUpgrade())
+    const jobs = await list('jobs', 'apis/batch/v1')
+    t.true(jobs.some(({ spec }) => spec.template.spec.containers[0].image === 'rotunda:new'))
+  },
+)
+
+for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
+  onKubernetes(
+    `upgrades from the chart of ${release.version} keep four replicas`,
+    async (t) => {
+      const { helm, list } = await namespace(`from-${release.ref.replaceAll('.', '-')}`)
+      const upgrade = (...args: string[]) => helm('upgrade', 'rotunda', join(ROOT, CHART), ...args)
+      const installed = async () => {
+        const [{ spec }] = await list('statefulsets', 'apis/apps/v1')
+        return [spec.replicas, spec.template.spec.containers[0].image]
+      }
+      await helm('install', 'rotunda', releasedChart(release), '--set', 'image=rotunda:old,replicas=4')
+
+      await t.throwsAsync(upgrade('--set', 'image=rotunda:new'), {
+        message: /from 4 to 3\..*--set replicas=4\./,
+      })
+      t.deepEqual(await installed(), [4, 'rotunda:old'])
+
+      await upgrade('--reuse-values', '--set', 'image=rotunda:reused')
+      t.deepEqual(await installed(), [4, 'rotunda:reused'])
+      if (release.version === '0.2.0')
+        await t.throwsAsync(upgrade('--reuse-values', '--set', 'backup.enabled=true'), {
+          message: /backup\.schedule is not set\. Use --reset-then-reuse-values/,
+        })
+
+      await helm(...documentedUpgrade(), '--set', 'backup.enabled=true')
+      t.deepEqual(await installed(), [4, 'rotunda:new'])
+      await upgrade('--reuse-values', '--set', 'replicas=3')
+      t.deepEqual(await installed(), [3, 'rotunda:new'])
+    },
+    release,
+  )

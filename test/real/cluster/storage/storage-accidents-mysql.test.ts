@@ -1,0 +1,3 @@
+import { testAccidents } from '../../../generated/accidents/file-cases.js'
+
+testAccidents('mysql')

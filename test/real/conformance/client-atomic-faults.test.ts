@@ -1,0 +1,357 @@
+/** What `db.atomic` does when answers get lost, nodes die or fall silent, and its own process is paused. */
+import test, { type ExecutionContext } from 'ava'
+import { Client } from '../../../src/client/client.js'
+import { nodePlatform } from '../../../src/client/node-platform.js'
+import type { Fields, Reply, Target } from '../../../src/client/transport/target.js'
+import { limits } from '../../../src/common/limits.js'
+import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { TestServer } from '../../support/model/test-server.js'
+import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
+
+const LOST: Reply = { status: 'lost', reason: 'the connection broke', mayHaveBegun: true }
+
+type Line = (fields: Fields, pass: () => Promise<Reply>) => Promise<Reply>
+
+/** `db` sends each request through `line`; `direct` is another client of the same node. */
+async function behind(t: ExecutionContext, line: Line, platform = {}) {
+  const { server, db: direct } = await opened(t, { transport: 'in-process' })
+  const sent: unknown[] = []
+  const targets = new LocalTargets((fields, answer) => {
+    sent.push(fields.op)
+    void line(fields, () => new Promise((resolve) => server.api.perform(fields, resolve))).then(answer)
+  })
+  const db = new Client({ ...nodePlatform, ...platform }, targets, { timeoutMs: 60_000 })
+  return { db, sent, direct: direct.atomic<number>('b'), keys: db.atomic<number>('b') }
+}
+
+/** Carries out the first request with this op, runs `meanwhile`, and loses the answer. */
+function losing(op: string, meanwhile: () => Promise<unknown> = async () => {}): Line {
+  let isLost = false
+  return async (fields, pass) => {
+    const reply = await pass()
+    if (isLost || fields.op !== op) return reply
+    isLost = true
+    await meanwhile()
+    return LOST
+  }
+}
+
+test('a write whose answer was lost is repeated, and counts once', async (t) => {
+  const created = await behind(t, losing('atomic.create'))
+  t.like(await created.keys.create('k', 1), { written: true })
+  const taken = await behind(t, losing('atomic.delete'))
+  await taken.direct.set('k', 1)
+  t.like(await taken.keys.take('k'), { found: true, value: 1 })
+  const updated = await behind(
+    t,
+    losing('atomic.replace', () => updated.direct.increment('k', 10)),
+  )
+  await updated.direct.set('k', 1)
+  t.like(await updated.keys.update('k', (count) => count! + 1), { value: 2 })
+  t.like(await updated.direct.get('k'), { value: 12 })
+})
+
+for (const op of ['atomic.create', 'atomic.replace'])
+  test(`update does not run again once the key has forgotten its unanswered ${op}`, async (t) => {
+    const busy = async (): Promise<void> => {
+      for (let write = 0; write < limits.atomicNames; write++) await direct.increment('k', 0)
+    }
+    const { keys, direct } = await behind(t, losing(op, busy))
+    if (op === 'atomic.replace') await direct.set('k', 0)
+    const error = await rejection(keys.update('k', (count = 0) => count + 1))
+    t.like(error, { code: 'CONDITION_FAILED', isIndeterminate: true, isRetryable: false })
+    t.like(await direct.get('k'), { value: 1 })
+    // Without an earlier attempt, a very old version is just refused.
+    t.like(await keys.replace('k', 5, { version: 1 }), { written: false, value: 1 })
+  })
+
+test('update runs again after a refusal, and ends at its timeout', async (t) => {
+  const { keys, direct } = await behind(t, (_, pass) => pass())
+  const seen: unknown[] = []
+  const { value } = await keys.update('k', async (count) => {
+    if (seen.push(count) < 4) await direct.increment('k')
+    return 100 + (count ?? 0)
+  })
+  t.deepEqual([seen, value], [[undefined, 1, 2, 3], 103])
+  const outrun = keys.update('k', async () => (await direct.increment('k')).value, { timeoutMs: 200 })
+  t.like(await rejection(outrun), { code: 'TIMEOUT' })
+})
+
+test("one client's updates of a key do not refuse each other", async (t) => {
+  const { keys, sent } = await behind(t, (_, pass) => pass())
+  await Promise.all(Array.from({ length: 50 }, () => keys.update('k', (count = 0) => count + 1)))
+  t.is(sent.length, 100)
+  t.like(await keys.get('k'), { value: 50 })
+})
+
+test('set and delete work with a token that may only write', async (t) => {
+  const forbidden = { status: 'error', code: 'FORBIDDEN', message: 'no scope read' }
+  const { keys, direct } = await behind(t, async ({ op }, pass) => (op === 'atomic.get' ? forbidden : pass()))
+  for (const value of [1, 2]) await keys.set('k', value)
+  t.like(await direct.get('k'), { value: 2 })
+  t.like(await keys.delete('k'), { written: true })
+  t.like(await keys.delete('k'), { written: false })
+})
+
+test('set, take and delete succeed although every conditional write is refused', async (t) => {
+  const busy: Line = async ({ version }, pass) => {
+    if (version !== undefined) await direct.increment('k')
+    return pass()
+  }
+  const { keys, direct, sent } = await behind(t, busy)
+  await direct.increment('k')
+  t.like(await keys.set('k', 10), { written: true })
+  t.like(await keys.take('k'), { found: true, value: 11 })
+  await direct.increment('k')
+  t.like(await keys.delete('k'), { written: true })
+  t.like(await direct.get('k'), { found: false })
+  t.is(sent.length, 9)
+})
+
+test('an unconditional write is never repeated, and a node of 0.2.0 gets conditional ones', async (t) => {
+  const unknown = { status: 'error', code: 'BAD_PARAM', message: 'Unknown field "unconditional"; it takes…' }
+  const replies = [LOST, unknown]
+  let rivals = 4
+  const { keys, direct } = await behind(t, async ({ version, unconditional }, pass) => {
+    if (version !== undefined && rivals-- > 0) await direct.increment('k')
+    return unconditional ? replies.shift()! : pass()
+  })
+  await direct.increment('k')
+  t.like(await rejection(keys.set('k', 10)), { isIndeterminate: true, isRetryable: false })
+  t.like(await keys.take('k'), { value: 5 })
+})
+
+test('an increment is repeated only while it cannot have begun', async (t) => {
+  const timeout = { status: 'error', code: 'TIMEOUT', message: 'late' }
+  for (const last of [LOST, { ...timeout, written: 'maybe' }]) {
+    const replies = [{ ...timeout, written: 'no' }, { ...LOST, mayHaveBegun: false }, last]
+    const { keys, sent } = await behind(t, async (_, pass) => replies.shift() ?? pass())
+    t.like(await rejection(keys.increment('k')), { isIndeterminate: true, isRetryable: false })
+    t.is(sent.length, 3)
+  }
+})
+
+for (const transport of ['websocket', 'http'] as const)
+  test(`${transport}: increments pass a node that is dead`, async (t) => {
+    const [alive, dead] = [await TestServer.during(t), await TestServer.start()]
+    await dead.close(0)
+    const hits = (await connected(t, [urlOf(dead), urlOf(alive)], { transport })).atomic('hits')
+    for (const value of [1, 2, 3]) t.like(await hits.increment('k'), { value })
+    const lonely = openedOn(t, {}, urlOf(dead), { transport, timeoutMs: 200 }).atomic('hits')
+    t.like(await rejection(lonely.increment('k')), { code: 'UNREACHABLE', isIndeterminate: false })
+  })
+
+test('an increment is not sent into a socket that is known to be closing', async (t) => {
+  const server = await TestServer.during(t)
+  let breakSocket = (): void => {}
+  const openSocket: typeof nodePlatform.openSocket = (url, protocol) => {
+    const socket = nodePlatform.openSocket(url, protocol)
+    breakSocket = () => socket.terminate()
+    return socket
+  }
+  const hits = openedOn(t, { openSocket }, urlOf(server), { direct: false }).atomic('hits')
+  await hits.increment('k')
+  const second = hits.increment('k')
+  breakSocket()
+  t.like(await second, { value: 2 })
+})
+
+test('an increment goes to a silent node only after a ping', async (t) => {
+  const asked: unknown[] = []
+  const answers: Reply[] = [LOST, { status: 'pong' }, { status: 'written', count: 1, version: 5 }]
+  const silent = {
+    address: 'silent',
+    lastHeardMs: Number.NEGATIVE_INFINITY,
+    probe() {},
+    ask({ op }, done) {
+      asked.push(op)
+      const answer = answers.shift()
+      if (answer !== undefined) setImmediate(done, answer)
+      return () => {}
+    },
+  } as Target
+  const targets = { choose: () => silent, wait: () => () => {}, connectErrors: [] }
+  const hits = new Client(nodePlatform, targets, { timeoutMs: 60_000 }).atomic('hits')
+  t.like(await hits.increment('k'), { value: 1 })
+  t.like(await rejection(hits.increment('k', 1, { timeoutMs: 100 })), {
+    code: 'TIMEOUT',
+    isIndeterminate: false,
+  })
+  t.deepEqual(asked, ['ping', 'ping', 'atomic.increment', 'ping'])
+})
+
+test('a node without atomic keys is reported as NOT_READY', async (t) => {
+  const unknown = {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: 'No op is called "atomic.create"; there are get.',
+    written: 'no',
+  }
+  const { keys } = await behind(t, async () => unknown)
+  const error = await rejection(keys.create('k', 1, { timeoutMs: 300 }))
+  t.like(error, { code: 'NOT_READY', isRetryable: true, isIndeterminate: false })
+})
+
+const LEASE_MS = 60_000
+
+/** A node of 0.2.0, which has no ops for locks. */
+function old(line: Line): Line {
+  const unknown = {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: 'No op is called "lock.acquire"; there are get.',
+  }
+  return async (fields, pass) => (`${fields.op}`.startsWith('lock.') ? unknown : line(fields, pass))
+}
+
+/** A lock whose client has clocks that the test moves. */
+async function locked(t: ExecutionContext) {
+  const clock = manualClock()
+  const world = { isCut: false, frozenMs: 0, sleptMs: 0 }
+  const platform = {
+    later: clock.later,
+    monotonicMs: () => clock.monotonicMs() + world.frozenMs,
+    wallMs: () => clock.monotonicMs() + world.frozenMs + world.sleptMs,
+  }
+  const { keys, sent, direct } = await behind(
+    t,
+    (_, pass) => (world.isCut ? new Promise(() => {}) : pass()),
+    platform,
+  )
+  return { clock, world, sent, direct, lock: await keys.lock('job', { ttlMs: LEASE_MS }) }
+}
+
+test('a lock renews itself three times a lease, and keeps its version', async (t) => {
+  const { clock, sent, lock, direct } = await locked(t)
+  await clock.passUntil(() => clock.monotonicMs() > 2.1 * LEASE_MS)
+  t.false(lock.signal.aborted)
+  t.deepEqual(sent, ['lock.acquire', ...Array(6).fill('lock.renew')])
+  t.true((await direct.get('job')).version! > lock.version)
+  t.like(await direct.holder('job'), { version: lock.version })
+  await lock.release()
+  t.like(await direct.get('job'), { found: false })
+})
+
+test('a lock that cannot be renewed aborts before its lease ends', async (t) => {
+  const { clock, world, lock } = await locked(t)
+  world.isCut = true
+  let isAborted = false
+  lock.signal.addEventListener('abort', () => (isAborted = true))
+  t.is(await clock.passUntil(() => isAborted), 0.9 * LEASE_MS)
+  t.like(lock.signal.reason, { code: 'LOCK_LOST' })
+})
+
+for (const pause of ['frozenMs', 'sleptMs'] as const)
+  test(`a lock is seen to be lost after a pause, before any timer runs: ${pause}`, async (t) => {
+    const { world, lock } = await locked(t)
+    const { signal } = lock
+    t.notThrows(() => signal.throwIfAborted())
+    world[pause] = LEASE_MS
+    if (pause === 'frozenMs') t.true(signal.aborted)
+    t.throws(() => signal.throwIfAborted(), { code: 'LOCK_LOST' })
+  })
+
+test('a lock whose answer came after its lease is renewed before it is granted', async (t) => {
+  let lateMs = 0
+  const monotonicMs = () => nodePlatform.monotonicMs() + lateMs
+  const late: Line = (_, pass) => {
+    lateMs = 30_000
+    return pass()
+  }
+  const { keys, sent } = await behind(t, late, { monotonicMs })
+  const lock = await keys.lock('job', { ttlMs: 30_000 })
+  t.deepEqual(sent, ['lock.acquire', 'lock.renew'])
+  t.false(lock.signal.aborted)
+  await lock.release()
+})
+
+test('with a node of 0.2.0, waiters that are refused pause ever longer, and the holder never does', async (t) => {
+  const clock = manualClock()
+  let refusals = 0
+  const crowded: Line = async ({ op }, pass) => {
+    if (op === 'atomic.get' || refusals === 0) return pass()
+    refusals--
+    // Another client's write comes first, and leaves the holder as it is.
+    await direct.update('job', (queue) => queue!)
+    return pass()
+  }
+  const { keys, direct } = await behind(t, old(crowded), { ...clock, random: () => 0.5 })
+  const held = await keys.lock('job')
+  refusals = 20
+  // The clock stands still, so a pause would not end.
+  await held.release()
+  t.deepEqual([refusals, (await direct.get('job')).found], [0, false])
+
+  await direct.lock('job', { ttlMs: 600_000 })
+  refusals = 1_000
+  const late = rejection(keys.lock('job', { timeoutMs: 5_000 }))
+  await clock.passUntil(() => clock.monotonicMs() > 5_000)
+  t.like(await late, { code: 'TIMEOUT' })
+  t.true(1_000 - refusals <= 20, `${1_000 - refusals} writes`)
+})
+
+test('with a node of 0.2.0, waiters of one client ask as one, and find their turn without a watch', async (t) => {
+  const { db, keys, sent, direct } = await behind(
+    t,
+    old((_, pass) => pass()),
+  )
+  const held = await direct.lock('job')
+  const turns = Array.from({ length: 100 }, () => keys.lock('job'))
+  await until(() => sent.length >= 4)
+  t.deepEqual(sent, ['lock.acquire', 'atomic.get', 'atomic.replace', 'atomic.get'])
+  await held.release()
+  const first = await turns[0]!
+  t.true(first.version > held.version)
+  await Promise.allSettled([db.close(), ...turns])
+})
+
+test('with a node of 0.2.0, a lock is tried, labelled, renewed and released', async (t) => {
+  const { keys, direct, sent } = await behind(
+    t,
+    old((_, pass) => pass()),
+  )
+  const lock = (await keys.tryLock('job', { label: 'first', ttlMs: 3_000 }))!
+  t.like(await direct.holder('job'), { label: 'first', version: lock.version })
+  t.is(await keys.tryLock('job'), undefined)
+  t.is(await direct.tryLock('job'), undefined)
+  const next = direct.lock('job', { timeoutMs: 60_000 })
+  await until(() => sent.includes('atomic.replace'))
+  await lock.release()
+  t.true((await next).version > lock.version)
+})
+
+test('with a node of 0.2.0, a waiter that gives up names the holder, and leaves the queue', async (t) => {
+  const clock = manualClock()
+  const { keys, direct } = await behind(
+    t,
+    old((_, pass) => pass()),
+    clock,
+  )
+  const held = await direct.lock('job', { label: 'cron' })
+  let isOver = false
+  const late = rejection(keys.lock('job', { timeoutMs: 1_000 })).finally(() => (isOver = true))
+  await clock.passUntil(() => isOver)
+  t.like(await late, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
+  await clock.passUntil(() => clock.monotonicMs() > 2_000)
+  await held.release()
+  t.is(await direct.holder('job'), undefined)
+})
+
+test('a grant whose answer was lost is found by its repeat', async (t) => {
+  const { keys, direct, sent } = await behind(t, losing('lock.acquire'))
+  const lock = await keys.lock('job')
+  t.deepEqual(sent, ['lock.acquire', 'lock.acquire'])
+  t.like(await direct.holder('job'), { version: lock.version })
+})
+
+test('a held lock and a missing majority are different errors', async (t) => {
+  const timeout = { status: 'error', code: 'TIMEOUT', message: 'late', written: 'no' }
+  const { keys, direct } = await behind(t, async () => timeout)
+  // Long enough for an answer on a busy machine: without one, the client cannot tell the two apart.
+  const options = { timeoutMs: 1500 }
+  for (const call of [keys.lock('job', options), keys.tryLock('job', options)].map(rejection))
+    t.like(await call, { code: 'QUORUM_UNMET' })
+  await direct.lock('job', { label: 'cron' })
+  const error = await rejection(direct.lock('job', options))
+  t.like(error, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
+})

@@ -1,0 +1,58 @@
+/** What tests of expiry and of the stores share: one real node in this process, and a view of it as a cluster without expiry. */
+import test from 'ava'
+import { Client } from '../../../src/client/client.js'
+import { connect, type RotundaError } from '../../../src/client/node.js'
+import { nodePlatform } from '../../../src/client/node-platform.js'
+import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { startNode } from '../../../src/index.js'
+
+export const HOUR_MS = 3_600_000
+const PATIENT = { timeoutMs: 60_000 }
+
+export const node = await startNode({
+  name: 'a',
+  engine: 'memory',
+  listen: '127.0.0.1:0',
+  peerListen: '127.0.0.1:0',
+})
+export const db = await connect(node.url, PATIENT)
+export const overHttp = await connect(node.url, { ...PATIENT, transport: 'http' })
+
+/** Refuses what a cluster refuses while one of its members runs a build without expiry. */
+export const withoutExpiry = new Client(
+  nodePlatform,
+  new LocalTargets((fields, answer) => {
+    if (typeof fields.ttl === 'number')
+      return answer({ status: 'error', code: 'BAD_PARAM', message: 'no expiry', written: 'no' })
+    db.call(fields, fields.op !== 'get', db.deadline({})).then(answer, ({ code, message }: RotundaError) =>
+      answer({ status: 'error', code, message }),
+    )
+  }),
+  PATIENT,
+)
+
+test.after.always(async () => {
+  await Promise.all([db.close(), overHttp.close()])
+  await node.stop()
+})
+
+let buckets = 0
+
+/** The name of a bucket that no other test uses. */
+export async function newBucket(properties?: object): Promise<string> {
+  const name = `bucket${buckets++}`
+  if (properties === undefined) return name
+  const headers = { 'Content-Type': 'application/json' }
+  const answer = await fetch(`${node.url}/v1/buckets/${name}`, {
+    method: 'PUT',
+    headers,
+    body: JSON.stringify(properties),
+  })
+  if (!answer.ok) throw new Error(await answer.text())
+  return name
+}
+
+/** Whole hours until then, so that a slow machine makes no difference. */
+export function hoursLeft(end: Date | string | null | undefined): number | undefined {
+  return end ? Math.round((new Date(end).getTime() - Date.now()) / HOUR_MS) : undefined
+}

@@ -1,0 +1,17 @@
+/**
+ * The versions that the stores are tested with: both ends of the ranges in docs/stores.md, such as `^7, ^8`. They are
+ * no peer ranges, because npm would hold those against applications that use no store.
+ */
+import { readFileSync } from 'node:fs'
+
+const MANUAL = readFileSync(new URL('../../../../docs/stores.md', import.meta.url), 'utf8')
+
+/** What to install for the `oldest` or `newest` end of a package's range, or of one major version in it. */
+export function versionOf(name, end, major) {
+  const entry = `| \`rotunda-client/${name.replace('@fastify/', 'fastify-')}\` |`
+  const row = MANUAL.split('\n').find((line) => line.includes(entry))
+  const versions = Array.from(row.matchAll(/\^([\d.]+)/g), ([, version]) =>
+    `${version}.0.0`.split('.', 3),
+  ).filter(([first]) => major === undefined || first === `${major}`)
+  return `${name}@${end === 'oldest' ? versions[0].join('.') : versions.at(-1)[0]}`
+}

@@ -1,0 +1,242 @@
+/** The code and the commands of the manual, taken from its pages and run. */
+import { readFileSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import test from 'ava'
+import { transform } from 'esbuild'
+import { startTestCluster } from '../../../../src/testing/index.js'
+import { ROOT, repositorySources } from '../../../house/repository.js'
+import { application, runNode } from './application.js'
+
+const page = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+
+function blocks(text: string, language: string): string[] {
+  return [...text.matchAll(new RegExp(`\`\`\`(?:${language})\\n(.*?)\`\`\``, 'gs'))].map(([, code]) => code!)
+}
+
+const cluster = await startTestCluster()
+test.after.always(() => cluster.stop())
+
+const CART_PAGES = [
+  'README.md',
+  'docs/documents.md',
+  'native/packaging/README.md',
+  'native/packaging/client-readme.md',
+]
+
+/** Their tests run their samples in order, and with the faults that they describe. */
+const PAGES_WITH_OWN_TESTS = ['docs/tutorial.md', 'docs/recipes.md']
+
+const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code) => /\bmerge:/.test(code))
+
+test('every merge that a page prints is tested here', (t) => {
+  const pages = repositorySources().filter(
+    ({ path }) => path.endsWith('.md') && !PAGES_WITH_OWN_TESTS.includes(path),
+  )
+  t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
+    'docs/client.md',
+    'docs/client.md',
+    'docs/client.md',
+  ])
+})
+
+for (const path of CART_PAGES) {
+  test.serial(`${path}: the cart holds what its comment says`, async (t) => {
+    const printed = blocks(page(path), 'ts').find((code) => code.includes('db.documents<Cart>'))!
+    const program = `import assert from 'node:assert/strict'
+      import { connect } from 'rotunda/client'
+      const db = await connect(${JSON.stringify(cluster.urls)})
+      await db.bucket('shop').delete('alice')
+      ${printed.slice(printed.indexOf('type Cart')).replace(/console\.log\((.*)\) +\/\/ (.*)/, 'assert.deepEqual($1, $2); process.exit(7)')}`
+    const folder = application(t, { 'cart.mjs': (await transform(program, { loader: 'ts' })).code })
+    t.deepEqual(await runNode(folder, 'cart.mjs'), { ending: 7, output: '' })
+  })
+}
+
+test.serial(
+  'docs/recipes.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
+  async (t) => {
+    const printed = blocks(page('docs/recipes.md'), 'js').find((code) => code.includes('checkOut'))!
+    const program = `export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
+    const { shopOf } = await import(
+      pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href
+    )
+    const [tab, other] = (['n1', 'n3'] as const).map((name) => shopOf(cluster.node(name)))
+    const add = (product: string) => other.putIn('ada', product)
+    const pieces = async () => (await tab.carts.get('ada')).value.pieces
+    const products = (all: { product: string }[] = []) => all.map(({ product }) => product).sort()
+    const ordered = async (number: number) => products((await tab.orders.get(`ada/${number}`)).value)
+
+    await add('milk')
+    const [milk] = await pieces()
+    await Promise.all([tab, tab, other].map((shop) => shop.takeOut('ada', milk)))
+    await add('milk')
+    await Promise.all([tab, tab, other].map((shop) => shop.checkOut('ada')))
+    t.deepEqual([await ordered(1), await ordered(2), await pieces()], [['milk'], [], []])
+
+    // The first checkout dies after it has made its order. The user adds more, also while the retry runs.
+    await add('tea')
+    const create = tab.orders.create.bind(tab.orders)
+    tab.orders.create = (...given: unknown[]) =>
+      create(...given).then(() => Promise.reject(new Error('died')))
+    await t.throwsAsync(tab.checkOut('ada'), { message: 'died' })
+    await add('gum')
+    tab.orders.create = (...given: unknown[]) => add('tea').then(() => create(...given))
+    await tab.checkOut('ada')
+    t.deepEqual([await ordered(2), await ordered(3), products(await pieces())], [['tea'], [], ['gum', 'tea']])
+
+    // Two tabs check out again and again beside the adds: each piece is bought once.
+    tab.orders.create = create
+    let isAdding = true
+    const checkouts = [tab, other].map(async (shop) => {
+      while (isAdding) await shop.checkOut('ada')
+    })
+    for (let count = 0; count < 40; count++) await add('egg')
+    isAdding = false
+    await Promise.all(checkouts)
+    const all = products(await pieces())
+    for await (const key of tab.orders.keys()) all.push(...products((await tab.orders.get(key)).value))
+    t.is(all.filter((product) => product === 'egg').length, 40)
+  },
+)
+
+test.serial('docs/client.md: the merge of the first program keeps concurrent visits', async (t) => {
+  const printed = mergesIn(page('docs/client.md'))[0]!
+    .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
+    .replace('await db.close()', '')
+  const program = `const console = { log() {} }\n${printed}\nexport { db, profiles, visit }`
+  const folder = application(t, { 'visits.mjs': (await transform(program, { loader: 'ts' })).code })
+  const { db, profiles, visit } = await import(pathToFileURL(join(folder, 'visits.mjs')).href)
+  t.teardown(() => db.close())
+  const before = visit('/a')()
+  const later = { ...visit('/c')(before), seenAt: before.seenAt + 60_000 }
+  await cluster.conflict(profiles, 'bob', [later, visit('/b')(before)])
+  t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
+})
+
+test('docs/client.md: the list of who is online shows who comes and goes', async (t) => {
+  const program = `import { connect, newest } from 'rotunda/client'
+    const db = await connect(${JSON.stringify(cluster.urls)})
+    const [myId, myName] = ['1', 'Ada']
+    const wanted = ['Ada', 'Ada,Bob', 'Ada']
+    const console = {
+      log(names) {
+        if (names.sort().join() !== wanted[0]) return
+        wanted.shift()
+        if (wanted.length === 2) db.bucket('online').set('2', 'Bob', { ttlMs: 1_000 })
+        if (wanted.length === 0) process.exit(7)
+      },
+    }
+    ${mergesIn(page('docs/client.md'))[1]}`
+  const folder = application(t, { 'online.mjs': (await transform(program, { loader: 'ts' })).code })
+  t.deepEqual(await runNode(folder, 'online.mjs'), { ending: 7, output: '' })
+})
+
+test('docs/client.md: the hooks for React have stable snapshots, and follow a change', async (t) => {
+  // React renders without end if a snapshot differs between two reads.
+  const program = `import assert from 'node:assert/strict'
+    import { connect, newest } from 'rotunda/client'
+    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
+    const changes = []
+    function useSyncExternalStore(subscribe, snapshot) {
+      assert.equal(snapshot(), snapshot())
+      changes.push(new Promise(subscribe))
+      return snapshot()
+    }
+    ${mergesIn(page('docs/client.md'))[2]!.replace(/^import .*/, '')}
+    const render = () => [useFlag('shop/a'), useIsCurrent(), useAllFlags()]
+    assert.deepEqual(render(), [undefined, true, []])
+    await Promise.all([db.bucket('flags').set('shop/a', { on: true }), changes[0], changes[2]])
+    assert.deepEqual(render(), [{ on: true }, true, [['shop/a', { on: true }]]])
+    await db.close()`
+  t.deepEqual(await runNode(application(t, { 'hooks.mjs': program }), 'hooks.mjs'), { ending: 0, output: '' })
+})
+
+test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {
+  const text = page('docs/test-cluster.md')
+  const bug = blocks(text, 'js')[0]!
+  const fix = /`(db\.bucket\([^`]*)` makes the test pass/.exec(text)![1]!
+  const folder = application(t, { 'bug.mjs': bug, 'fixed.mjs': bug.replace("db.bucket('visits')", fix) })
+  const [failed, passed] = await Promise.all([runNode(folder, 'bug.mjs'), runNode(folder, 'fixed.mjs')])
+  t.is(failed.ending, 1)
+  t.regex(failed.output, /SIBLINGS/)
+  t.is(passed.ending, 0, passed.output)
+})
+
+test('each start command of the operators’ pages has all that a new machine needs', (t) => {
+  const text = ['operations', 'scaling', 'recovery'].map((name) => page(`docs/${name}.md`)).join('')
+  const lines = blocks(text, 'sh|console').join('').replaceAll('\\\n', '').split('\n')
+  const commands = lines.filter((line) => line.includes('rotunda start'))
+  t.true(commands.length >= 3)
+  for (const command of commands)
+    for (const flag of ['--name', '--data', '--listen', '--peer-listen', '--secret-file'])
+      t.true(command.includes(` ${flag} `), `${flag} in ${command}`)
+})
+
+test.serial(
+  'docs/client.md: with OpenTelemetry each call is a span of its own request, without keys',
+  async (t) => {
+    const printed = blocks(page('docs/client.md'), 'js').find((code) => code.includes('@opentelemetry/api'))!
+    const program = `import assert from 'node:assert/strict'
+    import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+    import { connect } from 'rotunda/client'
+    const exporter = new InMemorySpanExporter()
+    const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+    provider.register()
+    ${printed}
+    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
+    const sessions = db.bucket('traced')
+    await db.bucket('traced', { codec: 'text' }).set('secret-text', 'no JSON')
+    const requests = await Promise.all(Array.from({ length: 20 }, () =>
+      trace.getTracer('shop').startActiveSpan('request', async (span) => {
+        await sessions.update('secret-id', (visits = 0) => visits + 1)
+        await db.atomic('traced').increment('secret-id')
+        await assert.rejects(sessions.get('secret-text'), /secret-text/)
+        return span.spanContext().spanId
+      })))
+    await provider.forceFlush()
+    const finished = exporter.getFinishedSpans()
+    for (const id of requests)
+      assert.deepEqual(
+        finished.filter((span) => span.parentSpanContext?.spanId === id).map((span) => [span.name, span.attributes['error.type']]),
+        [['update traced', undefined], ['atomic.increment traced', undefined], ['get traced', 'CODEC']])
+    assert.doesNotMatch(JSON.stringify(finished.map(({ name, attributes, status, events }) => [name, attributes, status, events])), /secret/)
+    process.exit(7)`
+    const folder = application(t, { 'traced.mjs': program })
+    symlinkSync(
+      join(ROOT, 'node_modules', '@opentelemetry'),
+      join(folder, 'node_modules', '@opentelemetry'),
+      'junction',
+    )
+    t.deepEqual(await runNode(folder, 'traced.mjs'), { ending: 7, output: '' })
+  },
+)
+
+test.serial(
+  'docs/security.md: the page shows the cart of who is signed in, and none after a sign-out',
+  async (t) => {
+    const printed = blocks(page('docs/security.md'), 'js').find((code) => code.includes('reauthenticate'))!
+    const program = `import assert from 'node:assert/strict'
+    import { open } from 'rotunda/client'
+    const urls = ${JSON.stringify(cluster.urls)}
+    const shop = open(urls, { timeoutMs: 60_000 })
+    let user
+    const fetch = async () => user === undefined
+      ? new Response(null, { status: 401 })
+      : Response.json(await shop.narrowToken({ allow: [{ bucket: 'carts', key: user, write: true }] }))
+    ${printed}
+    const copies = []
+    for (user of ['ada', 'bob']) {
+      await shop.documents('carts').set(user, { owner: user })
+      copies.push(await userChanged(user))
+      assert.deepEqual(copies.at(-1).get(user), { owner: user })
+    }
+    user = undefined
+    await userChanged(user)
+    await assert.rejects(db.documents('carts').get('bob'), { code: 'UNAUTHENTICATED' })
+    await Promise.all(copies.map((copy) => copy.error ?? new Promise((ended) => copy.subscribeToStatus(() => copy.error && ended()))))
+    assert.deepEqual(copies.map(({ size }) => size), [0, 0])
+    process.exit(7)`
+    t.deepEqual(await runNode(application(t, { 'page.mjs': program }), 'page.mjs'), { ending: 7, output: '' })
+  },
+)

@@ -1,0 +1,175 @@
+/**
+ * Programs around the samples that are only a part of one: a request handler, a hook, the settings of a framework.
+ * Each uses its sample with the real library, and checks the result. Top-level statements begin in the first column.
+ */
+
+interface Frame {
+  readonly page: string
+  /** Only this sample of the page has the text. */
+  readonly text: string
+  readonly around: (code: string) => string
+}
+
+const STORES = 'docs/stores.md'
+const EXPRESS = "import express from 'express'\nconst app = express()"
+const FASTIFY = "import fastify from 'fastify'\nconst app = fastify({ trustProxy: true })"
+const FASTIFY_URL = "await app.listen({ host: '127.0.0.1', port: 0 })"
+const REACT = "import { createElement } from 'react'\nimport { create } from 'react-test-renderer'"
+
+export const FRAMES: readonly Frame[] = [
+  ...[STORES, 'native/packaging/client-readme.md'].map((page) => ({
+    page,
+    text: 'app.use(session(',
+    around: (code: string) => `${EXPRESS}
+${code}
+app.get('/login', (req, res) => { req.session.user = user; res.end() })
+app.get('/', (req, res) => { res.send(req.session.user) })
+await checkLogin(await served(app))`,
+  })),
+  {
+    page: STORES,
+    text: 'req.session.save',
+    around: (code) => `${EXPRESS}
+app.use(session({ store: new RotundaStore(db), secret, resave: false, saveUninitialized: false }))
+app.get('/login', (req, res, next) => {
+${code}})
+app.get('/', (req, res) => { res.send(req.session.user) })
+await checkLogin(await served(app))`,
+  },
+  {
+    page: STORES,
+    text: "/fastify-session'",
+    around: (code) => `${FASTIFY}
+import fastifyCookie from '@fastify/cookie'
+import fastifySession from '@fastify/session'
+declare module 'fastify' { interface Session { user: string } }
+app.register(fastifyCookie)
+${code}
+app.get('/login', async (request) => (request.session.user = user))
+app.get('/', async (request) => request.session.user)
+await checkLogin(${FASTIFY_URL})`,
+  },
+  {
+    page: STORES,
+    text: "/express-rate-limit'",
+    around: (code) => `${EXPRESS}
+import { rateLimit } from 'express-rate-limit'
+${code}
+app.get('/', (_, res) => { res.end() })
+await checkLimit(statusOf(await served(app)))`,
+  },
+  {
+    page: STORES,
+    text: "/fastify-rate-limit'",
+    around: (code) => `${FASTIFY}
+import rateLimit from '@fastify/rate-limit'
+${code}
+app.get('/', async () => '')
+await checkLimit(statusOf(${FASTIFY_URL}))`,
+  },
+  {
+    page: STORES,
+    text: 'ThrottlerModule',
+    around: (code) => `${code}
+await checkLimit(async () => ((await storage.increment('nest', 60_000, 5)).isBlocked ? 429 : 200))`,
+  },
+  {
+    page: STORES,
+    text: 'RateLimiterStoreAbstract',
+    around: (code) => `${code}
+await checkLimit(() => limiter.consume(user).then(() => 200, (why) => (why instanceof Error ? 500 : 429)))`,
+  },
+  {
+    page: STORES,
+    text: 'betterAuth(',
+    around: (code) => `import { betterAuth } from 'better-auth'
+import { memoryAdapter } from 'better-auth/adapters/memory'
+const database = memoryAdapter({ user: [], account: [], session: [], verification: [] })
+${code}
+const { internalAdapter } = await auth.$context
+const { token } = await internalAdapter.createSession(userId)
+assert.ok((await db.atomic('better-auth').get(token)).found)`,
+  },
+  {
+    page: STORES,
+    text: 'new Keyv(',
+    around: (code) => `${code}
+await cache.set('tea', 3)
+assert.deepEqual([await cache.get('tea'), await db.bucket('keyv').count()], [3, 1])`,
+  },
+  {
+    page: STORES,
+    text: 'createStorage(',
+    around: (code) => `import { createStorage } from 'unstorage'
+${code}
+await storage.setItem('tea', 3)
+assert.deepEqual([await storage.getItem('tea'), await db.bucket('unstorage').count({ prefix: 'app' })], [3, 1])`,
+  },
+  {
+    // Mounts the driver as Nitro does. test/real/ecosystem/frameworks builds an application with Nitro itself.
+    page: STORES,
+    text: 'storage: { cache:',
+    around: (code) => `import { createStorage } from 'unstorage'
+const { driver, ...options } = { ${code} }.storage.cache
+await createStorage({ driver: (await import(driver)).default(options) }).setItem('tea', 3)
+assert.equal(await db.bucket('unstorage').count({ prefix: 'cache' }), 1)`,
+  },
+  {
+    // Loads the handlers that the settings name. test/real/ecosystem/frameworks builds applications with Next.js itself.
+    page: STORES,
+    text: '// next.config.js',
+    around: (code) => `${code}
+for (const file of [module.exports.cacheHandler, ...Object.values(module.exports.cacheHandlers)])
+  require('node:assert').equal(require(file).default.name, 'RotundaCacheHandler')`,
+  },
+  {
+    page: 'docs/client.md',
+    text: "from 'react'",
+    around: (code) => `${REACT}
+${code}
+const view = create(createElement(() => JSON.stringify([useFlag('shop/a'), useIsCurrent(), useAllFlags()])))
+await until(() => view.toJSON() === '[null,true,[]]')
+await db.bucket('flags').set('shop/a', 1)
+await until(() => view.toJSON() === '[1,true,[["shop/a",1]]]')`,
+  },
+  {
+    page: 'docs/client.md',
+    text: 'useCart',
+    around: (code) => `${REACT}
+${code}
+const view = create(createElement(() => JSON.stringify([useCart()])))
+await until(() => view.toJSON() !== null)
+await db.documents('carts').set(user, { tea: 1 })
+await until(() => view.toJSON() === '[{"tea":1}]')`,
+  },
+  {
+    // The proxy closes the first connection, and answers the second with 502.
+    page: 'docs/watch.md',
+    text: 'new EventSource',
+    around: (code) => `import { EventSource as Standard } from 'eventsource'
+const connection = new AbortController()
+const shown = []
+const console = { log: (event) => shown.push(event) }
+let requests = 0
+async function proxy(url, { headers }) {
+  if (++requests === 2) return new Response(null, { status: 502 })
+  const answer = await fetch(url, { headers })
+  if (requests > 1) return answer
+  const { readable, writable } = new TransformStream()
+  answer.body.pipeTo(writable, { signal: connection.signal, preventAbort: true }).catch(() => writable.close())
+  return new Response(readable, answer)
+}
+class EventSource extends Standard {
+  constructor(path) { super(new URL(path, urls[0]), { fetch: proxy }) }
+}
+${code}
+await db.bucket('carts').set('ada', 1)
+follow()
+await until(() => shown.some(({ type }) => type === 'ready'))
+connection.abort()
+await until(() => requests === 2)
+await db.bucket('carts').set('ann', 2)
+await until(() => shown.some(({ key }) => key === 'ann'))
+assert.equal(shown.filter(({ type }) => type === 'restart').length, 1, 'it has resumed from its cursor')`,
+  },
+]

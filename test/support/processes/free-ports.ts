@@ -1,0 +1,50 @@
+import { randomInt } from 'node:crypto'
+import { createServer } from 'node:net'
+import { isPortFree } from '../../../src/assembly/listen.js'
+
+/** Below the ephemeral range, so that a killed node finds its port free again. */
+const FIRST_PORT = 12_000
+const BLOCK_PORTS = 1_000
+const BLOCKS = 20
+/** `rotunda dev` takes the ports after the one that it is given, too. */
+const APART = 10
+
+const given = new Set<number>()
+let ownFirst: Promise<number> | undefined
+
+/**
+ * Distinct free ports from a block that only this test process uses. Another test's port is free while its node is
+ * down, and must not be taken.
+ */
+export async function freePorts(count: number): Promise<number[]> {
+  ownFirst ??= ownBlock()
+  const first = await ownFirst
+  const found: number[] = []
+  while (found.length < count) {
+    const port = randomInt(first, first + BLOCK_PORTS - 2 * APART)
+    const isNear = [...given].some((other) => Math.abs(other - port) < APART)
+    const isTaken = given.has(port) || (isNear && given.size < BLOCK_PORTS / APART / 4)
+    if (isTaken) continue
+    // Reserve it before awaiting, because other tests in this process are searching too.
+    given.add(port)
+    if (await isPortFree('127.0.0.1', port)) found.push(port)
+  }
+  return found
+}
+
+/** Claims a block for the life of this process by listening on its last port. Returns its first port. */
+async function ownBlock(): Promise<number> {
+  for (let block = 0; block < BLOCKS; block++) {
+    const first = FIRST_PORT + block * BLOCK_PORTS
+    if (await hold(first + BLOCK_PORTS - 1)) return first
+  }
+  return FIRST_PORT + BLOCK_PORTS * randomInt(BLOCKS)
+}
+
+function hold(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy())
+    server.once('error', () => resolve(false))
+    server.listen(port, '127.0.0.1', () => resolve(true)).unref()
+  })
+}
