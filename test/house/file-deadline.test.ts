@@ -6,7 +6,7 @@ onPosix('the deadline of a test file ends a synchronous loop, and the processes 
   // The child keeps the pipes open, so spawnSync returns only when it has ended too.
   const hangs = `
     require('node:child_process').spawn('sleep', ['3600'], { stdio: 'inherit' })
-    import('./test/file-deadline.mjs').then(() => { for (;;); })`
+    import('./test/support/runner/file-deadline.mjs').then(() => { for (;;); })`
   const env = { ...process.env, TEST_DEADLINE_SECONDS: '0.1' }
   const { signal, stderr } = spawnSync(process.execPath, ['-e', hangs], { cwd: ROOT, env, encoding: 'utf8' })
   t.is(signal, 'SIGKILL')
