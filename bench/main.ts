@@ -14,6 +14,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
     'requests/databases/main',
     'records, fields, pages and queries, beside Cassandra and PostgreSQL',
   ],
+  'cloud-disk': [
+    'requests/databases/cloud-disk',
+    'uncached reads from a disk with latency, beside PostgreSQL',
+  ],
   atomic: ['features/atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],
   locks: ['features/atomic/locks', "turns of a lock among few and many workers, beside etcd's lock"],
   'page-view': [

@@ -17,8 +17,8 @@ const path = require('node:path')
  */
 process.on('SIGUSR1', () => {})
 
-/** Threads for blocking work: RocksDB calls, file I/O and DNS. Four slow calls would fill libuv's default pool. */
-const POOL_THREADS = 8
+/** Threads for blocking work: RocksDB calls, file I/O and DNS. Lookups take twelve (`readThreads` in src/io/resources.ts). */
+const POOL_THREADS = 18
 
 process.env.UV_THREADPOOL_SIZE ??= String(POOL_THREADS)
 

@@ -447,14 +447,13 @@ export const limits = {
   storageQueueReads: 262_144,
   /** If a batch takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */
   storageStallMs: 2_000,
-  /**
-   * Rows per engine lookup. `storageLookups` run at a time: the thread pool has four threads, and the writer needs
-   * one.
-   */
+  /** Rows of a full engine lookup, and the fewest that are worth waking another thread. */
   storageLookupRows: 512,
+  storageLookupLeastRows: 4,
   /** Bytes per lookup: if its rows are like recent ones, and if all are like the largest that the node has seen. */
   storageLookupBytes: 16 * MiB,
   storageLookupMostBytes: 32 * MiB,
+  /** Full lookups in flight. An engine with more threads gets more and smaller ones. */
   storageLookups: 2,
   /** Scan pages in flight and queued, of quick ones and of others, and the size of one page, which is verified in one event-loop turn. */
   storageScans: 1,
@@ -466,6 +465,8 @@ export const limits = {
   /** The cache of listings that return no more than that: the keys of one range, and the scans that may fill it at a time. */
   rangeCacheSpanKeys: 1_024,
   rangeCacheScans: 64,
+  /** The most ranges that an insertion into that cache moves. */
+  rangeCacheChunkSpans: 256,
   /** Default time in which the scrub reads all tables. With 100 GB it reads 2.3 MB a second, for half of that time. */
   scrubPeriodMs: 86_400_000,
   /** While compaction fails, rows are refused at this many tables in level 0. RocksDB slows writes at 20, and stops at 36. */

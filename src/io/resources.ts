@@ -170,6 +170,11 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
   return Math.max(LEAST_ENGINE_BYTES, Math.floor(most))
 }
 
+/** The threads of libuv's pool that lookups may take. Six stay free for syncs, scans and files, or two of Node's four. */
+export function readThreads(): number {
+  return Math.max(2, (Number.parseInt(process.env.UV_THREADPOOL_SIZE ?? '', 10) || 0) - 6)
+}
+
 /** The cores that a member can use, limited by CPU affinity, a CPU quota, and memory for one process each. */
 export function usableCores(): number {
   const { totalBytes } = processMemory()

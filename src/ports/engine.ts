@@ -119,6 +119,8 @@ export interface Engine {
   readonly name: string
   /** True if the open engine would show older data without an error, once its file or table was replaced. */
   readonly mayGoBack?: boolean
+  /** How many calls of `getMany` can wait for the disk at once. Default: 1. */
+  readonly readThreads?: number
   /**
    * Inspects the files of a closed engine without changing them. True if `open` would drop writes from the middle of
    * the log and erase the evidence. Fails if `open` would delete intact rows. Absent if the engine cannot tell.

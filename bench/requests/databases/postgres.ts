@@ -21,16 +21,21 @@ const CONNECTIONS = 20
 const SETTINGS = `
 max_wal_size = 8GB
 random_page_cost = 1.1
-synchronous_standby_names = 'ANY 1 (*)'
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 `
+const WITH_STANDBYS = "synchronous_standby_names = 'ANY 1 (*)'\n"
 
-export async function startPostgres({ tables, hasSmallCaches }: Plan): Promise<Database> {
+/** A plan with one node gets no standbys. */
+export async function startPostgres(
+  { nodes, tables, hasSmallCaches }: Plan,
+  buffers = hasSmallCaches ? '128MB' : '1GB',
+): Promise<Database> {
   const directory = freshDirectory()
   const { pids, pool } = await startServers(
     directory,
-    `${SETTINGS}shared_buffers = ${hasSmallCaches ? '128MB' : '1GB'}\n`,
+    `${SETTINGS}shared_buffers = ${buffers}\n${nodes > 1 ? WITH_STANDBYS : ''}`,
+    nodes > 1 ? 3 : 1,
   )
   // Free space in each page lets an update stay there, and leave the indexes alone.
   for (const table of tables)
@@ -57,12 +62,16 @@ export async function startPostgres({ tables, hasSmallCaches }: Plan): Promise<D
   }
 }
 
-async function startServers(cwd: string, settings: string): Promise<{ pids: number[]; pool: Pool }> {
+async function startServers(
+  cwd: string,
+  settings: string,
+  servers: number,
+): Promise<{ pids: number[]; pool: Pool }> {
   const server = programOf('postgres', INSTALL)
   const driver = (await packageOf('pg', '8')) as { Pool: new (options: object) => Pool }
   const user = unprivilegedUser()
   if (user !== undefined) chownSync(cwd, user.uid, user.gid)
-  const [port, ...standbyPorts] = await freePorts(3)
+  const [port, ...standbyPorts] = await freePorts(servers)
   const tool = (name: string, ...args: string[]) =>
     execFileSync(programOf(name, INSTALL), ['-U', 'postgres', '--no-sync', ...args], { ...user, cwd })
   const serve = (own: number) =>

@@ -28,6 +28,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { fileError, makeDirectory, syncDirectory, syncFile, toCompletion, withFile } from '../files.js'
+import { readThreads } from '../resources.js'
 import { DiskSpace, directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse, toPromise } from './gate.js'
@@ -71,6 +72,7 @@ const OPTIONS = {
 
 export class LmdbEngine implements Engine {
   readonly name = 'lmdb'
+  readonly readThreads = readThreads()
   readonly mayGoBack = true
   readonly #directory: string
   readonly #file: string

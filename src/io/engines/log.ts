@@ -20,6 +20,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { toCompletion } from '../files.js'
+import { readThreads } from '../resources.js'
 import { directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse, toPromise } from './gate.js'
@@ -31,6 +32,7 @@ const NOTHING = new Uint8Array(0)
 
 export class LogEngine implements Engine {
   readonly name = 'log'
+  readonly readThreads = readThreads()
   readonly #directory: string
   readonly #minFreeBytes: number
   readonly #gate = new Gate()

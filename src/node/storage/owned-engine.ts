@@ -47,6 +47,10 @@ export class OwnedEngine {
     return this.#mode !== 'closed'
   }
 
+  get readThreads(): number {
+    return this.#engine.readThreads ?? 1
+  }
+
   get writable(): boolean {
     return this.#mode === 'writing'
   }

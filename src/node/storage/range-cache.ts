@@ -32,6 +32,9 @@ interface Span {
   readonly from: string
   readonly to: string
   readonly keys: string[]
+  /** Its neighbours in the order of use. A Set would slow down as it fills with deleted entries. */
+  older?: Span
+  newer?: Span
 }
 
 type Change = readonly [key: string, isPut: boolean]
@@ -43,10 +46,10 @@ const SPAN_BYTES = 256
 export class RangeCache {
   bytes = 0
   readonly #budget: number
-  /** Sorted. They neither overlap nor touch. */
-  #spans: Span[] = []
-  /** The same, the least recently used first. */
-  readonly #byUse = new Set<Span>()
+  /** Sorted spans that neither overlap nor touch, in chunks, so that an insertion moves few. No chunk is empty. */
+  #chunks: Span[][] = []
+  /** Closes the ring of use: its `newer` is the least recently used span. */
+  readonly #ends: Span = { from: '', to: '', keys: [] }
   /** For each scan under way, the commits in its range. Its snapshot may lack them. */
   readonly #scans = new Map<TextRange, Change[]>()
 
@@ -62,8 +65,8 @@ export class RangeCache {
     const [first, end] = [placeOf(span.keys, from), placeOf(span.keys, to)]
     const done = span.from <= from && to <= span.to && end - first <= maxRows
     if (!done && end - first < maxRows) return undefined
-    this.#byUse.delete(span)
-    this.#byUse.add(span)
+    link(span.older!, span.newer!)
+    this.#used(span)
     if (reverse) return { keys: span.keys.slice(Math.max(first, end - maxRows), end).reverse(), done }
     return { keys: span.keys.slice(first, Math.min(end, first + maxRows)), done }
   }
@@ -90,15 +93,15 @@ export class RangeCache {
   }
 
   committed(batch: readonly BatchOperation[]): void {
-    if (this.#spans.length === 0 && this.#scans.size === 0) return
+    if (this.#chunks.length === 0 && this.#scans.size === 0) return
     for (const { type, key } of batch) if (isIndexKey(key)) this.#changed([latin1(key), type === 'put'])
     this.#evict()
   }
 
   /** Also discards the scans under way. */
   clear(): void {
-    this.#spans = []
-    this.#byUse.clear()
+    this.#chunks = []
+    link(this.#ends, this.#ends)
     this.#scans.clear()
     this.bytes = 0
   }
@@ -107,7 +110,7 @@ export class RangeCache {
     const [key] = change
     for (const [range, changes] of this.#scans)
       if (holds(range, key) && changes.push(change) > limits.rangeCacheSpanKeys) this.#scans.delete(range)
-    const span = this.#spans[this.#firstReaching(key)]
+    const span = this.#firstReaching(key).span
     if (span === undefined || !holds(span, key)) return
     this.bytes += apply(span, change) * (key.length + KEY_BYTES)
     if (span.keys.length > limits.rangeCacheSpanKeys) this.#remove(span)
@@ -115,43 +118,66 @@ export class RangeCache {
 
   /** Joins it with the spans that it meets. */
   #add(added: Span): void {
-    const at = this.#firstReaching(added.from)
-    const end = firstWhere(this.#spans, ({ from }) => from > added.to)
-    const met = this.#spans.slice(at, end)
+    const met: Span[] = []
+    const next = () => this.#firstReaching(added.from).span
+    for (let span = next(); span !== undefined && span.from <= added.to; span = next()) {
+      met.push(span)
+      this.#remove(span)
+    }
     const [first = added, last = added] = [met[0], met.at(-1)]
     const before = first.keys.slice(0, placeOf(first.keys, added.from))
     const keys = before.concat(added.keys, last.keys.slice(placeOf(last.keys, added.to)))
     const from = first.from < added.from ? first.from : added.from
     const to = last.to > added.to ? last.to : added.to
     const spans = split({ from, to, keys }, before.length, before.length + added.keys.length)
-    for (const old of met) this.#remove(old)
-    this.#spans.splice(at, 0, ...spans)
+    const { chunk, chunkAt, at } = this.#firstReaching(from)
+    chunk.splice(at, 0, ...spans)
+    this.#chunks[chunkAt] = chunk
+    if (chunk.length > limits.rangeCacheChunkSpans)
+      this.#chunks.splice(chunkAt + 1, 0, chunk.splice(chunk.length >> 1))
     for (const span of spans) {
-      this.#byUse.add(span)
+      this.#used(span)
       this.bytes += bytesOf(span)
     }
     this.#evict()
   }
 
+  #used(span: Span): void {
+    link(this.#ends.older ?? this.#ends, span)
+    link(span, this.#ends)
+  }
+
   #evict(): void {
-    while (this.bytes > this.#budget) this.#remove(this.#byUse.values().next().value!)
+    while (this.bytes > this.#budget) this.#remove(this.#ends.newer!)
   }
 
   #remove(span: Span): void {
-    this.#spans.splice(this.#firstReaching(span.to), 1)
-    this.#byUse.delete(span)
+    const { chunk, chunkAt, at } = this.#firstReaching(span.to)
+    chunk.splice(at, 1)
+    if (chunk.length === 0) this.#chunks.splice(chunkAt, 1)
+    link(span.older!, span.newer!)
     this.bytes -= bytesOf(span)
   }
 
   #atStartOf({ from, to, reverse }: TextRange): Span | undefined {
     const start = reverse ? to : from
-    const span = this.#spans[this.#firstReaching(start)]
+    const span = this.#firstReaching(start).span
     return span !== undefined && span.from <= start ? span : undefined
   }
 
-  #firstReaching(key: string): number {
-    return firstWhere(this.#spans, ({ to }) => to >= key)
+  /** The first span that ends at or after the key, and its place. Without one, the place after the last span. */
+  #firstReaching(key: string): { span: Span | undefined; chunk: Span[]; chunkAt: number; at: number } {
+    const last = this.#chunks.at(-1)
+    const chunkAt = firstWhere(this.#chunks, (chunk) => chunk === last || chunk.at(-1)!.to >= key)
+    const chunk = this.#chunks[chunkAt] ?? []
+    const at = firstWhere(chunk, ({ to }) => to >= key)
+    return { span: chunk[at], chunk, chunkAt, at }
   }
+}
+
+function link(older: Span, newer: Span): void {
+  older.newer = newer
+  newer.older = older
 }
 
 function spanOf({ from, to, reverse }: TextRange, { keys, done }: FoundKeys): Span {

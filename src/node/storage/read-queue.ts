@@ -1,9 +1,10 @@
 /**
  * Point reads of rows and records, and the reporting of damage.
  *
- * The cache misses of a turn go to the engine in one getMany, sized to a few megabytes by recent row sizes. Large rows
- * may follow small ones, so it is also sized by the largest row so far. Every row is verified against its key. If a
- * lookup of many keys fails, each is retried alone, so that a damaged block hides only its own rows.
+ * An engine reads the keys of one getMany in turn, so the cache misses are divided among its threads. Together these
+ * lookups hold a few megabytes, judged by recent row sizes. Large rows may follow small ones, so the largest row so far
+ * bounds them too. Every row is verified against its key. If a lookup of many keys fails, each is retried alone, so
+ * that a damaged block hides only its own rows.
  *
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
@@ -44,6 +45,8 @@ interface Miss {
 /** One getMany in flight. */
 interface Lookup {
   readonly misses: readonly Miss[]
+  /** Its share of the rows and bytes of a full lookup, up to 1. */
+  readonly load: number
   /** The index of each miss in the result. Duplicate keys are fetched once. */
   readonly places: readonly number[]
   /** Keys written since the lookup began. Their results are stale and must not be cached. */
@@ -116,9 +119,10 @@ export class ReadQueue {
 
   /** Keeps lookups in flight from caching an older row for a key that was just committed. */
   invalidate(rowKey: Uint8Array): void {
+    const name = this.#lookups.length > 0 ? latin1(rowKey) : ''
     for (const lookup of this.#lookups) {
       lookup.invalidated ??= new Set()
-      lookup.invalidated.add(latin1(rowKey))
+      lookup.invalidated.add(name)
     }
   }
 
@@ -138,11 +142,14 @@ export class ReadQueue {
   }
 
   #flush(): void {
-    while (this.#misses.length > 0 && this.#lookups.length < limits.storageLookups) {
+    const most = Math.max(limits.storageLookups, this.#deps.engine.readThreads)
+    while (this.#misses.length > 0 && this.#lookups.length < most) {
+      const { count, load } = this.#nextLookup()
+      if (count === 0) break
       const misses = this.#misses
-        .splice(0, this.#nextLookupSize())
+        .splice(0, count)
         .filter((miss) => !this.#answerFromMemory(miss) && !this.#dropIfUnwanted(miss))
-      if (misses.length > 0) this.#start(misses)
+      if (misses.length > 0) this.#start(misses, load)
     }
     this.#deps.stats.queuedReads = this.#misses.length
   }
@@ -162,29 +169,34 @@ export class ReadQueue {
     return isDropped
   }
 
-  /** How many of the waiting misses the next getMany takes. */
-  #nextLookupSize(): number {
-    const alone = this.#misses.findIndex((miss) => miss.alone)
-    if (alone === 0) return 1
-    const fitting = Math.max(1, Math.floor(limits.storageLookupBytes / this.#rowBytes))
-    const most = Math.min(alone === -1 ? this.#misses.length : alone, limits.storageLookupRows, fitting)
-    const { largest } = this.#deps
-    let bytes = 0
-    for (let count = 0; count < most; count++) {
-      bytes += this.#misses[count]!.asked.rowKeys.length > 1 ? largest.bulkBytes : largest.bytes
-      if (bytes > limits.storageLookupMostBytes) return Math.max(1, count)
+  /** How many of the waiting misses the next getMany takes. None while those in flight take all the memory. */
+  #nextLookup(): { count: number; load: number } {
+    const { largest, engine } = this.#deps
+    const free = this.#lookups.reduce<number>((left, { load }) => left - load, limits.storageLookups)
+    const open = this.#lookups.reduce((sum, { misses }) => sum + misses.length, this.#misses.length)
+    const usual = Math.max(1 / limits.storageLookupRows, this.#rowBytes / limits.storageLookupBytes)
+    let [count, load] = [0, 0]
+    for (const { asked, alone } of this.#misses) {
+      const mostBytes = asked.rowKeys.length > 1 ? largest.bulkBytes : largest.bytes
+      const added = Math.min(1, Math.max(usual, mostBytes / limits.storageLookupMostBytes))
+      if (load + added > 1 || (alone && count > 0)) break
+      if (load + added > free) return { count: 0, load: 0 }
+      count++
+      load += added
+      const hasShare = Math.max(count / open, load / limits.storageLookups) >= 1 / engine.readThreads
+      if (alone || (hasShare && count >= limits.storageLookupLeastRows)) break
     }
-    return most
+    return { count, load }
   }
 
-  #start(misses: readonly Miss[]): void {
+  #start(misses: readonly Miss[], load: number): void {
     if (!this.#deps.mayRead()) {
       for (const miss of misses) this.#answer(miss, 'unreadable')
       return
     }
     const keys: Uint8Array[] = []
     const places = placesOf(misses, keys)
-    const lookup: Lookup = { misses, places, invalidated: undefined }
+    const lookup: Lookup = { misses, load, places, invalidated: undefined }
     this.#lookups.push(lookup)
     this.#deps.engine.getMany(keys, (error, values) => {
       this.#lookups.splice(this.#lookups.indexOf(lookup), 1)

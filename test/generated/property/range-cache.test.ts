@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { limits } from '../../../src/common/limits.js'
 import { RangeCache, type TextRange } from '../../../src/node/storage/range-cache.js'
 
 const key = fc.nat(15).map((at) => `i${at.toString(16)}`)
@@ -18,9 +19,12 @@ function scan(stored: Set<string>, { from, to, reverse, maxRows }: TextRange) {
 }
 
 test('the range cache gives what a scan would, however commits and scans interleave', (t) => {
+  const { rangeCacheChunkSpans } = limits
+  t.teardown(() => void Object.assign(limits, { rangeCacheChunkSpans }))
   let hits = 0
   fc.assert(
-    fc.property(steps, fc.constantFrom(700, 1e6), (all, budget) => {
+    fc.property(steps, fc.constantFrom(700, 1e6), fc.constantFrom(1, 2, 256), (all, budget, spans) => {
+      Object.assign(limits, { rangeCacheChunkSpans: spans })
       const [cache, stored] = [new RangeCache(budget), new Set<string>()]
       const scans: {
         part: TextRange
@@ -57,6 +61,22 @@ test('a scan goes on behind the known part of its range, whose keys have all bee
   cache.committed(['ia', 'ib'].map((one) => ({ type: 'del', key: Buffer.from(one) })))
   t.is(cache.find(head), undefined)
   t.is(cache.unknownPart(head).from, 'ib\0')
+})
+
+test('a full range cache drops the ranges that were used least recently', (t) => {
+  const ranges = Array.from({ length: 2_000 }, (_, at) => {
+    const from = `i${1_000 + ((at * 7_919) % 2_000)}`
+    return { from, to: `${from}z`, reverse: false, maxRows: 1 }
+  })
+  const cache = new RangeCache(267 * 1_000)
+  for (const one of ranges) {
+    cache.expect(one)({ keys: [], done: true })
+    cache.find(ranges[0]!)
+  }
+  t.deepEqual(
+    ranges.filter((one) => cache.find(one)),
+    [ranges[0], ...ranges.slice(-999)],
+  )
 })
 
 test('pages all over a range that is longer than a span are nearly always known', (t) => {

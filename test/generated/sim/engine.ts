@@ -35,6 +35,7 @@ const MAX_UNDER_WAY = 10_000
 
 export class SimEngine implements Engine {
   readonly name = 'sim'
+  readonly readThreads = 4
   readonly #process: SimProcess
   readonly #disk: SimDisk
   readonly #prng: Prng

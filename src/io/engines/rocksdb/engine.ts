@@ -28,6 +28,7 @@ import {
   type TableHealth,
 } from '../../../ports/engine.js'
 import { flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
+import { readThreads } from '../../resources.js'
 import { directoryBytes } from '../../space.js'
 import { Gate, refuse, toPromise } from '../gate.js'
 import { rewriteOf } from '../rewrite.js'
@@ -93,6 +94,7 @@ const STUCK_POLL_MS = 100
 
 export class RocksdbEngine implements Engine {
   readonly name = 'rocksdb'
+  readonly readThreads = readThreads()
   readonly room: RocksdbRoom
   readonly #directory: string
   readonly #options: typeof DEFAULTS

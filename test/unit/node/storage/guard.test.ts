@@ -401,3 +401,35 @@ test('a write that may wait goes with the next one, or alone a moment later', (t
   world.timeline.advance(1)
   t.deepEqual([acknowledged, stats.commits - before], [2, 2])
 })
+
+test("misses are divided among the engine's threads, within the memory of two full lookups", (t) => {
+  const MiB = 1024 * 1024
+  for (const [readThreads, reads, largestBytes, lookups] of [
+    [1, 24, 1, [24]],
+    [6, 3, 1, [3]],
+    [6, 12, 1, [4, 4, 4]],
+    [6, 30, 1, [5, 5, 5, 5, 5, 5]],
+    [6, 30, 4 * MiB, [4, 4, 4, 4]],
+    [6, 30, 40 * MiB, [1, 1]],
+  ] as const) {
+    const world = new World()
+    world.open()
+    const { engine, guard, timeline } = world
+    const getMany = engine.getMany.bind(engine)
+    const held: Parameters<typeof getMany>[] = []
+    Object.assign(engine, { readThreads, getMany: (...call: (typeof held)[0]) => held.push(call) })
+    guard.largest.saw(largestBytes)
+    let answers = 0
+    for (let at = 0; at < reads; at++) guard.read([rowKeyOf(`k${at}`)], () => answers++)
+    timeline.run()
+    t.deepEqual(
+      held.map(([keys]) => keys.length),
+      [...lookups],
+    )
+    for (const call of held) {
+      getMany(...call)
+      timeline.run()
+    }
+    t.is(answers, reads)
+  }
+})
