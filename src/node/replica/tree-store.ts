@@ -224,15 +224,14 @@ export class TreeStore {
   /** Saves the tombstone ranges and the bucket counts with the mark, since all are valid under the same condition. */
   #writeMark(base: number, pages: number, done: () => void): void {
     const { guard, trees, tombstones, bucketCounts } = this.#deps
-    const commit = guard.lastCommit + 1
-    const mark = writeVersioned(VERSION, MARK, { base, commit, partitions: trees.shape.partitions, pages })
-    const records = [
-      { type: 'system', name: RECORDS.trees, value: mark },
+    const mark = { base, partitions: trees.shape.partitions, pages }
+    const records = (commit: number): WriteOperation[] => [
+      { type: 'system', name: RECORDS.trees, value: writeVersioned(VERSION, MARK, { ...mark, commit }) },
       { type: 'system', name: RECORDS.treeTurn, value: this.#encodeTurn() },
       { type: 'system', name: RECORDS.tombstones, value: tombstones.record(commit) },
       { type: 'system', name: RECORDS.bucketCounts, value: bucketCounts.record(commit) },
-    ] as const
-    guard.write(records, done)
+    ]
+    guard.writeLast(records, done)
   }
 
   #encodeTurn(): Uint8Array {

@@ -103,6 +103,7 @@ export class StorageGuard {
   #state: GuardState = 'closed'
   #isSpent = false
   #markChecks = 0
+  #isSealed = false
   #epoch = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
   #health: TableHealth | undefined
   #failedFlight: InFlightBatch | undefined
@@ -204,6 +205,7 @@ export class StorageGuard {
   open(done: (failure: OpenFailure | undefined, report: OpenReport | undefined) => void): void {
     if (this.#state !== 'closed') throw new Error(`the storage is ${this.#state}`)
     this.#state = 'opening'
+    this.#isSealed = false
     const { sideFile, random } = this.#ports
     const deps = {
       engine: this.#engine,
@@ -305,7 +307,7 @@ export class StorageGuard {
     return row
   }
 
-  /** Returns one result per key. The reads of a turn share one lookup in the engine. */
+  /** Returns one result per key. The reads of a turn share lookups in the engine. */
   read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted): void {
     this.#reads.read(rowKeys, done, isWanted)
   }
@@ -397,6 +399,12 @@ export class StorageGuard {
     }
   }
 
+  /** Writes the last batch before a close, whose number `make` is given. Jobs that still run have their writes refused. */
+  writeLast(make: (commit: number) => readonly WriteOperation[], done: () => void): void {
+    this.#isSealed = true
+    this.afterWrites((committed) => (committed ? this.#commits.add(make(this.lastCommit + 1), done) : done()))
+  }
+
   /** True in the modes `buffered` and `memory`, where an acknowledged, readable row may not be on disk yet. */
   get isBuffered(): boolean {
     return this.#buffer !== undefined
@@ -450,7 +458,7 @@ export class StorageGuard {
 
   /** The fault that the current state refuses all writes with, if any. */
   #writeGate(): StorageFaultKind | undefined {
-    if (this.#state === 'open') return undefined
+    if (this.#state === 'open' && !this.#isSealed) return undefined
     return this.#state === 'fenced' ? 'fenced' : 'closed'
   }
 

@@ -228,6 +228,9 @@ export class FakeNode {
     slices: new Slices(this.clock, this.scheduler),
     whenDurable: (done: (isDurable: boolean) => void) => done(this.isDurable),
     write: (operations: WriteOperation[], done: () => void) => void this.writes.push({ operations, done }),
+    writeLast: (make: (commit: number) => WriteOperation[], done: () => void) =>
+      void this.writes.push({ operations: make(1), done }),
+    readSystemOnce: (_: string, done: () => void) => done(),
     scan: (range: RowRange, done: () => void) => void this.scans.push({ range, done }),
     scanRecords: (_: string, range: RowRange, done: () => void) => void this.scans.push({ range, done }),
   }

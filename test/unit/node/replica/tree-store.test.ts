@@ -115,6 +115,18 @@ test('after a clean stop the trees are as they were, without a scan', (t) => {
   t.not(again.roots, roots)
 })
 
+test('a clean stop keeps the trees beside a job that goes on writing', (t) => {
+  const { disk } = filled()
+  const node = new Node(disk)
+  const write = (left: number): void =>
+    node.world.guard.write([{ type: 'system', name: RECORDS.scrub, value: Uint8Array.of(left) }], () => {
+      if (left > 0) write(left - 1)
+    })
+  write(20)
+  node.stop()
+  t.deepEqual(new Node(disk).events, ['trees-kept'])
+})
+
 test('trees that were kept before a split was recorded are those of the parts afterwards, without a scan', (t) => {
   const { disk } = filled()
   const node = new Node(disk, undefined, false, 16 * PARTITIONS)
