@@ -60,8 +60,8 @@ export const OWN_RECORDS = {
   copies: { name: 'copies', ...SAVES_WORK, loss: 'rewrite' },
   /** The partitions that have been copied here for a move under way. */
   arrived: { name: 'arrived', ...SAVES_WORK },
-  /** Set once there were hints. Releases before 0.8.0 look for none without it. */
-  hints: { name: 'hints', ...DIAGNOSTIC, read: 'never' },
+  /** The totals of the hints. Releases before 0.8.0 look for none without it. */
+  hints: { name: 'hints', ...DIAGNOSTIC },
   /** Describes the hash trees of a clean stop. */
   trees: { name: 'trees', ...SAVES_WORK, damaged: INDEX_HAS_GAPS, until: 'next commit' },
   /** Which tree the periodic rebuild takes next, and when. A start without saved trees rebuilds all of them. */

@@ -47,7 +47,7 @@ export class Trends {
     if (busyMs !== undefined) for (const trend of [this.busy, this.busyNow]) trend.sample(nowMs, busyMs())
     const { peers, requests, tombstoneGc } = this.#running
     const up = peers.ids.length - peers.suspected
-    const { hints, replayed } = requests.replica.hints.count
+    const [{ hints }, { replayed }] = [requests.replica.hints.held, requests.replica.hints.count]
     const tombstones = requests.replica.tombstones.count
     const { collected } = tombstoneGc.counts
     // Restart the timers: work that waited for an absent member can only begin now.

@@ -43,8 +43,10 @@ export class HintReplay implements Service {
 
   constructor(deps: HintReplayDeps) {
     this.#deps = deps
-    this.#scheduler = new ReplayScheduler((hints, bytes) =>
-      deps.governor.take('handoff', hints * UNITS + bytes / BYTES_PER_UNIT),
+    // Each delivery would start a running count again.
+    this.#scheduler = new ReplayScheduler(
+      (hints, bytes) =>
+        deps.replica.hints.isCounted && deps.governor.take('handoff', hints * UNITS + bytes / BYTES_PER_UNIT),
     )
   }
 
@@ -52,9 +54,9 @@ export class HintReplay implements Service {
     return this.#scheduler.active
   }
 
-  /** True if this node holds hints for the target and their replay is not stuck. */
+  /** True if this node may hold hints for the target and their replay is not stuck. */
   isReplayingTo(target: string): boolean {
-    return this.#deps.replica.hints.count.hintsFor(target) > 0 && this.#scheduler.isReplayingTo(target)
+    return this.#deps.replica.hints.mayHoldFor(target) && this.#scheduler.isReplayingTo(target)
   }
 
   /** True if the target can expect hints from this node. Stuck ones may never come, or have come already. */

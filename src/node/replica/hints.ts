@@ -3,8 +3,9 @@
  * of the storage guard. Its counters are derived from the disk: hints and bytes per target, and a small filter of key
  * hashes that spares reads a look-up when there are no hints.
  *
- * The fallback records are the truth, and every start counts them. The entries by target are only an index for the
- * replay, and are written again if any are missing.
+ * The fallback records are the truth, but they hold the values. So a start counts the small entries by target, and
+ * compares them with the totals that commits save. Only if those differ does it read the records, and write the
+ * entries again.
  */
 
 import { rowObject } from '../../kernel/index.js'
@@ -20,11 +21,14 @@ import {
 import {
   decodeFallback,
   decodeHint,
+  decodeTotals,
   encodeFallback,
   encodeHint,
+  encodeTotals,
   type FallbackRecord,
   fallbackBytes,
   type HintEntry,
+  type HintTotals,
   hintKey,
   hintsOf,
   splitHintKey,
@@ -51,7 +55,6 @@ const LOAD_RETRY_MS = 500
 const START = new Uint8Array(0)
 /** What the two records of a hint take on the disk beside the row key, which each has, and the row. */
 const OVERHEAD_BYTES = 64
-const SET_MARK: WriteOperation = { type: 'system', name: RECORDS.hints, value: SET }
 
 /** The result of reading a key's fallback record. */
 export type FallbackRead = FallbackRecord | undefined | 'unreadable' | 'damaged'
@@ -87,8 +90,9 @@ export class Hints {
   #isRetired = false
   #draining = false
   #generation = 0
-  /** True once the record `hints` is written, which only a downgrade needs. */
-  #marked = false
+  /** What the commits in flight will add to the count. */
+  readonly #inFlight: HintTotals = { hints: 0, bytes: 0 }
+  #lastKnown: HintTotals = { hints: 0, bytes: 0 }
 
   constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
     this.#deps = deps
@@ -99,6 +103,15 @@ export class Hints {
 
   get isIdle(): boolean {
     return this.#queues.size === 0
+  }
+
+  get isCounted(): boolean {
+    return !this.#loading
+  }
+
+  /** What to report. During a count, these are the last known totals until it has found more. */
+  get held(): Readonly<HintTotals> {
+    return this.#loading && this.#lastKnown.hints > this.count.hints ? this.#lastKnown : this.count
   }
 
   /** Refuses all further hints. */
@@ -187,7 +200,7 @@ export class Hints {
     const range = { from: from ?? start, maxRows: PAGE_ROWS, ...(to === undefined ? {} : { to }) }
     this.#deps.guard.scanRecords('hint', range, (page) => {
       const hasNone = from === undefined && !page.failed && page.records.length === 0
-      if (hasNone && this.count.foundNone(target)) this.recount()
+      if (hasNone && this.count.foundNone(target) && !this.#loading) this.#countRecords()
       done(
         entries(page).map(({ rowKey, bytes }) => ({ rowKey, bytes })),
         page.next,
@@ -198,7 +211,15 @@ export class Hints {
 
   /** Hands everything applied in this turn to the guard. */
   flush(): void {
-    for (const commit of this.#queues.flush()) this.#write(commit)
+    const commits = this.#queues.flush()
+    for (const commit of commits) addChange(this.#inFlight, commit, 1)
+    for (const commit of commits) this.#write(commit, commit === commits[0])
+  }
+
+  #totalsWrite(): WriteOperation {
+    const [hints, bytes] = [this.count.hints + this.#inFlight.hints, this.count.bytes + this.#inFlight.bytes]
+    const isKnown = !this.#loading && hints >= 0 && bytes >= 0
+    return { type: 'system', name: RECORDS.hints, value: isKnown ? encodeTotals({ hints, bytes }) : SET }
   }
 
   #reserve(operation: HintOperation, bytes: number): LocalFault | undefined {
@@ -214,7 +235,7 @@ export class Hints {
     this.#grown.delete(operation)
   }
 
-  #write(commit: HintCommit): void {
+  #write(commit: HintCommit, savesTotals: boolean): void {
     const { rowKey, before, record, gone } = commit
     const isKept = record.targets.length > 0
     const kept = isKept ? encodeFallback(record) : undefined
@@ -226,13 +247,13 @@ export class Hints {
       ...hintWrites(rowKey, record),
       ...gone.map((target) => hintWrite(target, rowKey, undefined)),
     )
-    if (!this.#marked) operations.push(SET_MARK)
-    this.#marked = true
+    if (savesTotals) operations.push(this.#totalsWrite())
     this.#deps.guard.write(operations, (fault) => this.#committed(commit, fault), true)
   }
 
   #committed(commit: HintCommit, fault: StorageFault | undefined): void {
     const reason = fault === undefined ? undefined : (localFault(fault.kind) ?? 'unavailable')
+    addChange(this.#inFlight, commit, -1)
     if (reason === undefined) this.#counted(commit)
     this.#queues.committed(commit, reason, this.#effects)
     this.#drain()
@@ -240,7 +261,7 @@ export class Hints {
 
   /**
    * Updates the counters. A running load may or may not have seen this commit, so it starts over. That terminates,
-   * because no new hints are accepted meanwhile.
+   * because new hints, their replay and their compaction all wait for the count.
    */
   #counted({ rowKey, before, record }: HintCommit): void {
     if (this.#loading) return this.recount()
@@ -278,13 +299,45 @@ export class Hints {
     this.#deps.log.error('hint-damaged', { total: this.count.damaged, ...keyFields(rowKey) })
   }
 
-  /** Counts the hints on the disk. `writesEntries`: an earlier count has found entries missing. */
-  recount(writesEntries = false): void {
-    const { guard } = this.#deps
+  /** Counts the hints on the disk. */
+  recount(): void {
+    const generation = this.#beginCount()
+    const countEntries = (page: RecordPage): WriteOperation[] => {
+      for (const { target, rowKey, holdsRow, bytes } of entries(page)) {
+        this.count.add(target, rowKey, holdsRow, bytes, 1)
+        this.#deps.guard.largest.saw(bytes)
+      }
+      return []
+    }
+    this.#deps.guard.readSystemOnce(RECORDS.hints, (value) => {
+      if (generation !== this.#generation) return
+      const saved = typeof value === 'object' ? decodeTotals(value) : undefined
+      if (saved === undefined) return this.#countRecords()
+      this.#lastKnown = saved
+      this.#walk('hint', countEntries, () => {
+        if (saved.hints === this.count.hints && saved.bytes === this.count.bytes) this.#endCount()
+        else this.#countRecords()
+      })
+    })
+  }
+
+  #beginCount(): number {
+    this.#lastKnown = { hints: this.held.hints, bytes: this.held.bytes }
     this.#loading = true
-    this.#marked = false
-    this.#generation++
     this.count.clear()
+    return ++this.#generation
+  }
+
+  #endCount(): void {
+    const { hints, bytes } = this.count
+    this.#loading = false
+    if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
+  }
+
+  /** `writesEntries`: an earlier count has found entries missing. */
+  #countRecords(writesEntries = false): void {
+    const { guard } = this.#deps
+    this.#beginCount()
     const countRecords = ({ records }: RecordPage): WriteOperation[] =>
       records.flatMap(({ key, value }) => {
         const record = decoded(value)
@@ -307,11 +360,11 @@ export class Hints {
       return []
     }
     this.#walk('hint', countEntries, () => {
-      const { hints, bytes, targets } = this.count
+      const { hints, targets } = this.count
       if (mayWrite && [...targets].some((one) => found.get(one) !== this.count.hintsFor(one)))
-        return this.recount(true)
-      this.#loading = false
-      if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
+        return this.#countRecords(true)
+      this.#endCount()
+      if (hints + this.#lastKnown.hints > 0) this.#deps.guard.write([this.#totalsWrite()], () => {})
     })
   }
 
@@ -335,7 +388,17 @@ export class Hints {
   }
 }
 
-type Entry = HintRef & { readonly target: string }
+type Entry = HintRef & HintEntry & { readonly target: string }
+
+function diskBytes(rowKey: Uint8Array, recordBytes: number): number {
+  return recordBytes + 2 * rowKey.length + OVERHEAD_BYTES
+}
+
+function addChange(totals: HintTotals, { rowKey, before, record }: HintCommit, by: 1 | -1): void {
+  const bytesOf = (one: FallbackRecord) => one.targets.length * diskBytes(rowKey, fallbackBytes(one))
+  totals.hints += by * (record.targets.length - before.targets.length)
+  totals.bytes += by * (bytesOf(record) - bytesOf(before))
+}
 
 function summaryOf(record: FallbackRecord): HintEntry {
   return { holdsRow: record.row.length > 0, bytes: fallbackBytes(record) }
@@ -357,7 +420,7 @@ function entries(page: RecordPage): readonly Entry[] {
     const named = unlessMalformed(() => splitHintKey(key))
     if (named === undefined) return []
     const hint = value === 'unreadable' ? undefined : unlessMalformed(() => decodeHint(value))
-    return [{ ...named, bytes: hint?.bytes ?? 0 }]
+    return [{ ...named, holdsRow: hint?.holdsRow ?? false, bytes: hint?.bytes ?? 0 }]
   })
 }
 
@@ -415,7 +478,7 @@ class HintCount {
 
   /** Adds or subtracts one hint whose record has `recordBytes`. */
   add(target: string, rowKey: Uint8Array, holdsRow: boolean, recordBytes: number, by: 1 | -1): void {
-    const bytes = recordBytes + 2 * rowKey.length + OVERHEAD_BYTES
+    const bytes = diskBytes(rowKey, recordBytes)
     this.hints += by
     this.bytes += by * bytes
     const held = this.#targets.get(target) ?? { hints: 0, bytes: 0, isDoubted: false }

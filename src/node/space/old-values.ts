@@ -156,6 +156,8 @@ export class OldValues {
   inHints(done: Checked): void {
     const { guard, replica, governor, scheduler } = this.#deps
     if (replica.hints.isEmpty || this.isCancelled) return done()
+    if (!replica.hints.isCounted)
+      return done({ waitsFor: 'the count of its hints', progress: replica.hints.count.hints })
     const maxRows = Math.min(limits.listPageReads, guard.rowsAtOnce)
     if (!governor.take('handoff', maxRows)) return void scheduler.after(RETRY_MS, () => this.inHints(done))
     guard.scanRecords(

@@ -3,12 +3,15 @@
  *
  *   a fallback's record, one for each key    u8 version, u64 number, u8 targets, 16 bytes each, row (may be empty)
  *   a hint, one for each key and target      u8 version, u8 flags (1: the record holds a row), u32 bytes
+ *   the totals of all hints                  u8 version, u64 hints, u64 bytes
  *
  * The row is an ordinary one with its envelope, but is sealed by the record around it. It is empty if the node is an
  * owner, which replays its own row. `number` rises with every change and is never reused, so that the acknowledgement
  * of an older state cannot remove the hint for a newer one.
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { record, u53 } from '../../wire/layout.js'
+import { readVersioned, writeVersioned } from '../../wire/records.js'
 
 const VERSION = 1
 const HOLDS_ROW = 1
@@ -68,6 +71,13 @@ export function decodeHint(bytes: Uint8Array): HintEntry {
   reader.end()
   return hint
 }
+
+export type HintTotals = { hints: number; bytes: number }
+const TOTALS = record<HintTotals>({ hints: u53, bytes: u53 })
+
+export const encodeTotals = (totals: HintTotals) => writeVersioned(VERSION, TOTALS, totals)
+/** Undefined for the version alone, which stands for unknown totals. */
+export const decodeTotals = (bytes: Uint8Array) => readVersioned(bytes, VERSION, TOTALS.read)
 
 /** `[16 bytes of node id][row key]`: the key under which a hint is kept. */
 export function hintKey(target: string, rowKey: Uint8Array): Uint8Array {

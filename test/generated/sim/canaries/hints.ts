@@ -157,6 +157,17 @@ export const HINT_CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'hints-replayed-during-their-count',
+    description: 'Each delivery starts the count of a restarted node again, so its hints trickle out.',
+    test: {
+      file: 'unit/node/hints/hint-replay',
+      title: 'HintReplay delivers nothing while the hints are counted',
+    },
+    patches: [
+      { file: 'src/node/hints/hint-replay.js', find: 'deps.replica.hints.isCounted &&', replace: '' },
+    ],
+  },
+  {
     name: 'hints-forgotten-at-a-start',
     description: 'Hints that are found on the disk at a start are never replayed.',
     breaks: ['A8'],

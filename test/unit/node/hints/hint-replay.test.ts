@@ -11,7 +11,7 @@ function replaying(twist = AS_IS) {
   const count = { hints: 1, targets: [B], replayed: 0, hintsFor: (id: string) => Number(id === B) }
   const scan = (_: string, _from: unknown, done: (found: HintRef[]) => void) =>
     done([{ rowKey: KEY, bytes: 1 }])
-  Object.assign(node.replica.hints, { count, scan, mayHoldFor: (id: string) => id === B })
+  Object.assign(node.replica.hints, { count, scan, isCounted: true, mayHoldFor: (id: string) => id === B })
   twist(node)
   const replay = new HintReplay(node.deps({ coordinator: { placement: node.ring.placementOf } }))
   node.tick(replay)
@@ -28,6 +28,14 @@ test('HintReplay replays to a target that is up or removed, until it is stopped'
   node.begun.pop()!.done('replayed')
   node.tick(replay, 60_000)
   t.deepEqual([replay.isBusy, replay.isReplayingTo(C), replay.hasHintsFor(C)], [false, false, false])
+})
+
+test('HintReplay delivers nothing while the hints are counted', (t) => {
+  const { node, replay } = replaying(({ replica }) => Object.assign(replica.hints, { isCounted: false }))
+  t.is(node.begun.length, 0)
+  Object.assign(node.replica.hints, { isCounted: true })
+  node.tick(replay)
+  t.is(node.begun.length, 1)
 })
 
 test('HintReplay lets nobody wait for hints that fail or cannot be read', (t) => {

@@ -110,13 +110,13 @@ test('a hint without a row counts its key twice, as it is stored', (t) => {
   t.true(scene.hints.count.bytes > 2_000)
 })
 
-test('stored hints are counted at start, without a write', (t) => {
+test('stored hints are counted at start from their entries alone, without a write', (t) => {
   const first = new Scene()
   first.keep('one', A, B)
   const { bytes } = first.hints.count
   first.world.close()
   const second = new Scene(first.world.disk)
-  t.deepEqual(second.world.engine.calls, ['scan', 'scan'])
+  t.deepEqual(second.world.engine.calls, ['getMany 1', 'scan'])
   t.deepEqual([second.hints.count.hints, second.hints.count.bytes], [2, bytes])
   t.true(second.hints.mayHold(KEY))
   t.deepEqual([...second.hints.count.targets], [A, B])
@@ -124,7 +124,7 @@ test('stored hints are counted at start, without a write', (t) => {
   second.release(B)
   second.world.close()
   const third = new Scene(first.world.disk)
-  t.deepEqual(third.world.engine.calls, ['scan', 'scan'])
+  t.deepEqual(third.world.engine.calls, ['getMany 1', 'scan'])
   t.is(third.hints.refusal(10, false), undefined)
 })
 
@@ -140,7 +140,17 @@ test('a start derives the hints from their records, whichever entries and marks 
     const second = new Scene(disk)
     t.like(second.hints.count, { hints: 2, bytes: first.hints.count.bytes })
     t.deepEqual([second.hintsOf(A), second.hintsOf(B)], [[textOf(KEY)], [textOf(KEY)]])
+    second.world.close()
+    t.deepEqual(new Scene(disk).world.engine.calls, ['getMany 1', 'scan'], 'the next start reads no record')
   }
+})
+
+test('hints that an earlier release has left without totals are counted from their records', (t) => {
+  const first = new Scene()
+  first.keep('one', A, B)
+  first.world.write({ type: 'system', name: 'hints', value: Uint8Array.of(1) })
+  first.world.close()
+  t.like(new Scene(first.world.disk).hints.count, { hints: 2, bytes: first.hints.count.bytes })
 })
 
 test('until stored hints are counted, new ones are refused and every lookup reads the disk', (t) => {
@@ -160,6 +170,7 @@ test('until stored hints are counted, new ones are refused and every lookup read
   timeline.run()
   t.is(hints.refusal(1, false), 'unavailable')
   t.true(hints.mayHold(rowKeyOf('another')))
+  t.deepEqual([hints.isCounted, hints.held.hints], [false, 1], 'it reports the saved totals')
   timeline.advance(1_000)
   t.is(hints.refusal(1, false), undefined)
   t.is(hints.count.hints, 1)
