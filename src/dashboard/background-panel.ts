@@ -17,13 +17,16 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
       condition?.storage.freeBytes == null ? [] : [{ name, bytes: condition.storage.freeBytes }],
     )
     .sort((one, other) => one.bytes - other.bytes)[0]
+  const unknown = new Set(reports.flatMap(({ condition }) => condition?.unknownBacklogs ?? []))
   return html(
     'dl',
     { class: 'upkeep' },
     item(
       'Hinted handoff',
-      hints === 0 ? 'none' : `${hints}`,
-      hints === 0 ? 'No member has missed a write' : 'Hints: writes kept for members that were down',
+      hints === 0 ? (unknown.has('hints') ? '–' : 'none') : `${hints}`,
+      hints === 0 && !unknown.has('hints')
+        ? 'No member has missed a write'
+        : 'Hints: writes kept for members that were down',
     ),
     item(
       'Rebalancing',
@@ -34,15 +37,19 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
     ),
     item(
       'Anti-entropy',
-      compared.length === 0 ? '–' : `${duration(Math.max(...compared))} ago`,
-      'Since then, the owners of every partition were found to hold the same data',
+      compared.length === 0 || unknown.has('anti-entropy') ? '–' : `${duration(Math.max(...compared))} ago`,
+      unknown.has('anti-entropy')
+        ? 'Some partitions have not been compared yet'
+        : 'Since then, the owners of every partition were found to hold the same data',
     ),
     item(
       'Tombstones',
-      `${tombstones}`,
-      tombstones === 0 ? 'No tombstone is left' : 'Tombstone GC removes them once all members have confirmed',
+      unknown.has('tombstones') ? `${tombstones} or more` : `${tombstones}`,
+      tombstones === 0 && !unknown.has('tombstones')
+        ? 'No tombstone is left'
+        : 'Tombstone GC removes them once all members have confirmed',
     ),
-    expiryItem(reports),
+    expiryItem(reports, unknown.has('expiry')),
     backupItem(look?.members ?? []),
     item(
       'Disk space',
@@ -52,9 +59,10 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
   )
 }
 
-function expiryItem(reports: readonly Report[]): Node {
+function expiryItem(reports: readonly Report[], isUnknown: boolean): Node {
   const bytes = sum(reports, ({ condition }) => condition?.expiry?.bytes ?? 0)
   const growth = sum(reports, ({ condition }) => condition?.expiry?.growthBytesPerHour ?? 0)
+  if (bytes === 0 && isUnknown) return item('Expired values', '–', 'Not counted yet')
   if (bytes === 0) return item('Expired values', 'none', 'None is overdue for removal')
   const growing = growth === 0 ? '' : `, growing by ${bytesText(growth)} an hour`
   return item('Expired values', bytesText(bytes), `Overdue for removal${growing}`)

@@ -1,7 +1,7 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
 
 import { limits } from '../common/limits.js'
-import { JOBS, PACES } from '../common/status/cluster-json.js'
+import { BACKLOGS, JOBS, PACES } from '../common/status/cluster-json.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
 import { lastBackupOf } from '../protocol/backups/last-backup.js'
@@ -46,9 +46,11 @@ export function measurements(
   out.set('control_round_trip_seconds', running.peers.longestRoundTripMs / 1_000)
   out.set('suspicions_total', counts.suspicions)
   out.set('probes_sent_total', counts.probes)
-  const { hints, bytes, replayed, refused, damaged } = replica.hints.count
-  out.set('hints_held', hints)
-  out.set('hints_bytes', bytes)
+  const { replayed, refused, damaged } = replica.hints.count
+  const unknown = unknownBacklogs(running)
+  for (const job of BACKLOGS) out.set(`backlog_unknown{task="${job}"}`, unknown.includes(job) ? 1 : 0)
+  out.set('hints_held', replica.hints.held.hints)
+  out.set('hints_bytes', replica.hints.held.bytes)
   out.set('hints_delivered_total', replayed)
   out.set('hints_refused_total', refused)
   out.set('hints_damaged_total', damaged)
@@ -112,6 +114,17 @@ function storageMeasurements(guard: StorageGuard): Map<Series, number> {
     ['storage_stalled_seconds', guard.stalledMs / 1000],
     ['storage_open', guard.state === 'open' ? 1 : 0],
   ])
+}
+
+export function unknownBacklogs({ requests: { replica }, antiEntropy, expiryBacklog, scrub }: NodeParts) {
+  const isKnown = {
+    hints: replica.hints.isCounted,
+    'anti-entropy': antiEntropy.syncTimes.hasComparedAll,
+    tombstones: replica.tombstones.isComplete,
+    expiry: expiryBacklog.isCounted,
+    scrub: scrub.isLoaded,
+  }
+  return BACKLOGS.filter((job) => !isKnown[job])
 }
 
 function tableMeasurements({ scrub }: NodeParts, out: Map<Series, number>): void {

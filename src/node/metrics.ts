@@ -112,6 +112,7 @@ export const METRICS = {
   transfer_bytes_sent_total: 'Partition transfer: bytes sent to other owners',
   transfer_rows_dropped_total: 'Cleanup: rows removed here because other members own them now',
   transfer_rows_unreadable_total: 'Partition transfer: unreadable rows that no other member had',
+  backlog_unknown: "1 while a job's backlog is not measured in full, so that its figures may be too low",
   job_stalled: '1 while a move, a refill or the cleanup after a move stands still on this node',
   partitions_wait_for_members_away: 'Rebalancing: members that it waits for and that are unreachable',
   exchanges_total: 'Anti-entropy: comparisons with another replica, by result',

@@ -25,6 +25,7 @@ import { runOf } from '../protocol/tombstone-gc/history.js'
 import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
+import { unknownBacklogs } from './collect-metrics.js'
 import { partitionsWithoutMajority, reasonsForNoQuorum } from './health/quorum-reach.js'
 import { unbuiltIndexes } from './indexes/cluster-indexes.js'
 import type { NodeOptions } from './options.js'
@@ -53,7 +54,7 @@ export function clusterView(running: NodeParts, condition: () => Condition): Clu
       .map(({ id }) => memberView(running, id, statusOf(id))),
     versions: versions.inUse,
     refused: [...running.identity.conflicts, ...running.membershipService.refusedNodes],
-    pendingHints: replica.hints.count.hints,
+    pendingHints: replica.hints.held.hints,
     tombstones: replica.tombstones.count,
     reapingStoppedBy: tombstoneGc.stoppedBy.map(({ member, reason }) => {
       return { id: member, name: factsOf(state, member)?.name ?? member, reason }
@@ -261,10 +262,11 @@ export function conditionOf(deps: ConditionDeps): Condition {
       tables: running.scrub.report,
     },
     hints: {
-      bytes: running.requests.replica.hints.count.bytes,
+      bytes: running.requests.replica.hints.held.bytes,
       limitBytes: hintBytes,
       stillSeconds: trends.hintsStillSeconds,
     },
+    unknownBacklogs: unknownBacklogs(running),
     reapingStillSeconds: trends.gcStillSeconds,
     expiry: expiryOf(running),
     comparedSeconds: Math.round(running.antiEntropy.syncTimes.oldestAgeSeconds()),

@@ -153,6 +153,8 @@ function statusText(
   const work = [
     copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
+    cluster.condition?.unknownBacklogs?.includes('hints') === true &&
+      `${asked?.name ?? 'this node'} has not counted its hints yet`,
     ...hosts.flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,

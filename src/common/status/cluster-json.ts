@@ -153,6 +153,7 @@ export interface MoveJson {
 
 /** `cleanup`: a former owner drops the rows that it has given away. Nodes send the index, so only append. */
 export const JOBS = ['move', 'refill', 'cleanup'] as const
+export const BACKLOGS = ['hints', 'anti-entropy', 'tombstones', 'expiry', 'scrub'] as const
 /** `unreadable`: it has damaged rows, or no hash trees yet. `silent`: it is up, but its answers fail or come too late. */
 export const STALL_REASONS = ['no-room', 'unreachable', 'disk', 'refilling', 'unreadable', 'silent'] as const
 
@@ -228,6 +229,8 @@ export interface ConditionJson {
     readonly tables?: TablesJson | null
   }
   readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
+  /** Jobs whose backlog this node has not measured in full yet, as after a start. Their figures may be too low. */
+  readonly unknownBacklogs?: readonly (typeof BACKLOGS)[number][]
   readonly reapingStillSeconds: number
   /** Null if the node has met no value with an expiry since it started. */
   readonly expiry?: ExpiryJson | null

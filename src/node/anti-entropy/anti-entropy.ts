@@ -581,6 +581,12 @@ class SyncTimes {
     return ages
   }
 
+  /** Until then, some ages count only from the start or from the last change of the ring. */
+  get hasComparedAll(): boolean {
+    const compared = (peer: string) => Object.keys(this.#atMs.get(peer) ?? []).length
+    return [...this.#shared].every(([peer, shared]) => compared(peer) >= chunksOf(shared))
+  }
+
   /** The highest age; 0 if this node shares no partition. */
   oldestAgeSeconds(): number {
     let oldest = 0

@@ -59,6 +59,7 @@ interface Sample {
 export class ExpiryBacklog implements Service {
   readonly #deps: ExpiryBacklogDeps
   #keys = 0
+  #hasCounted = false
   #meanBytes = 0
   #count: Count | undefined
   #nextMs = 0
@@ -72,6 +73,10 @@ export class ExpiryBacklog implements Service {
   /** False on a node that has met no value with an expiry since it started. */
   get isUsed(): boolean {
     return this.#deps.replica.expiryIndex.isUsed
+  }
+
+  get isCounted(): boolean {
+    return this.isUsed ? this.#hasCounted : !this.#deps.replica.expiryIndex.isUnread
   }
 
   /** Keys with overdue values. */
@@ -156,7 +161,8 @@ export class ExpiryBacklog implements Service {
       return
     }
     this.#keys = count.keys
-    const otherBytes = replica.tombstones.addedBytes + replica.hints.count.bytes
+    this.#hasCounted = true
+    const otherBytes = replica.tombstones.addedBytes + replica.hints.held.bytes
     const isWaiting = count.keys > 0 || this.leftOut.length > 0
     const sample = { atMs: clock.monotonicMs(), keys: count.keys, otherBytes }
     this.#samples = isWaiting ? [...this.#samples.slice(-GROWTH_COUNTS), sample] : []

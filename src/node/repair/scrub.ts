@@ -63,6 +63,10 @@ export class Scrub implements Service {
     })
   }
 
+  get isLoaded(): boolean {
+    return this.#round !== undefined || this.#deps.guard.health === undefined
+  }
+
   /** Undefined if the engine has no tables. */
   get report(): TablesJson | undefined {
     const { guard, clock, periodMs } = this.#deps

@@ -22,6 +22,8 @@ const NEVER = Number.POSITIVE_INFINITY
 export class ExpiryIndex {
   /** How many rows have got an expiry since the start. A touch or another write only moves an entry. */
   newEntries = 0
+  /** True while entries from before the start may exist, and no read has looked for them. */
+  isUnread: boolean
   readonly #guard: StorageGuard
   /** Entries before this key have been passed. */
   #cursor: Uint8Array = NOTHING
@@ -32,6 +34,7 @@ export class ExpiryIndex {
 
   constructor(guard: StorageGuard, hasRows: boolean) {
     this.#guard = guard
+    this.isUnread = hasRows
     this.#nextExpiryMs = hasRows ? 0 : NEVER
   }
 
@@ -62,6 +65,7 @@ export class ExpiryIndex {
       ({ records, failed }) => {
         const entries = records.map(({ key }) => entryOf(key))
         if (failed) this.#rewindsLeft = 2
+        else this.isUnread = false
         if (entries.length > 0) this.#isUsed = true
         this.#nextExpiryMs = Math.min(this.#nextExpiryMs, entries[0]?.expiryMs ?? NEVER)
         done(failed ? [] : entries.filter(({ expiryMs }) => expiryMs <= untilMs))

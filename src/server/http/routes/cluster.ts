@@ -26,6 +26,7 @@ import type {
 } from '../../../common/status/cluster-json.js'
 import {
   ABSENCES,
+  BACKLOGS,
   JOBS,
   LINK_TROUBLES,
   STALL_REASONS,
@@ -251,6 +252,7 @@ const CONDITION = new NamedSchema(
     ),
     storage: STORAGE,
     hints: HINTS,
+    unknownBacklogs: listOf({ enum: BACKLOGS }, 'Jobs whose figures may be too low, as after a start.'),
     reapingStillSeconds: described(
       COUNT,
       'Time since tombstone GC removed a tombstone, there were none, or a member came or went.',
