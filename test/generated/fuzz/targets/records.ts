@@ -34,11 +34,14 @@ const hintRecords: Target = {
   seeds: () => [
     hints.encodeFallback({ number: 7, targets: TARGETS, row: Buffer.from('row') }),
     hints.encodeHint({ holdsRow: true, bytes: 99 }),
+    hints.encodeTotals({ hints: 2, bytes: 300 }),
     hints.hintKey(TARGETS[0]!, Buffer.from('key')),
   ],
   run(bytes) {
     roundTrip(bytes, hints.decodeFallback, hints.encodeFallback, WireError)
     roundTrip(bytes, hints.decodeHint, hints.encodeHint, WireError)
+    if (hints.decodeTotals(bytes))
+      roundTrip(bytes, (one) => hints.decodeTotals(one)!, hints.encodeTotals, WireError)
     roundTrip(bytes, hints.splitHintKey, ({ target, rowKey }) => hints.hintKey(target, rowKey), WireError)
   },
 }

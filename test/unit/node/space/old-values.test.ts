@@ -26,7 +26,10 @@ test('OldValues passes a hint only if it can read it, and the owners still have 
     ['unreadable', false],
   ] as const) {
     const node = new FakeNode()
-    const hints = { readObject: (_: unknown, done: (found: unknown) => void) => done(hinted) }
+    const hints = {
+      isCounted: true,
+      readObject: (_: unknown, done: (found: unknown) => void) => done(hinted),
+    }
     const coordinator = {
       read: (_: unknown, done: (found: object) => void) => done({ status: 'ok', object }),
     }
