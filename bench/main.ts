@@ -24,7 +24,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
     'requests/page-view/main',
     'an Express request with a session and a rate limit, beside Redis and bare nodes',
   ],
-  tails: ['faults/tails/main', 'the slowest requests with a slow, returning or dead node'],
+  tails: ['faults/tails/main', 'failed calls and p99.9 with a dead or sick node, beside NATS and etcd'],
   'slow-disk': ['faults/slow-disk', 'p99 of each kind of call beside one slow disk, in each durability mode'],
   background: ['cluster/background/main', 'what handoff, repair and rebalancing cost the clients'],
   moving: [

@@ -1,93 +1,36 @@
 /**
- * p99.9 of puts and gets, at the same steady rate for each system. The states are: healthy, and
- * with one node slow, catching up, just killed, or dead. Each system uses its own client, which knows all three nodes.
- * The victim is never the leader. `busy` is the CPU use of the whole host. Exits with 1 if Rotunda returns a stale
- * value, or a call fails.
+ * Failed calls and p99.9 while one of three nodes has a lasting fault, beside NATS and etcd. The method is in
+ * docs/internals/benchmarks.md. Exits with 1 if a fault had no effect, or if Rotunda fails a call or returns a stale value.
  */
-
+import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Histogram } from '../../../src/cli/commands/bench/histogram.js'
-import { freePorts } from '../../../test/support/processes/free-ports.js'
-import { Subject, type Window } from '../../requests/peers/subject.js'
-import type { Peer } from '../../requests/peers/system.js'
-import { SYSTEMS, startSystem } from '../../requests/peers/systems.js'
 import * as option from '../../support/harness/options.js'
-import { printRow, printTable, writeJson } from '../../support/harness/report.js'
-import { options } from '../../support/harness/run.js'
-import { DelayProxy } from './delay-proxy.js'
-
-const STATES = ['healthy', 'slow', 'return', 'dying', 'dead'] as const
-type State = (typeof STATES)[number]
-
-const IN_FLIGHT = 128
+import { writeJson } from '../../support/harness/report.js'
+import { fail, options, withCleanup } from '../../support/harness/run.js'
+import { CONTENDERS, VARIANTS } from './contenders.js'
+import { Load } from './load.js'
+import { columnOf, HEALTHY_SECONDS, type Outcome, pictureOf, printTables } from './report.js'
+import { type Case, FAULTS, Stage } from './stage.js'
 
 const given = options({
-  systems: option.someOf(Object.keys(SYSTEMS), ['rotunda', 'nats', 'etcd'], 'systems'),
-  states: option.someOf(STATES, STATES, 'in this order; a node that was killed stays dead'),
-  seconds: option.seconds(10),
-  rate: option.whole(1_500, 'requests a second, half of them puts'),
-  slowMs: option.real(20, 'how much longer a round trip with the slow node takes'),
-  keys: option.whole(10_000, 'keys', IN_FLIGHT),
+  systems: option.someOf(Object.keys(CONTENDERS), Object.keys(CONTENDERS), 'systems, side by side'),
+  faults: option.someOf(FAULTS, FAULTS, 'faults, one after the other'),
+  variants: option.someOf(VARIANTS, VARIANTS, "Rotunda's kind of keys, and the others' sick node"),
+  seconds: option.whole(30, 'how long each fault lasts', 5),
+  rate: option.whole(100, 'calls a second on each system, half of them writes'),
+  delayMs: option.whole(400, 'the delay of slow links, each way'),
   valueBytes: option.valueBytes(),
-  port: option.whole(undefined, 'the first of 12 ports to listen on; default: free ones', 1, 65_524),
-  json: option.json,
+  json: option.text(undefined, 'a file that gets every call'),
+  picture: option.text(undefined, 'an SVG file that gets the plot over time'),
 })
+if (process.platform !== 'linux') throw new option.UsageError('This benchmark needs Linux.')
+if (given.faults.includes('hung-disk') && process.getuid?.() !== 0)
+  throw new option.UsageError('A hung disk needs root. Leave it out with --faults.')
 
-const NODES = 3
-const WARM_MS = 5_000
+/** Steady load that is not measured. */
 const CALM_MS = 2_000
-/** A frozen node is given up by then. */
-const FROZEN_MS = 3_000
-const HEAD = ['state', 'system', 'put p50', 'p99', 'p99.9', 'max', 'get p50', 'p99', 'p99.9', 'max', 'busy']
-
-/** One system, and the node that suffers in it. */
-class Victim {
-  readonly #peer: Peer
-  readonly #proxy: DelayProxy
-  readonly #subject: Subject
-  readonly #node: number
-  #isDead = false
-
-  constructor(peer: Peer, proxy: DelayProxy, subject: Subject, node: number) {
-    this.#peer = peer
-    this.#proxy = proxy
-    this.#subject = subject
-    this.#node = node
-  }
-
-  async enter(state: State): Promise<void> {
-    const node = this.#node
-    if (state === 'slow')
-      await this.#proxy.slow({ node, pids: this.#peer.pidsOf(node), delayMs: given.slowMs / 2 })
-    if (state === 'return') await this.#writeWithout()
-    if (state === 'dying' || state === 'dead') this.#signal('SIGKILL')
-    if (state === 'slow' || state === 'dead') await this.#subject.run('mixed', CALM_MS, given.rate)
-  }
-
-  async leave(state: State): Promise<void> {
-    if (state !== 'slow') return
-    await this.#proxy.slow(null)
-    await this.#subject.run('mixed', CALM_MS, given.rate)
-  }
-
-  #signal(signal: NodeJS.Signals): void {
-    if (this.#isDead) return
-    this.#isDead = signal === 'SIGKILL'
-    for (const pid of this.#peer.pidsOf(this.#node)) process.kill(pid, signal)
-  }
-
-  /** It is frozen and not stopped: a process that starts takes its time from the same cores. */
-  async #writeWithout(): Promise<void> {
-    const others = [0, 1, 2].filter((other) => other !== this.#node)
-    const clients = await Promise.all(others.map((other) => this.#peer.connect(other)))
-    this.#signal('SIGSTOP')
-    await sleep(FROZEN_MS)
-    await this.#subject.rewrite(clients)
-    this.#signal('SIGCONT')
-    await Promise.all(clients.map((client) => client.close()))
-  }
-}
 
 function processorTimes(): { idleMs: number; allMs: number } {
   const all = cpus().map(({ times }) => times)
@@ -98,72 +41,64 @@ function processorTimes(): { idleMs: number; allMs: number } {
   }
 }
 
-function figuresOf(latencies: Histogram): string[] {
-  const us = [0.5, 0.99, 0.999].map((share) => latencies.quantile(share))
-  return [...us, latencies.largestUs].map((each) => (each / 1_000).toFixed(each < 10_000 ? 1 : 0))
+async function prepare(played: Case): Promise<{ stage: Stage; load: Load } | undefined> {
+  const stage = await Stage.open(played)
+  if (stage === undefined) return undefined
+  const load = new Load(stage.clients, given.rate, given.valueBytes)
+  await load.fill()
+  return { stage, load }
 }
 
-const rows: object[] = []
-
-/** `busy`: 0 to 1, of all processors. */
-function report(
-  state: State,
-  system: string,
-  { puts, gets, seconds, failed, stale }: Window,
-  busy: number,
-): void {
-  const faults = [
-    ...(failed > 0 ? [`${failed} attempts failed`] : []),
-    ...(stale > 0 ? [`${stale} gets were stale`] : []),
-  ]
-  const [putMs, getMs] = [figuresOf(puts), figuresOf(gets)]
-  printRow([state, system, ...putMs, ...getMs, `${Math.round(100 * busy)} %`, faults.join(', ')])
-  rows.push({
-    state,
-    system,
-    busy,
-    seconds,
-    failed,
-    stale,
-    putMs: putMs.map(Number),
-    getMs: getMs.map(Number),
-  })
-  if (system.startsWith('rotunda') && faults.length > 0) process.exitCode = 1
+async function measure(stage: Stage, load: Load): Promise<Outcome> {
+  const { played } = stage
+  const name = `${played.fault}: ${columnOf(played)}`
+  await stage.chooseVictim()
+  const beforeMs = CALM_MS + 1_000 * HEALTHY_SECONDS
+  const struckMs = performance.now() + beforeMs
+  const [calls] = await Promise.all([
+    load.run(beforeMs + 1_000 * given.seconds),
+    sleep(beforeMs).then(() => stage.strike(given.delayMs)),
+  ])
+  if (!(await stage.showsFault())) throw new Error('the fault had no effect')
+  const errors = calls.flatMap(({ error }) => error ?? [])
+  const stale = calls.filter(({ isStale }) => isStale).length
+  const last = errors.length > 0 ? ` (the last: ${errors.at(-1)})` : ''
+  console.error(`${name}: ${stale} stale gets, ${errors.length} failed calls${last}`)
+  if (played.contender.system === 'rotunda' && errors.length + stale > 0) process.exitCode = 1
+  return { ...played, calls: calls.map((call) => ({ ...call, atMs: call.atMs - struckMs })) }
 }
 
-async function measure(peer: Peer, proxy: DelayProxy): Promise<void> {
-  const { keys, valueBytes } = given
-  const subject = await Subject.start(peer, {
-    inFlight: IN_FLIGHT,
-    keys,
-    valueBytes,
-    toAll: true,
-    insists: true,
-  })
-  const victim = new Victim(peer, proxy, subject, (await peer.leader()) === NODES - 1 ? 0 : NODES - 1)
-  await subject.fill(keys)
-  await subject.run('mixed', WARM_MS)
-  await subject.run('mixed', CALM_MS, given.rate)
-  for (const state of given.states) {
-    await victim.enter(state)
-    const before = processorTimes()
-    const window = await subject.run('mixed', 1_000 * given.seconds, given.rate)
-    const now = processorTimes()
-    report(state, peer.name, window, 1 - (now.idleMs - before.idleMs) / (now.allMs - before.allMs))
-    await victim.leave(state)
+const outcomes: Outcome[] = []
+
+/** No cluster starts or stops while another is measured. One that fails to start does not end the run. */
+async function playSideBySide(cases: readonly Case[]): Promise<void> {
+  const leaveOut = (played: Case) => (error: unknown) =>
+    void fail(`${played.fault}: ${columnOf(played)}: left out: ${error}`)
+  const ready = await Promise.all(cases.map((played) => prepare(played).catch(leaveOut(played))))
+  const delays = monitorEventLoopDelay()
+  delays.enable()
+  const before = processorTimes()
+  const measured = await Promise.all(
+    ready.map((one) => one && measure(one.stage, one.load).catch(leaveOut(one.stage.played))),
+  )
+  outcomes.push(...measured.filter((outcome) => outcome !== undefined))
+  delays.disable()
+  const now = processorTimes()
+  const busy = 1 - (now.idleMs - before.idleMs) / (now.allMs - before.allMs)
+  if (measured.some(Boolean))
+    console.error(
+      `  the processors were ${Math.round(100 * busy)} % busy, and the clients paused for up to ${Math.round(delays.max / 1e6)} ms`,
+    )
+}
+
+const contenders = given.systems.map((name) => CONTENDERS[name]!)
+for (const fault of given.faults)
+  for (const turn of [0, 1] as const) {
+    const cases = contenders.map((contender) => ({ fault, contender, variant: contender.variants[turn] }))
+    await withCleanup(() => playSideBySide(cases.filter(({ variant }) => given.variants.includes(variant))))
   }
-  await subject.stop()
-}
-
-printTable(`${given.rate} requests a second, latencies in ms`, [...HEAD, ''])
-for (const name of given.systems) {
-  const { port } = given
-  const ports =
-    port === undefined ? await freePorts(4 * NODES) : Array.from({ length: 4 * NODES }, (_, at) => port + at)
-  const told = ports.splice(0, 2 * NODES)
-  const proxy = await DelayProxy.open(told, ports)
-  const peer = await startSystem(name, { ports, told })
-  if (peer !== undefined) await measure(peer, proxy)
-  proxy.close()
-}
-writeJson(given.json, rows)
+if (outcomes.length === 0) throw new option.UsageError('No case was measured.')
+outcomes.sort((one, other) => contenders.indexOf(one.contender) - contenders.indexOf(other.contender))
+printTables(outcomes, given.rate, given.seconds)
+writeJson(given.json, outcomes)
+if (given.picture !== undefined) writeFileSync(given.picture, pictureOf(outcomes, given.seconds))

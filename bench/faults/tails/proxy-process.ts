@@ -1,22 +1,30 @@
 /**
- * The child process of DelayProxy. All client and peer connections pass through it, so it can delay one node's traffic
+ * The child process of DelayProxy. The nodes' connections pass through it, so it can delay or drop one node's traffic
  * for any system, whichever side dialled.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 
-const PORT_DIGITS = 4
 const INODE_FIELD = 9
 
-/** True if one of these processes owns the local socket with `port` (Linux only). */
-function holdsPort(pids: readonly number[], port: number): boolean {
-  const end = `:${port.toString(16).toUpperCase().padStart(PORT_DIGITS, '0')}`
-  const row = readFileSync('/proc/net/tcp', 'utf8')
+/** The inodes of all TCP sockets, by `local port:remote port` (Linux only). */
+function readSockets(): Map<string, string> {
+  const portOf = (address = '') => Number.parseInt(address.slice(-4), 16)
+  const rows = readFileSync('/proc/net/tcp', 'utf8')
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
-    .find(([, local]) => local?.endsWith(end) === true)
-  const inode = row?.[INODE_FIELD]
-  return inode !== undefined && pids.some((pid) => filesOf(pid).includes(`socket:[${inode}]`))
+  return new Map(rows.map((row) => [`${portOf(row[1])}:${portOf(row[2])}`, row[INODE_FIELD] ?? '']))
+}
+
+/** Tells whether one of these processes has dialled a connection. Reads /proc once, since all traffic waits meanwhile. */
+function diallerTest(): (pids: readonly number[], near: Socket) => boolean {
+  let sockets: Map<string, string> | undefined
+  const files = new Map<readonly number[], string[]>()
+  return (pids, { remotePort, localPort }) => {
+    sockets ??= readSockets()
+    if (!files.has(pids)) files.set(pids, pids.flatMap(filesOf))
+    return files.get(pids)!.includes(`socket:[${sockets.get(`${remotePort}:${localPort}`)}]`)
+  }
 }
 
 function filesOf(pid: number): string[] {
@@ -43,10 +51,14 @@ export interface SlowNode {
   readonly delayMs: number
 }
 
-/** Bytes so far, to the slow side and from it. */
+type End = Pick<SlowNode, 'node' | 'pids'>
+export type Link = readonly [End, End]
+
+/** Bytes so far: to the slow side, from it, and into a cut link. */
 export interface Crossed {
   there: number
   back: number
+  dropped: number
 }
 
 interface Route {
@@ -60,11 +72,13 @@ interface Route {
 export type ProxyCommand =
   | { readonly ways: readonly Route[] }
   | { readonly slow: SlowNode | null }
+  | { readonly cut: Link }
   | 'crossed'
 
 const connections = new Set<ProxiedConnection>()
 let slow: SlowNode | null = null
-const crossed: Crossed = { there: 0, back: 0 }
+let cut: Link | undefined
+const crossed: Crossed = { there: 0, back: 0, dropped: 0 }
 
 class ProxiedConnection {
   readonly #node: number
@@ -72,6 +86,7 @@ class ProxiedConnection {
   readonly #far: Socket
   /** Its end on the slow side, if only one is. */
   #slowEnd: Socket | undefined
+  #isCut = false
   delayMs = 0
 
   constructor(near: Socket, { node, target }: Route) {
@@ -83,11 +98,14 @@ class ProxiedConnection {
     this.look()
   }
 
-  look(): void {
+  look(hasDialled = diallerTest()): void {
+    this.#isCut =
+      cut?.some(({ node }, at, ends) => node === this.#node && hasDialled(ends[1 - at]!.pids, this.#near)) ===
+      true
     this.delayMs = 0
     if (slow === null) return
     const leadsThere = slow.node === this.#node || slow.beside?.includes(this.#node) === true
-    if (leadsThere === holdsPort(slow.pids, this.#near.remotePort ?? 0)) return
+    if (leadsThere === hasDialled(slow.pids, this.#near)) return
     this.#slowEnd = leadsThere ? this.#far : this.#near
     this.delayMs = slow.delayMs
   }
@@ -97,12 +115,14 @@ class ProxiedConnection {
     const waiting: (() => void)[] = []
     const next = () => waiting.shift()!()
     const pass = (act: () => void) => {
+      if (this.#isCut) return
       waiting.push(act)
       if (this.delayMs === 0) next()
       else setTimeout(next, this.delayMs)
     }
     from.on('data', (bytes) => {
       if (this.#slowEnd !== undefined) crossed[to === this.#slowEnd ? 'there' : 'back'] += bytes.length
+      if (this.#isCut) crossed.dropped += bytes.length
       pass(() => to.write(bytes))
     })
     from.on('error', () => {})
@@ -123,10 +143,13 @@ async function open(way: Route): Promise<void> {
 
 process.on('message', (order: ProxyCommand) => {
   if (order === 'crossed') process.send!(crossed)
-  else if ('slow' in order) {
-    slow = order.slow
-    for (const connection of connections) connection.look()
+  else if ('ways' in order) void Promise.all(order.ways.map(open)).then(() => process.send!('done'))
+  else {
+    if ('slow' in order) slow = order.slow
+    else cut = order.cut
+    const hasDialled = diallerTest()
+    for (const connection of connections) connection.look(hasDialled)
     process.send!('done')
-  } else void Promise.all(order.ways.map(open)).then(() => process.send!('done'))
+  }
 })
 process.once('disconnect', () => process.exit(0))

@@ -25,12 +25,21 @@ interface Client {
   }
 }
 interface Package {
-  readonly Etcd3: new (options: { hosts: string | string[] }) => Client
+  isRecoverableError(error: Error): boolean
+  readonly Etcd3: new (options: {
+    hosts: string | string[]
+    defaultCallOptions?: () => { deadline: number }
+    faultHandling?: { host: () => object }
+  }) => Client
+}
+
+export async function etcdClient(): Promise<Package> {
+  return (await packageOf('etcd3', '1.1.2')) as Package
 }
 
 export async function startEtcd({ directory, ports, told = ports }: PeerPlan): Promise<Peer> {
   const server = programOf('etcd', INSTALL)
-  const { Etcd3 } = (await packageOf('etcd3', '1.1.2')) as Package
+  const { Etcd3 } = await etcdClient()
   const url = (port: number | undefined) => `http://127.0.0.1:${port}`
   const cluster = [0, 1, 2].map((number) => `n${number}=${url(told[3 + number])}`).join(',')
   const programs = new Programs()

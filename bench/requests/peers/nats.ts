@@ -7,7 +7,7 @@ import { type Peer, type PeerPlan, type Registers, withIncrementLoop } from './s
 
 const CLIENT_VERSION = '3.4.0'
 /** The client fails over at once, and only to the configured servers. */
-const STEADFAST = {
+export const STEADFAST = {
   noRandomize: true,
   ignoreClusterUpdates: true,
   maxReconnectAttempts: -1,
@@ -34,9 +34,12 @@ interface Connection {
 interface Transport {
   connect(options: object): Promise<Connection>
 }
+interface Streams {
+  jetstream(connection: Connection, options: { timeout: number }): object
+}
 interface Buckets {
   readonly Kvm: new (
-    connection: Connection,
+    connectionOrStreams: object,
   ) => {
     create(name: string, options: object): Promise<Store>
     open(name: string): Promise<Store>
@@ -52,10 +55,11 @@ export function programOfNats(): string {
   return programOf('nats-server', INSTALL)
 }
 
-export async function natsClient(): Promise<Transport & Buckets> {
+export async function natsClient(): Promise<Transport & Streams & Buckets> {
   const { connect } = (await packageOf('@nats-io/transport-node', CLIENT_VERSION)) as Transport
   const { Kvm } = (await packageOf('@nats-io/kv', CLIENT_VERSION)) as Buckets
-  return { connect, Kvm }
+  const { jetstream } = (await packageOf('@nats-io/jetstream', CLIENT_VERSION)) as Streams
+  return { connect, jetstream, Kvm }
 }
 
 /** `syncs`: every write is on the disk before it is acknowledged. By default NATS syncs every two minutes. */

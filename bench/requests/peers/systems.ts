@@ -24,7 +24,7 @@ export const SYSTEMS: Readonly<Record<string, (plan: PeerPlan) => Promise<Peer>>
 export async function startSystem(name: string, wish: Partial<PeerPlan> = {}): Promise<Peer | undefined> {
   const ports = wish.ports ?? (await freePorts(2 * (wish.nodes ?? 3)))
   try {
-    return await SYSTEMS[name]!({ ...wish, ports, directory: freshDirectory() })
+    return await SYSTEMS[name]!({ ...wish, ports, directory: wish.directory ?? freshDirectory() })
   } catch (error) {
     if (!(error instanceof Missing)) throw error
     console.error(`${name} is left out: ${error.message}`)

@@ -59,6 +59,12 @@ function runUs(threads: readonly string[]): number {
   return threads.reduce((sum, thread) => sum + schedstatOf(thread).runNs, 0) / 1_000
 }
 
+/** A letter for each thread, such as T (stopped) or D (waits for a disk). None for a process that is gone. */
+export function threadStates(pids: readonly number[]): string[] {
+  const lines = pids.flatMap(threadsOf).flatMap((thread) => procFile(`${thread}/stat`) ?? [])
+  return lines.map((line) => line.charAt(line.lastIndexOf(')') + 2))
+}
+
 /** What a process has read from disks, as opposed to the page cache. 0 if it is gone. */
 export function diskReadBytes(pid: number): number {
   return Number(/^read_bytes: (\d+)/m.exec(procFile(`${pid}/io`) ?? '')?.[1] ?? 0)
