@@ -21,7 +21,14 @@ import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
-import { allows, type Grant, idOf, type Scope, type TokenRecord } from '../protocol/tokens/tokens.js'
+import {
+  allows,
+  type Grant,
+  idOf,
+  type Scope,
+  scopeText,
+  type TokenRecord,
+} from '../protocol/tokens/tokens.js'
 import { WireError } from '../wire/bytes.js'
 import { quoted } from './http/url.js'
 import {
@@ -299,6 +306,11 @@ export class Access {
     if (covers(narrow, needs === 'write', bucket, keys)) return
     const what = ArrayBuffer.isView(keys) ? 'this key' : 'all keys of this range'
     throw new RotundaError('FORBIDDEN', `The narrow token may not ${needs} ${what}; nothing was done.`)
+  }
+
+  /** The scopes of the caller's API token. Undefined without one, and for a narrow token. */
+  scopesOf({ hash, narrow }: Caller): string[] | undefined {
+    return hash === undefined || narrow !== undefined ? undefined : this.#find(hash)?.grants.map(scopeText)
   }
 
   /** The grants by which the caller may read; undefined if it may read all buckets without any. */

@@ -102,7 +102,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ['credit', { operation: 'other', needs: 'nothing', fields: fieldsOf('bytes'), run: credit }],
   ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
   ['ping', { operation: 'health', needs: 'nothing', fields: fieldsOf(), run: ping }],
-  ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token'), run: authenticate }],
+  ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token', 'timeout'), run: authenticate }],
 ])
 
 function quoted(value: unknown): string {
@@ -186,7 +186,12 @@ function authenticate({ server, caller, fields, answer }: OpContext): void {
   const { zone } = server.database
   // The hello has withheld the name and the zone.
   const told = { name: nodeName, ...(zone !== undefined && { zone }) }
-  answer(access.required && access.showsStatus(caller) ? { status: 'ok', ...told } : { status: 'ok' })
+  const scopes = access.scopesOf(caller)
+  answer({
+    status: 'ok',
+    ...(access.required && access.showsStatus(caller) && told),
+    ...(scopes && { scopes }),
+  })
 }
 
 function get(call: OpContext): void {

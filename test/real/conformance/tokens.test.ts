@@ -368,7 +368,7 @@ test('a WebSocket goes by its latest token, and ends with it', async (t) => {
   t.is((await client.ask({ op: 'auth', token: tokenOf('mistyped') })).code, 'UNAUTHENTICATED')
   t.is((await client.ask({ op: 'auth', token: tokenOf('read') })).status, 'ok')
   t.is(await get(), undefined)
-  t.is((await client.ask({ op: 'auth', token: tokenOf('write') })).status, 'ok')
+  t.like(await client.ask({ op: 'auth', token: tokenOf('write') }), { status: 'ok', scopes: ['write'] })
   t.is(await get(), 'FORBIDDEN')
   t.is((await client.ask({ op: 'put', bucket: 'b', key: 'k', value: 'dg==' })).status, 'written')
   // Returning the body would be a read.
