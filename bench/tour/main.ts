@@ -1,4 +1,4 @@
-/** The pictures of the README, made anew from a real cluster: the page of a node in both themes, and a terminal. */
+/** The pictures of the README, made anew from a real cluster: the dashboard's views Cluster and Data, and a terminal. */
 
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { type Typed, terminalPicture } from './terminal.js'
 
 const ROTUNDA = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 const PICTURES = fileURLToPath(new URL('../../../docs/pictures/', import.meta.url))
-const SIZE = { width: 1100, height: 974 }
+const SIZES = { page: { width: 1100, height: 750 }, data: { width: 1280, height: 852 } }
 const SESSIONS = 3_000
 /** Until the others have noticed that a node is gone, and the doctor with them. */
 const NOTICED_MS = 5_000
@@ -48,19 +48,39 @@ async function load(url: string, until: AbortSignal): Promise<void> {
   await client.close()
 }
 
-async function photograph(page: Page, theme: 'light' | 'dark'): Promise<void> {
+/** The data of a small shop. */
+async function fill(url: string): Promise<void> {
+  const client = await connect(url, { direct: false })
+  for (let order = 0; order < 60; order++)
+    await client.bucket('orders').set(`order-${1_001 + order}`, {
+      status: ['paid', 'sent', 'open', 'paid', 'sent'][order % 5],
+      customer: ['alice', 'bob', 'carol', 'dave'][order % 4],
+      items: { milk: 1 + (order % 3), eggs: 6 },
+      cents: 450 + 120 * (order % 3),
+    })
+  await client.bucket('products').set('milk', { cents: 120 })
+  await client.atomic('stock').create('milk', 40)
+  await client.close()
+}
+
+async function photograph(page: Page, name: keyof typeof SIZES, theme: 'light' | 'dark'): Promise<void> {
+  await page.send('Emulation.setDeviceMetricsOverride', {
+    ...SIZES[name],
+    deviceScaleFactor: 1,
+    mobile: false,
+  })
   await page.send('Emulation.setEmulatedMedia', {
     features: [{ name: 'prefers-color-scheme', value: theme }],
   })
-  await sleep(500)
-  const clip = { x: 0, y: 0, ...SIZE, scale: 1 }
+  await sleep(2_000)
+  const clip = { x: 0, y: 0, ...SIZES[name], scale: 1 }
   const { data } = await page.send<{ data: string }>('Page.captureScreenshot', { format: 'png', clip })
-  writeFileSync(`${PICTURES}page-${theme}.png`, Buffer.from(data, 'base64'))
+  writeFileSync(`${PICTURES}${name}-${theme}.png`, Buffer.from(data, 'base64'))
 }
 
 const given = options({
   port: option.whole(7_400, 'the port of the first node', 1, 65_000),
-  seconds: option.real(90, 'of load before the pictures are taken'),
+  seconds: option.real(10, 'of waiting before the pictures are taken'),
 })
 const first = given.port
 const name = browserName()
@@ -69,13 +89,16 @@ const ports = [0, 1, 2, 100, 101, 102].map((more) => first + more)
 const cluster = await Cluster.start({ ports })
 const ended = new AbortController()
 const url = `http://127.0.0.1:${first}`
-const loaded = load(url, ended.signal)
+await fill(url)
 const browser = await Browser.start(name, atEnd)
-const page = await browser.open(url)
-await page.send('Emulation.setDeviceMetricsOverride', { ...SIZE, deviceScaleFactor: 1, mobile: false })
-await page.send('Emulation.setScrollbarsHidden', { hidden: true })
 await sleep(given.seconds * 1_000)
-for (const theme of ['light', 'dark'] as const) await photograph(page, theme)
+const page = await browser.open(url)
+await page.send('Emulation.setScrollbarsHidden', { hidden: true })
+while (!(await page.run("document.querySelector('#shortcuts') !== null"))) await sleep(200)
+await photograph(page, 'page', 'light')
+await page.run("location.hash = '#/data/orders/order-1004'")
+for (const theme of ['light', 'dark'] as const) await photograph(page, 'data', theme)
+const loaded = load(url, ended.signal)
 const session = [
   await typed(url, 'put', 'carts', 'alice', 'milk, eggs'),
   await typed(url, 'put', 'carts', 'alice', 'milk, bread'),

@@ -25,10 +25,10 @@ export class NoAnswerError extends Error {}
 export class NoStreamError extends Error {}
 
 interface RequestOptions {
-  readonly method?: 'GET' | 'POST' | 'PUT'
+  readonly method?: 'GET' | 'POST'
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
-  readonly body?: string | Uint8Array<ArrayBuffer>
+  readonly body?: string
   readonly withinMs?: number
   readonly signal?: AbortSignal
 }
@@ -46,19 +46,15 @@ export const token = {
 
 /** Throws ApiError or NoAnswerError. */
 export async function ask<Answer>(path: string, question: RequestOptions = {}): Promise<Answer> {
-  const text = await askText(path, question)
+  const { withinMs = TIMEOUT_MS, signal } = question
+  const late = AbortSignal.timeout(withinMs)
+  const response = await send(path, question, signal === undefined ? late : AbortSignal.any([late, signal]))
+  const text = await response.text().catch(noAnswer)
   try {
     return JSON.parse(text) as Answer
   } catch {
     throw new NoAnswerError(NO_NODE)
   }
-}
-
-export async function askText(path: string, question: RequestOptions = {}): Promise<string> {
-  const { withinMs = TIMEOUT_MS, signal } = question
-  const late = AbortSignal.timeout(withinMs)
-  const response = await send(path, question, signal === undefined ? late : AbortSignal.any([late, signal]))
-  return await response.text().catch(noAnswer)
 }
 
 /** The data of server-sent events, as our nodes write them. It always ends with one of the errors above. */

@@ -9,7 +9,7 @@ import { bytesText, count } from '../diagnostics/amounts.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
-import { button, type Child, columnHead, html } from './dom.js'
+import { button, type Child, columnHead, html, submitted } from './dom.js'
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -142,7 +142,7 @@ export class ChangesPanel {
     return [
       html('h2', {}, 'Change the cluster'),
       this.#form(cluster),
-      html('div', { class: 'planned', 'aria-live': 'polite' }, this.#result(cluster)),
+      html('div', { class: 'planned stack', 'aria-live': 'polite' }, this.#result(cluster)),
     ]
   }
 
@@ -151,13 +151,10 @@ export class ChangesPanel {
       this.#change = CHANGES.find(({ kind }) => kind === (event.target as HTMLSelectElement).value)!
       this.#show(undefined)
     }
-    const submit = (event: SubmitEvent) => {
-      event.preventDefault()
-      void this.#plan(valuesOf(this.#change, new FormData(event.target as HTMLFormElement)))
-    }
+    const onsubmit = submitted((form) => void this.#plan(valuesOf(this.#change, form)))
     return html(
       'form',
-      { class: 'row look-up plan-form', onsubmit: submit },
+      { class: 'row fields plan-form', onsubmit },
       html(
         'label',
         {},
@@ -165,7 +162,9 @@ export class ChangesPanel {
         html(
           'select',
           { id: 'change', onchange: choose },
-          CHANGES.map(({ kind, words }) => html('option', { value: kind }, words)),
+          CHANGES.map(({ kind, words }) =>
+            html('option', { value: kind, selected: kind === this.#change.kind }, words),
+          ),
         ),
       ),
       this.#change.fields.map((field) => input(this.#change, field, cluster)),
@@ -264,10 +263,10 @@ function input(
 }
 
 /** Parses number fields. Invalid numbers are sent as text, so that the node reports the error. */
-function valuesOf({ fields }: Change, form: FormData): Values {
+function valuesOf({ fields }: Change, form: Record<string, string>): Values {
   return Object.fromEntries(
     fields.map(({ name, kind }) => {
-      const text = `${form.get(name) ?? ''}`.trim()
+      const text = (form[name] ?? '').trim()
       const value =
         text === '' ? undefined : kind === 'number' && !Number.isNaN(Number(text)) ? Number(text) : text
       return [name, value]

@@ -3,7 +3,15 @@
  * scratch, and `show` applies only the differences, which preserves focus, selection and typed input.
  */
 
-const HANDLERS = ['onclick', 'onsubmit', 'oninput', 'onchange', 'onpointerenter', 'onpointerleave'] as const
+const HANDLERS = [
+  'onclick',
+  'onsubmit',
+  'oninput',
+  'onchange',
+  'onkeydown',
+  'onpointerenter',
+  'onpointerleave',
+] as const
 
 type Attribute = string | number | boolean | undefined | ((event: never) => void)
 /** Attributes and event handlers by name. Undefined and false are omitted. */
@@ -49,6 +57,40 @@ export function svg<Tag extends keyof SVGElementTagNameMap>(
 
 export function button(text: string, onclick: () => void, style = 'quiet'): Node {
   return html('button', { type: 'button', class: style, onclick }, text)
+}
+
+export function link(text: string, href: string, style?: string): Node {
+  return html('a', { href, class: style }, text)
+}
+
+/** A field for names, which the browser must not correct. Without `words`, its placeholder labels it. */
+export function textField(words: string, attributes: Attributes): Node {
+  const exact = { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' }
+  return html(
+    'label',
+    {},
+    words,
+    html('input', { 'aria-label': attributes.placeholder, ...exact, ...attributes }),
+  )
+}
+
+export function checkbox(words: string, attributes: Attributes): Node {
+  return html('label', { class: 'choice' }, html('input', { type: 'checkbox', ...attributes }), words)
+}
+
+/** A handler for `onsubmit` that passes on the form's fields. */
+export function submitted(take: (fields: Record<string, string>) => void): (event: SubmitEvent) => void {
+  return (event) => {
+    event.preventDefault()
+    take(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>)
+  }
+}
+
+/** False if there is no such element. */
+export function focus(selector: string): boolean {
+  const element = document.querySelector<HTMLElement>(selector)
+  element?.focus()
+  return element !== null
 }
 
 /** The header cell of a column. */
@@ -98,6 +140,7 @@ function update(old: Node, node: Node): void {
     if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue
     return
   }
+  if (old instanceof HTMLDetailsElement) node.toggleAttribute('open', old.open)
   for (const { name } of [...old.attributes]) if (!node.hasAttribute(name)) old.removeAttribute(name)
   for (const { name, value } of node.attributes)
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)

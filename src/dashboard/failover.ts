@@ -44,7 +44,7 @@ export class Failover {
     return [
       `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the dashboard switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
-        html('a', { class: 'button main', href: urlOf(found) }, `Continue at ${found.name}`),
+        html('a', { class: 'main', href: urlOf(found) + location.hash }, `Continue at ${found.name}`),
         isLeaving && button('Stay here', () => this.#stay()),
       ]),
     ]
@@ -58,7 +58,7 @@ export class Failover {
     if (answering !== undefined && !isInUse())
       this.#leaving = setTimeout(() => {
         if (isInUse()) this.#stay()
-        else location.assign(urlOf(answering))
+        else location.assign(urlOf(answering) + location.hash)
       }, LEAVE_MS)
     this.#changed()
   }

@@ -68,8 +68,14 @@ export abstract class Follower {
     })
   }
 
+  /** Reads again, unless it was stopped. */
+  refresh(): void {
+    if (this.#running !== undefined) this.start()
+  }
+
   stop(): void {
     this.#running?.abort()
+    this.#running = undefined
     clearTimeout(this.#timer)
   }
 
@@ -164,13 +170,11 @@ export class ListFollower extends Follower {
   readonly range: Range
   keys: Keys | undefined
   indexes: readonly IndexJson[] = []
-  readonly #cursor: string | undefined
 
-  constructor(bucket: Bucket, range: Range, cursor: string | undefined, changed: () => void) {
+  constructor(bucket: Bucket, range: Range, changed: () => void) {
     super(changed)
     this.bucket = bucket
     this.range = range
-    this.#cursor = cursor
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
@@ -198,7 +202,7 @@ export class ListFollower extends Follower {
   }
 
   async #list(signal: AbortSignal, isWatching: boolean): Promise<void> {
-    const keys = await listKeys(this.bucket, this.range, this.#cursor)
+    const keys = await listKeys(this.bucket, this.range)
     this.succeeded(signal, isWatching)
     this.keys = keys
     this.changed()

@@ -1,12 +1,14 @@
 /**
  * An edit, merge or deletion that waits for the user. It belongs to the state of the key that the user saw when it
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
+ * The text and the context always come from one read: a newer context with the older text would undo a write.
  */
-import { isJson, withoutSpaces } from '../common/encoding/json-scan.js'
+import { isJson } from '../common/encoding/json-scan.js'
 import { timeText } from '../diagnostics/storage/replicas.js'
-import { button, type Child, html } from './dom.js'
+import { button, type Child, focus, html, submitted } from './dom.js'
+import { editable, rebased } from './draft.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
-import { readable, reindented, textIn } from './value-text.js'
+import { readable, textIn } from './value-text.js'
 
 export type Intent = { readonly to: 'keep' | 'edit'; readonly version: Version } | { readonly to: 'delete' }
 
@@ -24,16 +26,21 @@ const WORDS = {
   delete: { title: 'Delete the key', does: 'Delete it', done: 'Deleted' },
 } as const
 
+const OVERLAP = 'Your edit cannot be merged, so the editor now has the current value. You had typed:'
+
 let actions = 0
 
 export class KeyAction {
-  readonly #id = `action-${actions++}`
+  /** A new id replaces the editor, which otherwise keeps its text. */
+  #id = `action-${actions++}`
   readonly #listener: Listener
   #intent: Intent
   /** The state that is to be replaced. */
   #seen: Found
   /** Restores the editor if the page had to show something else for a while. */
   #typed: string | undefined
+  /** Typed text that could not be applied to a newer value. */
+  #unapplied: string | undefined
   #refusal: string | undefined
   #isWriting = false
 
@@ -43,18 +50,18 @@ export class KeyAction {
     this.#listener = listener
   }
 
+  get hasUnsavedText(): boolean {
+    return (this.#typed ?? this.#unapplied) !== undefined
+  }
+
   /** `found` is the state that the page shows beside it. */
   panel(found: Found): Node {
     const { to } = this.#intent
     // While it writes, the change may be its own.
     const hasChanged = !this.#isWriting && !isSame(found, this.#seen)
-    const submit = (event: SubmitEvent) => {
-      event.preventDefault()
-      void this.#write(true)
-    }
     return html(
       'form',
-      { id: this.#id, class: 'version action', onsubmit: submit },
+      { id: this.#id, class: 'version action', onsubmit: submitted(() => void this.#write(true)) },
       html('h3', {}, WORDS[to].title),
       this.#value(),
       html('p', { class: 'note' }, this.#effect()),
@@ -70,6 +77,10 @@ export class KeyAction {
       ),
       this.#refusal !== undefined && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
       hasChanged && this.#choices(found),
+      this.#unapplied !== undefined && [
+        html('p', { class: 'notice is-soon', role: 'alert' }, OVERLAP),
+        html('pre', { tabindex: 0, 'aria-label': 'Your earlier text' }, this.#unapplied),
+      ],
     )
   }
 
@@ -87,7 +98,7 @@ export class KeyAction {
     return html(
       'textarea',
       { rows: 12, spellcheck: 'false', oninput, ...label },
-      this.#typed ?? reindented(text) ?? text,
+      this.#typed ?? editable(text).shown,
     )
   }
 
@@ -95,10 +106,11 @@ export class KeyAction {
     const intent = this.#intent
     if (intent.to === 'delete') return 'This deletes the key for all clients.'
     const { length } = this.#seen.versions
+    if (length === 0) return 'It creates the key again, with the bucket’s default TTL if there is one.'
     const { expiresAt } = intent.version
     const place = length === 1 ? 'takes the place of one version' : `takes the place of ${length} versions`
     const end = expiresAt === undefined ? 'does not expire' : `expires ${timeText(expiresAt)}`
-    return `It ${length === 0 ? 'creates the key again' : place}, and ${end}.`
+    return `It ${place}, and ${end}.`
   }
 
   #choices(found: Found): Node {
@@ -113,35 +125,52 @@ export class KeyAction {
           html(
             'small',
             {},
-            'The newer value then stays as a sibling, unless the bucket shows only the newest version.',
+            'Writing anyway makes a sibling. In a bucket that shows only the newest version, it hides the other write.',
           ),
       ]
+    const words = isGone ? 'Create it again' : 'Continue from the current value'
+    const onward =
+      isGone !== isDeletion
+        ? button(words, () => this.#accept(found))
+        : found.versions.length === 1 && this.continuation(words, found, found.versions[0]!)
     return html(
       'div',
-      { class: 'changed' },
+      { class: 'notice is-soon stack' },
       html('p', { role: 'alert' }, `${what} since you began.`),
-      !(isGone && isDeletion) &&
-        html(
-          'div',
-          { class: 'row' },
-          button('Continue from the current value', () => this.#accept(found)),
-          anyway,
-        ),
+      html('div', { class: 'row' }, onward, anyway),
     )
   }
 
-  #accept(found: Found): void {
+  /** The button that moves an outdated edit to this version, if that is text. */
+  continuation(words: string, found: Found, version: Version): Child {
     const intent = this.#intent
-    // An edit keeps the key's expiry, and the one from before may have passed.
-    if (intent.to !== 'delete') {
-      const { expiresAt: _, ...version } = intent.version
-      const ends = found.versions.map(({ expiresAt }) => expiresAt)
-      const expiresAt = ends.includes(undefined) ? undefined : ends.sort().at(-1)
-      this.#intent = { ...intent, version: expiresAt === undefined ? version : { ...version, expiresAt } }
+    const theirs = version.contentEncoding === undefined ? textIn(version.value) : undefined
+    if (intent.to !== 'edit' || theirs === undefined || this.#isWriting || isSame(found, this.#seen))
+      return false
+    return button(words, () => {
+      const base = textIn(intent.version.value)!
+      const merged = rebased(base, this.#text(base), theirs)
+      // The merged text may have other line ends than the version.
+      const shown = merged && editable(merged).shown
+      const fits = shown !== undefined && editable(theirs).toStored(shown) === merged
+      if (!fits) this.#unapplied = this.#typed
+      this.#typed = fits ? shown : undefined
+      this.#intent = { to: 'edit', version }
+      this.#accept(found)
+    })
+  }
+
+  #accept(found: Found): void {
+    // The expiry of a key that is gone may have passed.
+    if (this.#intent.to !== 'delete' && found.versions.length === 0) {
+      const { expiresAt: _, ...version } = this.#intent.version
+      this.#intent = { ...this.#intent, version }
     }
+    this.#id = `action-${actions++}`
     this.#seen = found
     this.#refusal = undefined
     this.#listener.changed()
+    focus('.action textarea, .action .quiet')
   }
 
   async #write(onlyIfUnchanged: boolean): Promise<void> {
@@ -167,15 +196,17 @@ export class KeyAction {
     }
   }
 
+  /** The stored text with the user's edit. */
+  #text(stored: string): string {
+    return this.#typed === undefined ? stored : editable(stored).toStored(this.#typed)
+  }
+
   /** Throws if JSON has become something else. */
   #edited(version: Version): Version {
-    const typed = document.querySelector<HTMLTextAreaElement>(`#${this.#id} textarea`)!.value
-    const text = textIn(version.value)!
-    const wasJson = isJson(text)
-    if (wasJson && !isJson(typed))
+    const stored = textIn(version.value)!
+    const text = this.#text(stored)
+    if (readable(version.value, version.contentType).kind === 'json' && !isJson(text))
       throw new Error('The value was JSON, and your text is not. Nothing was written.')
-    // Single-line JSON is written back as a single line.
-    const written = wasJson && !text.includes('\n') ? withoutSpaces(typed) : typed
-    return { ...version, value: new TextEncoder().encode(written) }
+    return { ...version, value: new TextEncoder().encode(text) }
   }
 }

@@ -2,7 +2,7 @@
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/transport/target.js'
 import type { Explained } from '../diagnostics/storage/replicas.js'
-import { ask, askText, NoAnswerError, token } from './api.js'
+import { ask, token } from './api.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -21,6 +21,10 @@ export type Key = string | Uint8Array
 /** As the fields of a request name it. */
 export type Bucket = { readonly bucket: string; readonly atomic?: true }
 
+export function bucketNamed(bucket: string, isAtomic: boolean): Bucket {
+  return isAtomic ? { bucket, atomic: true } : { bucket }
+}
+
 export interface Found {
   readonly bucket: Bucket
   readonly key: Key
@@ -31,28 +35,19 @@ export interface Found {
 
 export interface Keys {
   readonly keys: readonly Key[]
-  /** If values were asked for: the versions of each key. */
-  readonly values: readonly (readonly Version[])[] | undefined
+  /** The versions of each key. */
+  readonly values: readonly (readonly Version[])[]
   readonly cursor: string | undefined
 }
 
-/** Which keys a list shows, as the fields of its request. Older nodes refuse all but `prefix`, so none is empty or false. */
-export interface Range {
-  readonly prefix?: string
-  readonly start?: string
-  readonly end?: string
-  readonly reverse?: true
-  readonly values?: true
-  readonly index?: string
-  readonly grouped?: true
-  /** These four are JSON. */
-  readonly equals?: string
-  readonly from?: string
-  readonly below?: string
-  readonly startsWith?: string
-}
+const TERMS = ['equals', 'from', 'below', 'startsWith'] as const
+export const RANGE_FIELDS = ['prefix', 'start', 'end', 'reverse', 'index', ...TERMS, 'cursor'] as const
+/** Which keys a page shows, as the user typed it. */
+export type Range = { readonly [Name in (typeof RANGE_FIELDS)[number]]?: string }
+/** Begins the name of a grouped index in a range. No field begins with a dot. */
+export const GROUPED = '.'
 
-const KEYS_PER_PAGE = 60
+const KEYS_PER_PAGE = 25
 /** A silent replica is shown as such after this time, well before the request itself is given up. */
 const EXPLAIN_MS = 2_000
 
@@ -69,6 +64,23 @@ function database(): Client {
     }
   }
   return client.opened
+}
+
+/** The token's scopes. Undefined without a token, or if they are unknown: the node then refuses what it must. */
+let scopes: readonly string[] | undefined
+
+export async function loadScopes(): Promise<void> {
+  const reply = token.value && (await callNode({ op: 'auth', token: token.value }).catch(() => undefined))
+  scopes = reply ? (reply.scopes as string[] | undefined) : undefined
+}
+
+/** Without a bucket: whether the token may write any. */
+export function mayWrite(to: Bucket | undefined): boolean {
+  const allows = (scope: string) => {
+    const [, sign, name] = /^(?:write|admin)([:=]?)(.*)/s.exec(scope) ?? []
+    return name !== undefined && (!to || (sign === '=' ? to.bucket === name : to.bucket.startsWith(name)))
+  }
+  return scopes?.some(allows) ?? true
 }
 
 export function nameOf(key: Key): string {
@@ -101,10 +113,25 @@ export async function explain(bucket: Bucket, key: Key, signal: AbortSignal): Pr
   })
 }
 
-export async function listKeys(bucket: Bucket, range: Range, cursor: string | undefined): Promise<Keys> {
-  const page = await callNode({ op: 'list', ...bucket, ...range, limit: KEYS_PER_PAGE, cursor })
-  const values = (page.entries as Reply[] | undefined)?.map((entry) => foundIn(entry, bucket, '').versions)
+export async function listKeys(bucket: Bucket, range: Range): Promise<Keys> {
+  const page = await callNode({
+    op: 'list',
+    ...bucket,
+    ...range,
+    ...Object.fromEntries(TERMS.map((name) => [name, range[name] && termJson(name, range[name])])),
+    ...(range.index?.startsWith(GROUPED) && { index: range.index.slice(1), grouped: true }),
+    reverse: range.reverse !== undefined,
+    values: true,
+    limit: KEYS_PER_PAGE,
+  })
+  const values = (page.entries as Reply[]).map((entry) => foundIn(entry, bucket, '').versions)
   return { ...(page as unknown as Keys), values }
+}
+
+/** A term needs quotes only if it is a text that would read as something else. */
+function termJson(name: string, typed: string): string {
+  const isLiteral = /^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$/.test(typed)
+  return /^".*"$/.test(typed) || (isLiteral && name !== 'startsWith') ? typed : JSON.stringify(typed)
 }
 
 /** The state of a key now and after each change. Unlike a bucket's own `watch`, it leaves values as they are stored. */
@@ -148,63 +175,24 @@ function isSameVersion({ value, writtenAt, version, expiresAt }: Version, other:
   return value.length === other.value.length && value.every((byte, index) => byte === other.value[index])
 }
 
-/** Replaces exactly the versions that were read. Uses HTTP, because the client library would drop their metadata. */
-export async function replace(found: Found, by: Version): Promise<void> {
-  const { bucket, key, context } = found
+/** Replaces exactly the versions that were read. A key that had none gets its bucket's default TTL. */
+export function replace(found: Found, by: Version): Promise<void> {
   const { value, contentType, contentEncoding, meta, expiresAt } = by
-  if (bucket.atomic) {
-    const op = found.versions.length === 0 ? 'atomic.create' : 'atomic.replace'
-    return await writeAtomic(found, { op, value, contentType, contentEncoding, meta, expiresAt })
-  }
-  const beside = Object.entries(meta).map(([name, text]) => [`Rotunda-Meta-${name}`, asHeader(text)])
-  const headers = {
-    'Content-Type': asHeader(contentType),
-    ...(contentEncoding !== undefined && { 'Content-Encoding': contentEncoding }),
-    ...(context !== undefined && { 'Rotunda-Context': context }),
-    ...Object.fromEntries(beside),
-  }
-  const body = value as Uint8Array<ArrayBuffer>
+  const fields = { value, contentType, contentEncoding, meta, expiresAt }
+  const isNew = found.versions.length === 0
+  if (found.bucket.atomic) return write(found, { op: isNew ? 'atomic.create' : 'atomic.replace', ...fields })
   // An edit keeps the expiry, also "never" in a bucket with a default.
-  const expiry = new URLSearchParams(expiresAt === undefined ? { ttl: 'none' } : { expiresAt })
-  const path = `v1/kv64/${base64url(bucket.bucket)}/${base64url(key)}?${expiry}`
-  await askText(path, { method: 'PUT', headers, body }).catch((error: Error) => {
-    throw error instanceof NoAnswerError
-      ? new NoAnswerError(`${error.message}; it may still have been written: read it again`)
-      : error
-  })
+  return write(found, { op: 'put', ...fields, ...(!isNew && expiresAt === undefined && { ttl: 'none' }) })
 }
 
-/** Encodes the text as UTF-8, because browsers send each header character as one byte. */
-function asHeader(text: string): string {
-  return String.fromCharCode(...new TextEncoder().encode(text))
+export function remove(found: Found): Promise<void> {
+  return write(found, { op: found.bucket.atomic ? 'atomic.delete' : 'delete' })
 }
 
-function base64url(text: Key): string {
-  const bytes = typeof text === 'string' ? new TextEncoder().encode(text) : text
-  return btoa(String.fromCharCode(...bytes))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_')
-    .replaceAll('=', '')
-}
-
-export async function remove(found: Found): Promise<void> {
-  const {
-    bucket: { bucket, atomic },
-    key,
-    context,
-  } = found
-  if (atomic) return await writeAtomic(found, { op: 'atomic.delete' })
+async function write({ bucket, key, versions: [seen], context }: Found, fields: Fields): Promise<void> {
   const db = database()
-  await db.call({ op: 'delete', bucket, key, context, operation: db.operation() }, true, db.deadline({}))
-}
-
-/** Writes only if the key is still as it was found. */
-async function writeAtomic(
-  { bucket: { bucket }, key, versions: [seen] }: Found,
-  fields: Fields,
-): Promise<void> {
-  const db = database()
-  const write = { ...fields, bucket, key, ...(seen && { version: seen.version }), operation: db.operation() }
-  const { status } = await db.call(write, true, db.deadline({}))
+  const condition = bucket.atomic ? seen && { version: seen.version } : { context }
+  const request = { ...fields, bucket: bucket.bucket, key, ...condition, operation: db.operation() }
+  const { status } = await db.call(request, true, db.deadline({}))
   if (status !== 'written') throw new Error('Another client changed the key first. Nothing was written.')
 }

@@ -1,49 +1,51 @@
-/** The operators' dashboard. It listens to one node and renders the panels. */
+/** The operators' dashboard. It listens to one node and renders the view that the address names. */
 
 import { duration } from '../diagnostics/amounts.js'
 import { ActivityPanel } from './activity-panel.js'
+import { addressOf, VIEWS, viewOf } from './address.js'
 import { token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
-import { BucketsPanel } from './buckets-panel.js'
 import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
 import { ClusterState, type Snapshot, type State } from './cluster-state.js'
 import { ClusterStream } from './cluster-stream.js'
-import { button, type Child, html, show, timeText } from './dom.js'
+import { DataPanel } from './data-panel.js'
+import { button, type Child, html, link, show, timeText } from './dom.js'
 import { Failover } from './failover.js'
 import { healthPanel, sentence } from './health-panel.js'
 import { groupByHost } from './hosts.js'
-import { KeysPanel } from './keys-panel.js'
+import { loadScopes } from './keys.js'
 import { loginPanel } from './login-panel.js'
 import { membersPanel } from './members-panel.js'
 import { rebalancePanel } from './rebalance-panel.js'
 import { RingPanel } from './ring-panel.js'
 import { SpacePanel } from './space-panel.js'
+import { verdictOf } from './verdict.js'
 
 /** From this age on, the reports of other members are not passed off as current. */
 const OLD_REPORT_SECONDS = 10
 
+const redraw = () => draw(known.state)
 const known = new ClusterState(draw)
 const stream = new ClusterStream(known)
-const failover = new Failover(() => draw(known.state))
+const failover = new Failover(redraw)
 const ringPanel = new RingPanel(point)
-const changesPanel = new ChangesPanel(() => draw(known.state))
+const changesPanel = new ChangesPanel(redraw)
 /** The ids of the hovered and the selected member. */
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
 /** Created once the node has answered, so users without a token see nothing. */
-let keysPanel: KeysPanel | undefined
-let bucketsPanel: BucketsPanel | undefined
+let dataPanel: DataPanel | undefined
 let activityPanel: ActivityPanel | undefined
 let spacePanel: SpacePanel | undefined
 
 function point(id: string | undefined): void {
   pointed = id
-  draw(known.state)
+  redraw()
 }
 
 function press(id: string): void {
   pressed = pressed === id ? undefined : id
-  draw(known.state)
+  redraw()
 }
 
 function draw(state: State): void {
@@ -78,8 +80,8 @@ function bar(state: State): Node {
     'header',
     {},
     html('span', { class: 'brand' }, 'Rotunda'),
+    isSeen && html('nav', { 'aria-label': 'Views' }, Object.entries(VIEWS).map(tab)),
     isSeen && html('span', { class: 'asked' }, `as ${selfOf(state)} sees it${ageText(state)}`),
-    html('span', { class: 'space' }),
     isSeen &&
       html(
         'span',
@@ -89,6 +91,11 @@ function bar(state: State): Node {
       ),
     isSeen && token.value !== undefined && button('Forget the token', forget),
   )
+}
+
+function tab([view, words]: [string, string]): Node {
+  const href = view === 'data' ? addressOf(dataPanel?.place ?? {}) : `#/${view}`
+  return html('a', { href, 'aria-current': view === viewOf(location.hash) && 'page' }, words)
 }
 
 function forget(): void {
@@ -101,9 +108,8 @@ function content(state: State): Child[] {
     case 'asking':
       return [html('p', { class: 'asking', role: 'status' }, 'Asking the node …')]
     case 'locked':
-      keysPanel?.close()
-      keysPanel = undefined
-      bucketsPanel = undefined
+      dataPanel?.follow([])
+      dataPanel = undefined
       spacePanel = undefined
       activityPanel = undefined
       return [loginPanel(state.refused, () => stream.open())]
@@ -116,32 +122,45 @@ function content(state: State): Child[] {
         }),
       ]
     case 'seen':
-      return overview(state)
+      return currentView(state)
     default:
       return state satisfies never
   }
 }
 
-function overview(seen: Snapshot): Child[] {
+function currentView(seen: Snapshot): Child[] {
   // A node that has not joined yet can only say which nodes it waits for.
   if (seen.cluster.members.length === 0) return healthPanel(seen)
-  keysPanel ??= new KeysPanel((found) => {
-    if (found !== undefined) bucketsPanel?.lookedUp(found)
-    draw(known.state)
-  })
-  bucketsPanel ??= new BucketsPanel(
-    () => draw(known.state),
-    (bucket, key) => keysPanel?.open(bucket, key),
-    seen.findings.some(({ urgency }) => urgency === 'now'),
-    seen.cluster.features?.includes('atomic') === true,
-  )
-  activityPanel ??= new ActivityPanel(() => draw(known.state))
-  spacePanel ??= new SpacePanel(() => draw(known.state))
-  keysPanel.consider(seen.isLost ? undefined : seen.cluster)
-  const hosts = groupByHost(seen.cluster, seen.ring)
-  ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, keysPanel.partition)
+  if (dataPanel === undefined) {
+    const isInTrouble = seen.findings.some(({ urgency }) => urgency === 'now')
+    dataPanel = new DataPanel(redraw, seen.cluster, isInTrouble)
+    void loadScopes().then(redraw)
+  }
+  dataPanel.consider(seen.isLost ? undefined : seen.cluster)
+  const view = viewOf(location.hash)
+  if (view === 'cluster') return clusterView(seen, dataPanel)
   return [
-    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : healthPanel(seen), bucketsPanel.notice()),
+    seen.isLost ? lost(seen) : trouble(seen),
+    ...(view === 'data' ? [dataPanel.panel()] : activityView(seen)),
+  ]
+}
+
+/** No view hides that the cluster needs attention. */
+function trouble({ cluster, ring, findings, look }: Snapshot): Child {
+  const { mood, sentence: text } = verdictOf(cluster, ring, findings, look)
+  return (
+    mood !== 'well' && html('p', { class: `notice is-${mood}` }, `${text} `, link('What to do', '#/cluster'))
+  )
+}
+
+function clusterView(seen: Snapshot, data: DataPanel): Child[] {
+  spacePanel ??= new SpacePanel(redraw)
+  const hosts = groupByHost(seen.cluster, seen.ring)
+  ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, data.partition)
+  return [
+    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : healthPanel(seen)),
+    data.conflicts.notice(),
+    data.buckets.shortcuts(),
     rebalancePanel(hosts.cluster, seen),
     html(
       'section',
@@ -149,6 +168,14 @@ function overview(seen: Snapshot): Child[] {
       ringPanel.element,
       html('div', { class: 'table' }, membersPanel(hosts, seen.look, { pointed, pressed, point, press })),
     ),
+    html('section', { id: 'usage', class: 'card' }, spacePanel.panel()),
+    html('section', { id: 'changes', class: 'card' }, changesPanel.panel(hosts.cluster)),
+  ]
+}
+
+function activityView(seen: Snapshot): Child[] {
+  activityPanel ??= new ActivityPanel(redraw)
+  return [
     html(
       'section',
       { id: 'traffic', class: 'card' },
@@ -162,10 +189,6 @@ function overview(seen: Snapshot): Child[] {
       html('h2', {}, 'Background work'),
       backgroundPanel(seen),
     ),
-    html('section', { id: 'usage', class: 'card' }, spacePanel.panel()),
-    html('section', { id: 'buckets', class: 'card' }, bucketsPanel.panel()),
-    html('section', { id: 'keys', class: 'card' }, keysPanel.panel()),
-    html('section', { id: 'changes', class: 'card' }, changesPanel.panel(hosts.cluster)),
   ]
 }
 
@@ -182,5 +205,10 @@ function lost(seen: Snapshot): Child {
   return sentence({ mood: 'now', sentence: text, meaning: failover.panel() })
 }
 
-draw(known.state)
+addEventListener('hashchange', () => (dataPanel ? dataPanel.navigate() : redraw()))
+addEventListener('beforeunload', (event) => dataPanel?.hasUnsavedText && event.preventDefault())
+// Buckets cannot be watched. A user who returns from another window may have made one there.
+addEventListener('focus', () => dataPanel?.buckets.load())
+document.addEventListener('visibilitychange', () => dataPanel?.resume())
+redraw()
 stream.open()

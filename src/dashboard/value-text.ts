@@ -28,9 +28,10 @@ export function readable(value: Uint8Array, contentType: string, contentEncoding
 }
 
 /** Undefined if the value is not text, or would not display faithfully. */
-export function textIn(value: Uint8Array): string | undefined {
+export function textIn(value: Uint8Array, maxBytes = value.length): string | undefined {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value)
+    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+    const text = decoder.decode(value.subarray(0, maxBytes), { stream: maxBytes < value.length })
     return /[^\P{Cc}\n\r\t]/u.test(text) ? undefined : text
   } catch {
     return undefined

@@ -66,6 +66,11 @@ export class Page {
     return result as Value
   }
 
+  /** Closes the tab. Its socket may close before the answer. */
+  async close(): Promise<void> {
+    await Promise.race([this.send('Page.close'), once(this.#socket, 'close')])
+  }
+
   /** Evaluates an expression in the page. */
   async run<Value>(expression: string): Promise<Value> {
     const result = await this.send('Runtime.evaluate', {

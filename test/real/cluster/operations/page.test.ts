@@ -1,6 +1,6 @@
 /** The page for operators in a real browser: what it says while members go and come. Without Chromium it says so and does not run. */
 import { join } from 'node:path'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { Browser, browserName, type Page } from '../../../support/model/browser.js'
 import { onPosix } from '../../../support/on-posix.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
@@ -10,9 +10,39 @@ import { until } from '../../../support/processes/until.js'
 const CHROMIUM = browserName()
 const inChromium = CHROMIUM === undefined ? test.skip : onPosix
 
+let browser: Browser | undefined
+let endBrowser: (() => Promise<void>) | undefined
+test.after.always(() => endBrowser?.())
+
+/** Opens a tab for one test. All tests share a browser, since its start is costly. */
+async function open(t: ExecutionContext, url: string, width = 1_280): Promise<Page> {
+  browser ??= await Browser.start(CHROMIUM!, (end) => {
+    endBrowser = end
+  })
+  const page = await browser.open(url)
+  t.teardown(() => page.close())
+  await page.send('Emulation.setDeviceMetricsOverride', {
+    width,
+    height: 800,
+    deviceScaleFactor: 1,
+    mobile: false,
+  })
+  return page
+}
+
+async function singleNode(t: ExecutionContext) {
+  return (await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })).nodes[0]!
+}
+
 function untilText(page: Page, selector: string, wanted: RegExp, timeoutMs?: number): Promise<void> {
   const text = `document.querySelector(${JSON.stringify(selector)})?.innerText ?? ''`
-  return until(`${selector} says ${wanted}`, async () => wanted.test(await page.run<string>(text)), timeoutMs)
+  return until(
+    `${selector} says ${wanted}`,
+    async () => wanted.test(await page.run<string>(text)),
+    timeoutMs,
+  ).catch(async (error: Error) => {
+    throw new Error(`${error.message}. It says: ${await page.run(text)}`)
+  })
 }
 
 inChromium(
@@ -24,14 +54,16 @@ inChromium(
       node.launch()
       await node.untilReady()
     }
-    const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-    const page = await browser.open(n1.url)
+    const page = await open(t, n1.url)
     await untilText(page, 'h1', /^All is well/)
     t.is(await page.run("document.querySelectorAll('.members tbody tr').length"), 3)
 
     await n3!.kill()
     await untilText(page, 'h1', /^n3 has been unreachable for \d+ s/)
     await untilText(page, '.verdict', /Clients are served: each key has at least 2 of its 3 copies/)
+    await press(page, 'Data')
+    await untilText(page, 'main > .notice', /^n3 has been unreachable/)
+    await press(page, 'What to do')
     n3!.launch()
     await untilText(page, 'h1', /^All is well/)
 
@@ -39,23 +71,48 @@ inChromium(
     await untilText(page, '.members', /n4/)
     await untilText(page, 'h1', /^All is well/)
 
+    await press(page, 'Activity')
     await n1.kill()
     await untilText(page, 'h1', /^n1 has not answered since \d\d:\d\d:\d\d/)
     await untilText(page, 'header', /as n[234] sees it/)
+    t.is(await page.run('location.hash'), '#/activity')
+    await press(page, 'Cluster')
     await untilText(page, 'h1', /^n1 has been unreachable/)
   },
 )
 
-/** Presses the first button that says so. */
-async function press(page: Page, words: string): Promise<void> {
-  const find = `[...document.querySelectorAll('button')].find((button) => button.innerText.startsWith(${JSON.stringify(words)}))`
-  await until(`there is a button ${words}`, () => page.run(`${find} !== undefined`))
-  await page.run(`${find}.click()`)
+/** Presses the first visible button or link that says so. */
+function press(page: Page, words: string): Promise<void> {
+  const click = `{
+    const found = [...document.querySelectorAll(':is(a, button, summary):not(:disabled, [aria-disabled=true])')]
+      .find((one) => one.checkVisibility() && one.innerText.startsWith(${JSON.stringify(words)}))
+    found?.click()
+    found !== undefined
+  }`
+  return until(`${words} can be pressed`, () => page.run(click))
 }
 
-function type(page: Page, selector: string, text: string): Promise<void> {
+/** Replaces a field's text, or only the part `old`. */
+async function type(page: Page, selector: string, text: string, old = /.*/s): Promise<void> {
+  const field = `document.querySelector(${JSON.stringify(selector)})`
+  await until(`there is a field ${selector}`, () => page.run(`${field} !== null`))
+  await page.run(`${field}.value = ${field}.value.replace(${old}, ${JSON.stringify(text)})`)
+  await page.run(`${field}.dispatchEvent(new Event('input'))`)
+}
+
+async function pressKey(page: Page, key: 'Tab' | 'Enter' | 'Escape'): Promise<void> {
+  const event = { key, windowsVirtualKeyCode: { Tab: 9, Enter: 13, Escape: 27 }[key] }
+  await page.send('Input.dispatchKeyEvent', {
+    type: 'keyDown',
+    ...event,
+    ...(key === 'Enter' && { text: '\r' }),
+  })
+  await page.send('Input.dispatchKeyEvent', { type: 'keyUp', ...event })
+}
+
+function visit(page: Page, hash: string): Promise<void> {
   return page.run(
-    `void (document.querySelector(${JSON.stringify(selector)}).value = ${JSON.stringify(text)})`,
+    `new Promise((resolve) => { onhashchange = () => resolve(); location.hash = ${JSON.stringify(hash)} })`,
   )
 }
 
@@ -71,18 +128,17 @@ inChromium(
     const asOwner = ['--secret-file', secret, '--url', node.url]
     const made = await rotunda(['token', 'create', 'root', '--scope', 'admin', ...asOwner])
     const token = made.stdout.toString().trim()
-    const headers = {
-      authorization: `Bearer ${token}`,
+    const kept = {
       'content-type': 'application/json',
-      'rotunda-meta-by': 'Eve',
+      'rotunda-meta-by': Buffer.from('Zoë').toString('latin1'),
     }
+    const headers = { authorization: `Bearer ${token}`, ...kept }
     const path = '/v1/kv/carts/%3Cimg%20src%3Dx%3E'
     const expiresAt = '2099-01-31T12:00:00.000Z'
     for (const body of ['{"milk":10000000000000000001}', '{"note":"<img src=x>"}'])
       await node.request('PUT', `${path}?expiresAt=${expiresAt}`, { headers, body })
 
-    const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-    const page = await browser.open(node.url)
+    const page = await open(t, node.url)
     await untilText(page, 'h1', /^Sign in/)
     await type(page, '#token', `rotunda_${'x'.repeat(43)}`)
     await press(page, 'Show')
@@ -92,32 +148,33 @@ inChromium(
     await press(page, 'Show')
     await untilText(page, '.members', /n1/)
 
+    await press(page, 'Activity')
     await untilText(page, '#activity', /token root from 127\.0\.0\.1.*\s2\s+\d+ B\s+carts\s+<img src=x>/s)
 
-    await untilText(page, '#buckets', /Search (again|the rest)/)
-    await press(page, 'Search')
-    await untilText(page, '#verdict', /1 key has siblings/)
-    await untilText(page, '#buckets', /1 conflict in carts\s+<img src=x>/)
-    await type(page, '#look-up-bucket', 'carts')
-    await press(page, 'Look up')
-    await untilText(page, '#keys', /<img src=x>/)
-    await press(page, '<img src=x>')
-    await untilText(page, '#keys', /has 2 siblings[\s\S]*"milk": 10000000000000000001[\s\S]*"<img src=x>"/)
+    await press(page, 'Data')
+    await untilText(page, '.keys', /<img src=x>\s+2 siblings/)
+    await press(page, 'Search ')
+    await untilText(page, '#conflicts', /1 key has siblings.*carts\/<img src=x>/s)
+    await press(page, 'Cluster')
+    await press(page, 'See which')
+    await untilText(page, '#key', /has 2 siblings[\s\S]*"milk": 10000000000000000001[\s\S]*"<img src=x>"/)
     t.is(await page.run('document.images.length'), 0)
     await press(page, 'Merge by hand')
     await type(page, 'textarea', '{ "milk": 10000000000000000001, ')
     await press(page, 'Write')
-    await untilText(page, '#keys', /The value was JSON/)
+    await untilText(page, '#key', /The value was JSON/)
     await type(page, 'textarea', '{ "milk": 10000000000000000001, "note": "" }')
     await press(page, 'Write')
-    await untilText(page, '#keys', /Written at [\s\S]*has one value/)
-    await untilText(page, '#buckets', /No conflicts\./)
+    await untilText(page, '#key', /Written at [\s\S]*has one value/)
+    await untilText(page, '#conflicts', /No conflicts\./)
     const merged = await node.request('GET', path, { headers })
     t.is(merged.body.toString(), '{"milk":10000000000000000001,"note":""}')
-    t.like(merged.headers, { 'content-type': 'application/json', 'rotunda-meta-by': 'Eve' })
+    t.like(merged.headers, kept)
     t.is(merged.headers['rotunda-expires'], expiresAt)
-    await untilText(page, '#keys', /expires 2099-01-31 12:00:00 UTC/)
+    await untilText(page, '#key', /expires 2099-01-31 12:00:00 UTC/)
 
+    await press(page, 'Cluster')
+    await untilText(page, '#changes', /What changes/)
     await page.run("void (change.value = 'weight', change.dispatchEvent(new Event('change')))")
     await type(page, '#weight-weight', '2')
     await press(page, 'Show the plan')
@@ -125,11 +182,28 @@ inChromium(
     await untilText(page, '#changes', /Recorded/)
     await untilText(page, '.members', /weight 2/)
 
+    const body = JSON.stringify({ name: 'clerk', scopes: ['read', 'write=cart', 'write:shop-'] })
+    const clerk = JSON.parse(`${(await node.request('POST', '/v1/tokens', { headers, body })).body}`).token
     await node.request('POST', '/v1/tokens/revoke', { headers, body: '{"token":"root"}' })
     await untilText(page, 'h1', /^Sign in/)
     t.is(await page.run("document.querySelectorAll('section').length"), 0)
+
+    await signInAsClerk(t, page, clerk)
   },
 )
+
+/** The token may read all buckets, and write `cart` and those that begin with `shop-`. */
+async function signInAsClerk(t: ExecutionContext, page: Page, clerk: string): Promise<void> {
+  await visit(page, '#carts/%3Cimg%20src%3Dx%3E')
+  await type(page, '#token', clerk)
+  await press(page, 'Show')
+  await untilText(page, '#data', /Your token may not write here.*has one value/s)
+  t.notRegex(await page.run('data.innerText'), /New key|Edit|Delete/)
+  for (const bucket of ['cart', 'shop-1']) {
+    await visit(page, `#/data/${bucket}`)
+    await untilText(page, '#keys', /New key/)
+  }
+}
 
 inChromium(
   'a member with two processes is one line, which names the process that is silent (needs Chromium)',
@@ -146,16 +220,17 @@ inChromium(
       return ready === undefined ? 0 : (JSON.parse(ready) as { pid: number }).pid
     }
     await until('it has a second process', async () => second() > 0)
-    const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-    const page = await browser.open(node.url)
+    const page = await open(t, node.url)
     await untilText(page, '.members tbody', /^n1[\s\S]*up\s+256/)
     t.is(await page.run("document.querySelectorAll('.members tbody tr').length"), 1)
 
+    await visit(page, '#/activity')
     await until('it counts the reads at the second process', async () => {
       await node.request('GET', '/2/v1/kv/carts/alice')
       return /reads\s+[1-9]/.test(await page.run("document.querySelector('#traffic').innerText"))
     })
 
+    await press(page, 'Cluster')
     process.kill(second(), 'SIGSTOP')
     await untilText(page, '.members tbody', /^n1[\s\S]*n1\/2 (silent|down) for \d+ s/)
     process.kill(second(), 'SIGCONT')
@@ -175,53 +250,55 @@ async function sentBy(page: Page): Promise<string[]> {
 }
 
 inChromium('keys change on screen without polling, and an edit survives that (needs Chromium)', async (t) => {
-  const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
-  const node = nodes[0]!
+  const node = await singleNode(t)
   const path = '/v1/kv/carts/alice'
   const write = async (method: 'PUT' | 'DELETE', body = '', query = '') => {
     const context = (await node.request('GET', path)).headers['rotunda-context']
     const headers = context === undefined ? {} : { 'rotunda-context': `${context}` }
     t.is((await node.request(method, path + query, { headers, ...(body && { body }) })).status, 204)
   }
-  const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-  const page = await browser.open(`${node.url}/#carts`)
+  const page = await open(t, `${node.url}/#carts`)
   const sent = await sentBy(page)
-  await untilText(page, '#keys', /has no keys[\s\S]*as they happen/)
+  await untilText(page, '#keys', /has no keys[\s\S]*Live/)
   await write('PUT', 'milk')
   await press(page, 'alice')
-  await untilText(page, '#keys', /has one value[\s\S]*milk[\s\S]*as they happen/)
+  await untilText(page, '#key', /has one value[\s\S]*milk[\s\S]*Live/)
 
   await press(page, 'Edit')
   await type(page, 'textarea', 'milk, tea')
   await node.request('PUT', path, { body: 'eggs' })
-  await untilText(page, '#keys', /has 2 siblings[\s\S]*has changed since you began[\s\S]*eggs/)
+  await untilText(page, '#key', /has 2 siblings[\s\S]*has changed since you began[\s\S]*eggs/)
   await untilText(page, '.replicas', /n1\s+owner\s+A\s*B/)
   t.true(await page.run("document.querySelector('.action .main').disabled"))
+  t.notRegex(await page.run('key.innerText'), /Continue from/)
   await write('DELETE')
-  await untilText(page, '#keys', /holds nothing any more[\s\S]*was deleted or has expired since you began/)
+  await untilText(page, '#key', /holds nothing any more[\s\S]*was deleted or has expired since you began/)
   await write('PUT', 'rice')
-  await untilText(page, '#keys', /has one value[\s\S]*rice/)
+  await untilText(page, '#key', /has one value[\s\S]*rice/)
   t.true(await page.run("document.activeElement.value === 'milk, tea'"))
   await press(page, 'Continue from')
+  await untilText(page, '.action', /cannot be merged.*milk, tea/s)
+  t.is(await page.run('document.activeElement.value'), 'rice')
 
   // A hidden tab does not watch, so only the read before the write can notice this.
-  await browser.open('about:blank')
+  await open(t, 'about:blank')
   await until('it is hidden', () => page.run('document.hidden'))
   await write('PUT', 'salt')
   await press(page, 'Write')
-  await untilText(page, '#keys', /Another client changed the key first[\s\S]*rice/)
+  await untilText(page, '#key', /Another client changed the key first[\s\S]*rice/)
   await page.send('Page.bringToFront')
-  await untilText(page, '#keys', /has one value[\s\S]*salt/)
+  await untilText(page, '#key', /has one value[\s\S]*salt/)
   await press(page, 'Continue from')
+  await type(page, 'textarea', ', tea', /$/)
   await press(page, 'Write')
-  await untilText(page, '#keys', /Written at[\s\S]*has one value[\s\S]*milk, tea/)
+  await untilText(page, '#key', /Written at[\s\S]*has one value[\s\S]*salt, tea/)
   await write('PUT', 'fish', '?ttl=2')
-  await untilText(page, '#keys', /fish/)
-  await untilText(page, '#keys', /holds nothing any more/)
+  await untilText(page, '#key', /fish/)
+  await untilText(page, '#key', /holds nothing any more/)
   for (const count of [1, 2]) {
     const change = { headers: { 'content-type': 'application/json' }, body: '{"increment":{"milk":1}}' }
     await node.request('PATCH', path, change)
-    await untilText(page, '#keys', new RegExp(`has one value[^]*application/json[^]*"milk": ${count}`))
+    await untilText(page, '#key', new RegExp(`has one value[^]*application/json[^]*"milk": ${count}`))
   }
 
   const tick = async () => {
@@ -234,22 +311,24 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
   sent.length = 0
   await tick()
   await tick()
-  // The panels of disk space and of callers ask at intervals, whatever the key browser shows.
   t.deepEqual(
-    sent.filter((what) => !/ping|\/v1\/cluster\/(usage|activity)/.test(what)),
+    sent.filter((what) => !/ping/.test(what)),
     [],
   )
+
+  await press(page, 'Delete the key')
+  await press(page, 'Delete it')
+  await untilText(page, '#data', /has no keys.*Deleted at/s)
+  t.is((await node.request('GET', path)).status, 404)
 })
 
 inChromium(
   'seven windows share a stream, a hidden tab has none, and a silent node shows (needs Chromium)',
   async (t) => {
-    const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
-    const node = nodes[0]!
-    const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
+    const node = await singleNode(t)
     const pages: Page[] = []
     while (pages.length < 7) {
-      const page = await browser.open(node.url)
+      const page = await open(t, node.url)
       // Keeps a tab visible behind others.
       await page.send('Emulation.setFocusEmulationEnabled', { enabled: true })
       await untilText(page, 'h1', /^All is well/)
@@ -260,7 +339,7 @@ inChromium(
 
     // The last one holds the stream.
     await last.send('Emulation.setFocusEmulationEnabled', { enabled: false })
-    await browser.open('about:blank')
+    await open(t, 'about:blank')
     await until('it is hidden', () => last.run('document.hidden'))
     await node.request('POST', '/v1/cluster/weight', { body: '{"member":"n1","weight":2}' })
     for (const page of pages.slice(0, -1)) await untilText(page, '.members', /weight 2/)
@@ -276,83 +355,230 @@ inChromium(
 )
 
 inChromium('an atomic key is found, edited under its version, and deleted (needs Chromium)', async (t) => {
-  const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
-  const node = nodes[0]!
+  const node = await singleNode(t)
   const path = '/v1/atomic/hits/alice'
   const { headers } = await node.request('POST', `${path}?increment=41&ttl=3600`)
   await node.request('PUT', '/v1/kv/hits/alice', { body: 'plain' })
-  const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-  const page = await browser.open(node.url)
-  await press(page, 'hits (atomic)')
+  const page = await open(t, node.url)
+  await press(page, 'hitsatomic')
   await press(page, 'alice')
   await untilText(
     page,
-    '#keys',
+    '#key',
     new RegExp(
-      `atomic key hits/alice[\\s\\S]*A\\s+2 B\\w*, version ${JSON.parse(`${headers.etag}`)}, expires`,
+      `hits\\s+alice[\\s\\S]*atomic key[\\s\\S]*A\\s+2 B\\w*, version ${JSON.parse(`${headers.etag}`)}, expires`,
     ),
   )
-  t.is(await page.run('location.hash'), '#hits/alice?atomic')
+  t.is(await page.run('location.hash'), '#/data/hits/alice?atomic')
 
   await press(page, 'Edit')
   await type(page, 'textarea', '7')
   await node.request('POST', `${path}?increment=1`)
-  await untilText(page, '#keys', /has changed since you began[\s\S]*42/)
-  t.notRegex(await page.run("document.querySelector('#keys').innerText"), /Write anyway/)
+  await untilText(page, '#key', /has changed since you began[\s\S]*42/)
+  t.notRegex(await page.run("document.querySelector('#key').innerText"), /Write anyway/)
   await press(page, 'Continue from')
+  await type(page, 'textarea', '7', /^42$/)
   await press(page, 'Write')
-  await untilText(page, '#keys', /Written at/)
+  await untilText(page, '#key', /Written at/)
   const edited = await node.request('GET', path)
   t.deepEqual([`${edited.body}`, edited.headers['rotunda-expires']], ['7', headers['rotunda-expires']])
 
   await untilText(page, '.version pre', /^7$/)
   await press(page, 'Delete the key')
   await press(page, 'Delete it')
-  await untilText(page, '#keys', /holds nothing any more/)
-  await page.run("document.querySelector('#look-up-atomic').click()")
-  await press(page, 'Look up')
-  await untilText(page, '#keys', /has one value[\s\S]*plain/)
+  await untilText(page, '#key', /holds nothing any more/)
+  await visit(page, '#hits/alice')
+  await untilText(page, '#key', /has one value[\s\S]*plain/)
 })
 
-inChromium('the list of keys takes a range or a query, and shows values (needs Chromium)', async (t) => {
-  const { nodes } = await TestCluster.prepare(t, { nodes: 1, flags: ['--engine', 'memory'] })
-  const node = nodes[0]!
-  node.launch()
-  await node.untilReady()
-  for (const key of 'abcd')
-    await fetch(`${node.url}/v1/kv/orders/${key}`, { method: 'PUT', body: `of ${key}` })
-  const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
-  const page = await browser.open(`${node.url}/#orders`)
-  await untilText(page, '.looked-up .keys', /^a\s+b\s+c\s+d$/)
-  await type(page, '.range [name=start]', 'b')
-  await type(page, '.range [name=end]', 'd')
-  await page.run("for (const box of document.querySelectorAll('.range [type=checkbox]')) box.click()")
-  await press(page, 'List')
-  await untilText(page, '.looked-up .keys', /^c\s*of c\s+b\s*of b$/)
-  await type(page, '.range [name=prefix]', 'x')
-  await press(page, 'List')
-  await untilText(page, '.looked-up', /has no keys in this range/)
-
-  for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7, 'acme/1': 'new' }))
-    await fetch(`${node.url}/v1/kv/shop/${encodeURIComponent(key)}`, {
-      method: 'PUT',
-      body: JSON.stringify({ status }),
-    })
-  for (const grouped of [false, true])
-    await fetch(`${node.url}/v1/buckets/shop/indexes/status?grouped=${grouped}`, { method: 'PUT' })
-  await type(page, '#look-up-bucket', 'shop')
-  await press(page, 'Look up')
-  await untilText(page, '#query', /status/)
-  await type(page, '#query select', 'status')
-  for (const [term, shown] of Object.entries({ paid: /^x\s+Ch/, 7: /^z\s+Ch/, '"7"': /no matching keys/ })) {
-    await type(page, '#query [name=equals]', term)
-    await press(page, 'List')
-    await untilText(page, '.looked-up', shown)
+inChromium('an edit changes only what was typed, and a new key replaces none (needs Chromium)', async (t) => {
+  const node = await singleNode(t)
+  const read = (key: string) => node.request('GET', `/v1/kv/shop/${key}`)
+  const page = await open(t, `${node.url}/#/data`)
+  const create = async (bucket: string, text: string) => {
+    for (const [name, typed] of Object.entries({ bucket, key: 'order', text }))
+      await type(page, `#new-key [name=${name}]`, typed)
+    await press(page, 'Create')
   }
-  await type(page, '#query select', '.status')
-  await type(page, '#query [name=equals]', '')
-  await type(page, '.range [name=prefix]', 'acme/')
-  await press(page, 'List')
-  await untilText(page, '.looked-up', /^acme\/1\s+Ch/)
-  t.pass()
+  const edit = async () => {
+    await press(page, 'Edit')
+    await type(page, 'textarea', 'twice', /twise/)
+  }
+  const written = async (key: string) => {
+    await press(page, 'Write')
+    await untilText(page, '#key', /Written at/)
+    return `${(await read(key)).body}`
+  }
+  await node.request('PUT', '/v1/buckets/shop', { body: '{"ttlSeconds":3600}' })
+  await untilText(page, '#keys', /No bucket/)
+  await press(page, 'New key')
+  await create('shop', '{')
+  await untilText(page, '#key', /is not JSON/)
+  await create('shop', '{ "note": "ring twise", "status": "unpaid" }')
+  await untilText(page, '#buckets', /shop/)
+  t.truthy((await read('order')).headers['rotunda-expires'])
+
+  await edit()
+  // The typed text outlasts a visit elsewhere.
+  await press(page, 'New key')
+  await create('shop', '1')
+  await untilText(page, '#key', /exists already/)
+  await page.run("document.querySelector('[name=atomic]').click()")
+  await create('shop', '1')
+  await untilText(page, '#key', /atomic key has one value/)
+  const headers = { 'content-type': 'application/json' }
+  await node.request('PATCH', '/v1/kv/shop/order', { headers, body: '{"set":{"status":"paid"}}' })
+  await visit(page, '#/data/shop/order')
+  await press(page, 'Continue from')
+  t.is(await written('order'), '{"note":"ring twice","status":"paid"}')
+
+  const texts = ['ring\r\ntwise\r\n', '\n\ufeffa\r\ntwise\rb\n', '{"a": 1.10, "b": "twise"}', '["twise"]\r\n']
+  for (const [key, body] of texts.entries()) {
+    await node.request('PUT', `/v1/kv/shop/${key}?ttl=none`, { body })
+    await visit(page, `#/data/shop/${key}`)
+    await edit()
+    t.is(await written(`${key}`), body.replace('twise', 'twice'))
+    t.is((await read(`${key}`)).headers['rotunda-expires'], undefined)
+  }
+
+  // The headers come from the newer read too.
+  const put = (body: string, query = '') =>
+    node.request('PUT', `/v1/kv/shop/card${query}`, {
+      body,
+      headers: { 'rotunda-meta-bytes': `${body.length}` },
+    })
+  await put('twise\r\nunpaid')
+  await visit(page, '#/data/shop/card')
+  await edit()
+  await put('twise\r\npaid', '?replace=true')
+  await press(page, 'Continue from')
+  t.is(await written('card'), 'twice\r\npaid')
+  t.is((await read('card')).headers['rotunda-meta-bytes'], '11')
+
+  // A sibling that was to be kept cannot take the place of a later write.
+  await put('sent')
+  await press(page, 'Keep this one …')
+  await put('delivered', '?replace=true')
+  await untilText(page, '#key', /has changed since you began.*delivered/s)
+  t.notRegex(await page.run('key.innerText'), /Continue from/)
+  await press(page, 'Cancel')
+  await edit()
+  await put('signed')
+  await press(page, 'Merge by hand from this one')
+  await type(page, 'textarea', 'delivered, signed')
+  t.is(await written('card'), 'delivered, signed')
 })
+
+inChromium(
+  'the view Data pages and searches, with Back, reload and the keyboard (needs Chromium)',
+  async (t) => {
+    const node = await singleNode(t)
+    const put = (path: string, body: string) => node.request('PUT', `/v1/kv/${path}`, { body })
+    for (let key = 10; key < 40; key++) await put(`orders/k${key}`, `of ${key}`)
+    const page = await open(t, node.url)
+    const reload = async () => {
+      const loaded = new Promise((resolve) => page.on('Page.loadEventFired', resolve))
+      await page.send('Page.reload')
+      await loaded
+    }
+    await page.send('Page.enable')
+
+    // Two clicks from the start.
+    await press(page, 'orders')
+    await press(page, 'k11')
+    await untilText(page, '#key', /of 11.*n1\s+owner/s)
+    t.true(await page.run('key.offsetLeft > keys.offsetLeft + keys.offsetWidth'))
+    await pressKey(page, 'Escape')
+    await untilText(page, '.keys :focus', /^k11$/)
+    await pressKey(page, 'Tab')
+    await pressKey(page, 'Enter')
+    await untilText(page, '#key :focus', /k12/)
+
+    await untilText(page, '.keys tbody', /^k10\s.*k34\s+of 34\s+5 B$/s)
+    for (const [words, rows] of [
+      ['Next', /^k35/],
+      ['Previous', /^k10/],
+      ['Next', /^k35/],
+    ] as const) {
+      await press(page, words)
+      await untilText(page, '.keys tbody', rows)
+    }
+    await reload()
+    await untilText(page, '#data', /k35.*5 keys shown\s+First.*of 12/s)
+    await type(page, '#range [name=prefix]', 'k2')
+    await press(page, 'Search')
+    await untilText(page, '#keys', /k20.*10 keys shown/s)
+    await page.run('history.back()')
+    await untilText(page, '.keys tbody', /^k35/)
+    t.is(await page.run('range.elements.prefix.value'), '')
+
+    await press(page, 'Range')
+    await type(page, '#range [name=start]', 'k11')
+    await type(page, '#range [name=end]', 'k13')
+    await page.run('range.reverse.click()')
+    await press(page, 'Search')
+    await untilText(page, '.keys tbody', /^k12\s+of 12\s+5 B\s+k11\s+of 11\s+5 B$/)
+    t.true(await page.run("document.querySelector('details').open"))
+  },
+)
+
+inChromium(
+  'the view Data takes queries, short addresses and odd keys, on a phone (needs Chromium)',
+  async (t) => {
+    const node = await singleNode(t)
+    const put = (path: string, body: string) => node.request('PUT', `/v1/kv/${path}`, { body })
+    await node.request('POST', '/v1/atomic/ballots/friday%2Falice?increment=1')
+    for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7, 'acme%2F1': 'new' }))
+      await put(`data/${key}`, JSON.stringify({ status }))
+    for (const grouped of [false, true])
+      await node.request('PUT', `/v1/buckets/data/indexes/status?grouped=${grouped}`)
+    // A short address names a bucket, even one that is called like a view.
+    const page = await open(t, `${node.url}/#data`, 360)
+    await until('the address is complete', () => page.run("location.hash === '#/data/data'"))
+    await type(page, '#query select', 'status')
+    for (const [term, shown] of Object.entries({
+      paid: /Value\s+x\s.*1 key/s,
+      7: /Value\s+z\s.*1 key/s,
+      '"7"': /No key matches/,
+    })) {
+      await type(page, '#query [name=equals]', term)
+      await press(page, 'Search')
+      await untilText(page, '#keys', shown)
+    }
+    await type(page, '#query select', '.status')
+    await type(page, '#query [name=equals]', '')
+    await type(page, '#range [name=prefix]', 'acme/')
+    await press(page, 'Search')
+    await untilText(page, '.keys tbody', /^acme\/1\s+\{"status":"new"\}\s*$/)
+
+    await visit(page, '#/data/ballots')
+    await untilText(page, '#keys', /Its keys are atomic/)
+    await visit(page, '#ballots')
+    await untilText(page, '.keys tbody', /^friday\/alice/)
+    await visit(page, '#ballots/friday%2Falice?atomic')
+    await untilText(page, '#key', /atomic key has one value/)
+    await type(page, '#buckets input', 'da')
+    await page.run("document.querySelector('#buckets form').requestSubmit()")
+    await untilText(page, '#buckets nav', /^data$/)
+
+    const fits = () => page.run('document.documentElement.scrollWidth <= innerWidth')
+    const long = `a/?atomic&#%+ ü${'x'.repeat(200)}`
+    await put(`odd/${encodeURIComponent(long)}`, 'y'.repeat(500))
+    await node.request('PUT', '/v1/kv64/b2Rk/_wA', { body: 'y' })
+    await visit(page, '#/data/odd')
+    for (const key of [long, 'bytes ff 00']) {
+      await untilText(page, '.keys tbody', /ff 00/)
+      t.true(await fits())
+      await press(page, key)
+      await untilText(page, '#key', /has one value/)
+      t.true(await fits())
+      t.false(await page.run('keys.checkVisibility()'))
+      await press(page, 'Close')
+    }
+    for (const view of ['cluster', 'activity']) {
+      await visit(page, `#/${view}`)
+      await untilText(page, 'main', /one copy of their values|Heaviest keys/)
+      t.true(await fits(), view)
+    }
+  },
+)

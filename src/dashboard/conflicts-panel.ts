@@ -1,8 +1,9 @@
-/** The buckets, and the keys in them that have conflicts. */
+/** The keys that have siblings, in all buckets. */
 
 import { count } from '../diagnostics/amounts.js'
-import { button, type Child, html, timeText } from './dom.js'
-import { type Bucket, callNode, type Found, type Key, nameOf } from './keys.js'
+import { addressOf } from './address.js'
+import { button, type Child, html, link, timeText } from './dom.js'
+import { callNode, type Found, type Key, nameOf } from './keys.js'
 
 interface SearchedBucket {
   readonly name: string
@@ -20,8 +21,6 @@ const MAX_BUCKETS = 1_000
 /** Lists the buckets and searches them for keys with siblings. It takes a page of each bucket in turn, so a large one does not hide the others. */
 class ConflictSearch {
   readonly buckets: SearchedBucket[] = []
-  /** Buckets whose names are no text, which the page cannot open. */
-  unnamed = 0
   #cursor: string | null | undefined
   readonly #queue: SearchedBucket[] = []
 
@@ -31,10 +30,6 @@ class ConflictSearch {
 
   get isDone(): boolean {
     return this.#cursor === null && this.#queue.length === 0
-  }
-
-  get hasMoreBuckets(): boolean {
-    return typeof this.#cursor === 'string'
   }
 
   get canGoOn(): boolean {
@@ -61,7 +56,6 @@ class ConflictSearch {
     const found = all
       .filter((name) => typeof name === 'string')
       .map((name) => ({ name, conflicts: [], cursor: undefined }))
-    this.unnamed += all.length - found.length
     this.buckets.push(...found)
     this.#queue.push(...found)
   }
@@ -70,88 +64,51 @@ class ConflictSearch {
 /** The automatic search is short, so that opening the dashboard does not load the cluster. */
 const FIRST_SEARCH_MS = 2_000
 
-type Open = (bucket: Bucket, key?: Key) => void
-
-export class BucketsPanel {
+export class ConflictsPanel {
   readonly #changed: () => void
-  readonly #open: Open
   #search = new ConflictSearch()
   #isSearching = false
   #untilMs = 0
   #failure: string | undefined
-  /** The first page of the buckets of atomic keys. They have no conflicts to search for. */
-  #atomic: { readonly names: readonly string[]; readonly hasMore: boolean } = { names: [], hasMore: false }
   #searchedAt = ''
-  readonly #hasAtomicKeys: boolean
 
-  /** `isInTrouble`: the cluster has something urgent, so only its buckets are listed. */
-  constructor(changed: () => void, open: Open, isInTrouble: boolean, hasAtomicKeys: boolean) {
-    this.#hasAtomicKeys = hasAtomicKeys
+  /** `isInTrouble`: the cluster has something urgent, so no keys are searched unasked. */
+  constructor(changed: () => void, isInTrouble: boolean) {
     this.#changed = changed
-    this.#open = open
     queueMicrotask(() => void this.#run(isInTrouble ? 0 : FIRST_SEARCH_MS))
   }
 
-  /** Takes a key off the list once a look-up shows it merged or deleted. */
+  /** Puts a key on the list or takes it off, by what a look-up has shown. */
   lookedUp({ bucket, key, versions }: Found): void {
     const searched = this.#search.buckets.find(({ name }) => name === bucket.bucket && !bucket.atomic)
-    if (searched !== undefined && versions.length < 2)
-      searched.conflicts = searched.conflicts.filter((other) => nameOf(other) !== nameOf(key))
+    if (searched === undefined) return
+    const others = searched.conflicts.filter((other) => nameOf(other) !== nameOf(key))
+    if (versions.length < 2) searched.conflicts = others
+    else if (searched.cursor === null && others.length === searched.conflicts.length)
+      searched.conflicts.push(key)
   }
 
-  /** For the top of the page. */
+  /** For the start page. */
   notice(): Child {
-    const reveal = () => document.querySelector('#buckets')?.scrollIntoView()
+    const [first] = this.#places()
     return (
-      this.#search.conflicts > 0 &&
-      html('p', { class: 'row conflict-notice' }, this.#found(), button('See which', reveal))
+      first &&
+      html('p', { class: 'notice is-soon' }, `${this.#found()} `, link('See which', addressOf(first)))
     )
   }
 
   panel(): Child[] {
-    const { buckets, unnamed, hasMoreBuckets } = this.#search
-    const item = (bucket: Bucket) =>
-      html(
-        'li',
-        {},
-        button(`${bucket.bucket}${bucket.atomic ? ' (atomic)' : ''}`, () => this.#open(bucket)),
-      )
-    const names = [
-      ...buckets.map(({ name }) => item({ bucket: name })),
-      ...this.#atomic.names.map((bucket) => item({ bucket, atomic: true })),
-    ]
+    const links = this.#places().map((one) => link(`${one.bucket.bucket}/${nameOf(one.key)}`, addressOf(one)))
     return [
-      html('h2', {}, 'Buckets and conflicts'),
-      names.length > 0 && html('ul', { class: 'keys' }, names),
-      (hasMoreBuckets || unnamed > 0) &&
-        html('p', { class: 'note' }, 'There are more buckets: "rotunda list" shows all.'),
-      this.#atomic.hasMore &&
-        html('p', { class: 'note' }, 'There are more atomic buckets: "rotunda list --atomic" shows all.'),
-      ...buckets.filter(({ conflicts }) => conflicts.length > 0).map((bucket) => this.#conflicts(bucket)),
-      html(
-        'div',
-        { class: 'row' },
-        this.#failure === undefined
-          ? html('span', { class: 'note' }, this.#summary())
-          : html('span', { class: 'refused' }, this.#failure),
-        this.#action(),
-      ),
+      html('div', { class: 'row title' }, html('h2', {}, 'Conflicts'), this.#action()),
+      html('small', { class: this.#failure && 'refused' }, this.#failure ?? this.#summary()),
+      links.length > 0 && html('nav', { class: 'links', 'aria-label': 'Conflicts' }, links),
     ]
   }
 
-  #conflicts({ name, conflicts }: SearchedBucket): Node {
-    const keys = conflicts.map((key) =>
-      html(
-        'li',
-        {},
-        button(nameOf(key), () => this.#open({ bucket: name }, key)),
-      ),
-    )
-    return html(
-      'div',
-      { class: 'conflicts' },
-      html('h3', {}, `${count(keys.length, 'conflict')} in ${name}`),
-      html('ul', { class: 'keys' }, keys),
+  #places(): Pick<Found, 'bucket' | 'key'>[] {
+    return this.#search.buckets.flatMap(({ name, conflicts }) =>
+      conflicts.map((key) => ({ bucket: { bucket: name }, key })),
     )
   }
 
@@ -163,8 +120,6 @@ export class BucketsPanel {
 
   #summary(): string {
     const { buckets, isDone, canGoOn } = this.#search
-    if (isDone && buckets.length + this.#atomic.names.length === 0)
-      return `No bucket that you may read held keys at ${this.#searchedAt}.`
     if (isDone) return `${this.#found()} Searched at ${this.#searchedAt}.`
     const searched = buckets.filter(({ cursor }) => cursor === null).length
     const rest = this.#isSearching
@@ -176,21 +131,14 @@ export class BucketsPanel {
   }
 
   #action(): Node {
-    if (this.#isSearching)
-      return button('Stop', () => {
-        this.#untilMs = 0
-      })
-    return button(this.#search.canGoOn ? 'Search the rest' : 'Search again', () => {
-      if (!this.#search.canGoOn) this.#search = new ConflictSearch()
+    const { canGoOn } = this.#search
+    const toggle = () => {
+      this.#untilMs = 0
+      if (this.#isSearching) return
+      if (!canGoOn) this.#search = new ConflictSearch()
       void this.#run(Number.POSITIVE_INFINITY)
-    })
-  }
-
-  async #listAtomic(): Promise<void> {
-    const page = await callNode({ op: 'buckets', atomic: true })
-    const all = page.buckets as unknown[]
-    const names = all.filter((name) => typeof name === 'string')
-    this.#atomic = { names, hasMore: page.cursor !== null || names.length < all.length }
+    }
+    return button(this.#isSearching ? 'Stop' : canGoOn ? 'Search the rest' : 'Search again', toggle, 'plain')
   }
 
   async #run(forMs: number): Promise<void> {
@@ -202,7 +150,6 @@ export class BucketsPanel {
         this.#changed()
         await this.#search.step()
       } while (this.#search.canGoOn && performance.now() < this.#untilMs)
-      if (this.#hasAtomicKeys) await this.#listAtomic()
     } catch (error) {
       this.#failure = (error as Error).message
     }

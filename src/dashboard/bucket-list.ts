@@ -1,0 +1,96 @@
+/** The buckets of both kinds that hold keys: the first page of each, narrowed by a prefix. */
+import { addressOf } from './address.js'
+import { button, type Child, html, link, submitted, textField } from './dom.js'
+import { type Bucket, bucketNamed, callNode } from './keys.js'
+
+const SHORTCUTS = 8
+
+export class BucketList {
+  /** Undefined until the node has answered. */
+  all: readonly Bucket[] | undefined
+  readonly #changed: () => void
+  readonly #kinds: readonly { readonly atomic?: true }[]
+  #prefix: string | undefined
+  /** Why the list is incomplete. */
+  #note: Child
+  #loads = 0
+
+  constructor(changed: () => void, hasAtomicKeys: boolean) {
+    this.#changed = changed
+    this.#kinds = hasAtomicKeys ? [{}, { atomic: true }] : [{}]
+  }
+
+  has({ bucket, atomic }: Bucket): boolean {
+    return this.all?.some((one) => one.bucket === bucket && one.atomic === atomic) === true
+  }
+
+  /** The bucket of the other kind, if it is known that only that one holds keys. */
+  meantBy(named: Bucket): Bucket | undefined {
+    return this.#note || this.has(named) ? undefined : this.all?.find(({ bucket }) => bucket === named.bucket)
+  }
+
+  get emptyText(): string {
+    return this.all?.length === 0 && !this.#prefix
+      ? 'No bucket that you may read has keys yet.'
+      : 'Choose a bucket.'
+  }
+
+  async load(): Promise<void> {
+    const [load, prefix] = [++this.#loads, this.#prefix]
+    try {
+      const pages = await Promise.all(this.#kinds.map((kind) => callNode({ op: 'buckets', prefix, ...kind })))
+      if (load !== this.#loads) return
+      const names = pages.map(({ buckets }) => buckets as unknown[])
+      this.all = names
+        .flatMap((all, at) =>
+          all.flatMap((name) => (typeof name === 'string' ? bucketNamed(name, at > 0) : [])),
+        )
+        .sort((one, other) => one.bucket.localeCompare(other.bucket))
+      const hasMore = pages.some(({ cursor }) => cursor !== null) || this.all.length < names.flat().length
+      this.#note = hasMore && 'There are more. Search by prefix, or run "rotunda list".'
+    } catch (error) {
+      this.#note = `The buckets cannot be listed: ${(error as Error).message}`
+    }
+    this.#changed()
+  }
+
+  /** For the start page. */
+  shortcuts(): Child {
+    const { all = [] } = this
+    const links = all.slice(0, SHORTCUTS).map((bucket) => bucketLink(bucket, { class: 'quiet' }))
+    const more = all.length > SHORTCUTS && link('All buckets', addressOf({}))
+    return all.length > 0 && html('p', { id: 'shortcuts', class: 'row note' }, 'Buckets', links, more)
+  }
+
+  panel(chosen: Bucket | undefined): Child[] {
+    const onsubmit = submitted(({ prefix }) => {
+      this.#prefix = prefix || undefined
+      void this.load()
+    })
+    const [{ all = [] }, prefix] = [this, this.#prefix]
+    const current = addressOf({ bucket: chosen })
+    const links = all.map((bucket) =>
+      bucketLink(bucket, { 'aria-current': addressOf({ bucket }) === current && 'true' }),
+    )
+    // The way to a bucket that is empty, or cannot be listed.
+    const unlisted =
+      prefix && !all.some(({ bucket }) => bucket === prefix) && (all.length === 0 || this.#note)
+    const refresh = button('Refresh', () => void this.load(), 'plain')
+    return [
+      html('div', { class: 'row title' }, html('h2', {}, 'Buckets'), refresh),
+      html(
+        'form',
+        { class: 'fields', onsubmit },
+        textField('', { name: 'prefix', value: prefix, placeholder: 'Find a bucket' }),
+      ),
+      html('nav', { class: 'links', 'aria-label': 'Buckets' }, links),
+      this.#note && html('small', {}, this.#note),
+      unlisted && link(`Open ${prefix} anyway`, addressOf({ bucket: { bucket: prefix } })),
+    ]
+  }
+}
+
+function bucketLink(bucket: Bucket, attributes: object): Node {
+  const tag = bucket.atomic && html('b', { class: 'tag' }, 'atomic')
+  return html('a', { href: addressOf({ bucket }), ...attributes }, bucket.bucket, tag)
+}

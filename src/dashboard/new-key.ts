@@ -1,0 +1,60 @@
+/** The form that creates a key, and with it a bucket. */
+import { isJson, withoutSpaces } from '../common/encoding/json-scan.js'
+import { go } from './address.js'
+import { checkbox, html, submitted, textField } from './dom.js'
+import { type Bucket, bucketNamed, read, replace } from './keys.js'
+
+const JSON_TYPE = 'application/json'
+
+export class NewKey {
+  readonly #changed: () => void
+  #refusal: string | undefined
+  #isWriting = false
+
+  constructor(changed: () => void) {
+    this.#changed = changed
+  }
+
+  panel(bucket: Bucket | undefined): Node {
+    const types = [
+      html('option', { value: JSON_TYPE }, 'JSON'),
+      html('option', { value: 'text/plain; charset=utf-8' }, 'Text'),
+    ]
+    return html(
+      'form',
+      { id: 'new-key', class: 'fields stack', onsubmit: submitted((fields) => void this.#create(fields)) },
+      textField('Bucket, existing or new', { name: 'bucket', value: bucket?.bucket, required: true }),
+      checkbox('Atomic', { name: 'atomic', checked: bucket?.atomic }),
+      textField('Key', { name: 'key', required: true }),
+      html('label', {}, 'Type', html('select', { name: 'type' }, types)),
+      html('label', {}, 'Value', html('textarea', { name: 'text', rows: 8, spellcheck: 'false' })),
+      html('div', {}, html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create')),
+      this.#refusal && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
+    )
+  }
+
+  async #create({
+    bucket = '',
+    atomic,
+    key = '',
+    type = '',
+    text = '',
+  }: Record<string, string>): Promise<void> {
+    if (this.#isWriting) return
+    this.#isWriting = true
+    this.#changed()
+    try {
+      if (type === JSON_TYPE && !isJson(text))
+        throw new Error('The value is not JSON. Correct it, or choose the type Text.')
+      const found = await read(bucketNamed(bucket, atomic !== undefined), key)
+      if (found.versions.length > 0) throw new Error('This key exists already. Nothing was written.')
+      const value = new TextEncoder().encode(type === JSON_TYPE ? withoutSpaces(text) : text)
+      await replace(found, { value, contentType: type, meta: {} })
+      go(found)
+    } catch (error) {
+      this.#refusal = (error as Error).message
+      this.#isWriting = false
+      this.#changed()
+    }
+  }
+}
