@@ -156,13 +156,15 @@ export class OverwriteTarget implements RestoreTarget {
 
   /** The keys of the bucket that the backup lacks. Both are read in the same order. */
   async *lacking(isAtomic: boolean): AsyncGenerator<Page> {
-    const { bucket, prefix } = this.#settings
+    const { bucket, prefix, into } = this.#settings
+    // The nodes have skipped the values that expired since the backup. A copy must not keep older ones in their place.
+    const atMs = into === undefined ? this.#begunMs : this.#members.nowMs
     const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
     const sorter = new RowSorter()
     try {
       for (let range = 0; range < RANGES; range++)
         for await (const page of this.#backup.rows(range)) {
-          const rows = page.filter((row) => isMeant(row) && this.#hadValue(row))
+          const rows = page.filter((row) => isMeant(row) && this.#hadValue(row, atMs))
           await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
         }
       yield* this.#listedBeyond(isAtomic, new RowCursor(sorter.sorted()))
@@ -172,8 +174,8 @@ export class OverwriteTarget implements RestoreTarget {
   }
 
   /** A key that was deleted or had expired counts as lacking, whether or not its row had been collected yet. */
-  #hadValue(row: CopiedRow): boolean {
-    return shownIn(this.#asShown(row).object, this.#begunMs, false).length > 0
+  #hadValue(row: CopiedRow, atMs = this.#begunMs): boolean {
+    return shownIn(this.#asShown(row).object, atMs, false).length > 0
   }
 
   async *#listedBeyond(isAtomic: boolean, saved?: RowCursor): AsyncGenerator<Page> {

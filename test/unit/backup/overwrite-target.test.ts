@@ -241,3 +241,25 @@ test('an overwrite of siblings names members that may not keep their order', asy
   t.regex(`${await differences('0.6.0')}`, /before 0\.7\.0, so another sibling of 1 key may be the newest/)
   t.deepEqual(await differences('0.10.0'), [])
 })
+
+test('a value that has expired since the backup is lacking for a copy, but not for its own bucket', async (t) => {
+  const begunMs = Date.parse(BACKUP.manifest.begun)
+  const lives = { after: 1_000, before: -1_000, live: 9_000 }
+  const rows = Object.entries(lives).map(([key, ms]) => ({
+    rowKey: makeRowKey(Buffer.from('b'), Buffer.from(key)),
+    object: objectOf('a', { value: 'v', expiryMs: begunMs + ms }),
+  }))
+  const backup = { manifest: BACKUP.manifest, rows: (range: number) => (range === 0 ? [rows] : []) }
+  const members = {
+    nowMs: begunMs + 2_000,
+    askAny() {},
+    json: () => ({ keys: Object.keys(lives), cursor: null }),
+  }
+  for (const into of [undefined, 'copy']) {
+    const target = new OverwriteTarget(members as never, backup as never, { ...SETTINGS, into }, printError)
+    const lacking: string[] = []
+    for await (const page of target.lacking(false))
+      lacking.push(...page.map(({ rowKey }) => Buffer.from(splitRowKey(rowKey).key).toString()))
+    t.deepEqual(lacking.sort(), into ? ['after', 'before'] : ['before'])
+  }
+})
