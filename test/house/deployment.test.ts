@@ -45,3 +45,14 @@ test('the unit starts and stops a node under the name that the manual has record
   t.deepEqual(unit.match(/^.*%H.*$/gm), ['Environment=ROTUNDA_NAME=%H'])
   t.is(unit.match(/^Exec(Start|Stop)=.*ROTUNDA_NAME/gm)?.length, 2)
 })
+
+test('the proxy examples repeat no write that could count twice', (t) => {
+  const example = (name: string) => read('docs/deployment.md').split(`\`\`\`${name}`)[1]!.split('```')[0]!
+  t.deepEqual(example('haproxy').match(/retry-on.*/g), ['retry-on conn-failure'])
+  t.notRegex(example('nginx'), /non_idempotent/)
+  t.regex(example('nginx'), /proxy_set_header Rotunda-Operation \$operation;/)
+  const getsKey = new RegExp(/~(\S+) \$request_id;/.exec(example('nginx'))![1]!)
+  for (const request of ['PUT::/v1/atomic/b/k', 'DELETE::/v1/atomic64/Yg/aw']) t.regex(request, getsKey)
+  for (const request of ['PUT:own:/v1/atomic/b/k', 'POST::/v1/atomic/b/k', 'PUT::/v1/kv/b/k'])
+    t.notRegex(request, getsKey)
+})
