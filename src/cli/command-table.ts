@@ -60,7 +60,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     ],
     notes: [
       'Without VALUE and --file the value is read from standard input. A VALUE that begins with a hyphen goes after --.',
-      'Without --context or --replace the write replaces nothing: it may become a sibling of the current value.',
+      'Without --context or --replace the write replaces nothing: it may become a sibling of the current value. The command then warns, if it may read the key.',
     ],
     examples: [
       "rotunda put carts alice 'milk, eggs' --replace",
@@ -188,6 +188,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'keyField',
       'pad',
       'columns',
+      'shortRows',
       'dialect',
       'null',
       'nest',

@@ -702,6 +702,12 @@ export const SETTINGS = {
     help: 'Store cells with this text and no quotes as null.',
     parse: (text: string) => text,
   },
+  shortRows: {
+    flag: 'short-rows',
+    help: 'Take rows with fewer cells than the header: their last cells are empty.',
+    parse: toggle,
+    fallback: 'false',
+  },
   nest: {
     flag: 'nest',
     help: 'Store columns such as address.city as nested objects.',

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import fc from 'fast-check'
 import { fieldTypes } from '../../../src/config/parsers.js'
 import { ROOT } from '../../house/repository.js'
 import { type Flags, read, told } from './read-records.js'
@@ -203,7 +204,31 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     /^cells of "a" keep their double quotes/,
     { dialect: 'mysql' },
   ],
-  ['quotes, CR and lines in well-formed CSV get no note', 'id,a,b\n1,"a\nb,c","x\r"\n2,"""x""",y\n', /^1 /],
+  ['quotes, CR and lines in well-formed CSV get no note', 'id,a,b\n1,"a,b\nc","x\r"\n2,"""x""",y\n', /^1 /],
+  ['stray quotes are named however the rows begin', 'id,a\n1,"x\nb, y"\n', /^cells of "a" .*further rows/],
+  [
+    'stray quotes that make a row short are named',
+    'id,a,b\n1,"x,y\n2,z,w"\n',
+    /further rows/,
+    { shortRows: true },
+  ],
+  ['a short row is advised --short-rows', 'id,a,b\nx,y', /^line 2.*--short-rows/],
+  ['--short-rows takes no long row', 'id,a\nx,y,z', /^line 2[^-]*$/, { shortRows: true }],
+  ['versions are advised no type', 'id,v\na,3.10\nb,3.9', /^a /],
+  ['codes with an E are advised no type', 'id,v\na,12E3\nb,1204', /^a /],
+  ['a point that may mark thousands is advised no type', 'id,v\na,1.234\nb,15', /^a /],
+  [
+    'a proven decimal point is advised a type',
+    'id,v\na,1.234\nb,1.5',
+    /^to convert text, give --types v:number/,
+  ],
+  ['the advice for prices names the zero', 'id,v\na,3.50\nb,4.25', /3.50 in "v" then reads as 3.5.*v:number/],
+  [
+    'versions in a dump get a note of their own',
+    'id,v\na,3.10\nb,3.9',
+    /^only if [^|]*\|a /,
+    { dialect: 'postgres-csv' },
+  ],
   [
     'quotes, CR and lines in a well-formed dump get no note',
     'id\ta\nx\t"A"\ny\tb\\nz\\tc\\r\n',
@@ -309,3 +334,22 @@ for (const [title, file, wanted, flags] of CASES)
     if (typeof wanted === 'string') t.is(result, wanted)
     else t.regex(result, wanted)
   })
+
+test('--short-rows reads a trimmed table like the whole one', async (t) => {
+  const row = fc.array(fc.constantFrom('', '', '5', '"6"'), { minLength: 3, maxLength: 3 })
+  const flags = fc.constantFrom<Flags>({}, typed('c:number'), { dialect: 'postgres-csv' })
+  await fc.assert(
+    fc.asyncProperty(fc.array(row, { maxLength: 3 }), flags, async (rows, given) => {
+      const whole = `id,a,b,c\n${rows.map((cells, id) => `${id},${cells}\n`).join('')}`
+      t.is(await told(whole.replace(/,+$/gm, ''), { ...given, shortRows: true }), await told(whole, given))
+    }),
+    { numRuns: 30 },
+  )
+})
+
+test('cells that differ only in trailing zeros or an exponent are advised no type', async (t) => {
+  const cells = ['3', '3.0', '3.00', '3.1', '3.10', '3.100', '3e0', '31E2', '3100']
+  for (const [at, one] of cells.entries())
+    for (const other of cells.slice(at + 1))
+      if (Number(one) === Number(other)) t.notRegex(await told(`id,v\na,${one}\nb,${other}`), /--types/)
+})

@@ -27,7 +27,7 @@ export class ColumnNotes {
 
   /** `written`: the cell with its quotes and escapes. A cell that is no text has passed the check of its type. */
   add(row: Row, at: number, written: string, isText: boolean): void {
-    const [{ reader, dialect }, cell] = [this.#layout, row.cells[at]!]
+    const [{ reader, dialect }, cell] = [this.#layout, row.cells[at] ?? '']
     if (written === '' || written === '""' || written === 'NULL' || written === '\\N')
       this.#see(written, row, at)
     if (at === row.cells.length - 1 && written.endsWith('\r')) this.#see('CR', row, at)
@@ -35,7 +35,7 @@ export class ColumnNotes {
     // With one character for each escape, only removed quotes make it longer than the cell.
     const bare = reader.hasEscapes ? written.replace(/\\[^N.]/g, '_') : written
     if (bare.length === cell.length) this.#weighQuotes(bare, at)
-    else if (holdsRows(bare, row, at, reader.delimiter)) this.#see('rows', row, at)
+    else if (holdsRows(bare, row, at, reader.delimiter, this.#options.shortRows)) this.#see('rows', row, at)
     else if (reader.hasEscapes || /^[^"\t\r\n]+$/.test(cell)) this.#see('lost quotes', row, at)
     if (dialect === 'mysql' && /[^\0-\x7f]/.test(cell)) this.#see('not ASCII', row, at)
     if (dialect !== undefined) return
@@ -112,16 +112,15 @@ export class ColumnNotes {
   }
 }
 
-/** True if a quoted cell has the shape that two stray quotes give it: whole rows, or the beginning of one up to its own column. */
-function holdsRows(written: string, { cells, raw }: Row, at: number, delimiter: string): boolean {
+/** True if a quoted cell can be the work of two stray quotes: it holds whole rows, or one up to its own column. Short rows fit any shape. */
+function holdsRows(
+  written: string,
+  { cells }: Row,
+  at: number,
+  delimiter: string,
+  mayBeShort = false,
+): boolean {
   if (!/[\r\n]/.test(written) || !written.includes(delimiter)) return false
-  // Prose has commas too, but its lines do not begin as the row does.
-  const start = (line: string) =>
-    `${/\d/.test(line.split(delimiter, 1)[0]!)} ${line[line.indexOf(delimiter) + 1] === ' '}`
-  const lines = written.split(/\r\n?|\n/).slice(1)
-  return lines.some(
-    (line, nth) =>
-      line.split(delimiter).length === (nth < lines.length - 1 ? cells.length : at + 1) &&
-      (delimiter === '\t' || start(line) === start(raw)),
-  )
+  const [, ...widths] = written.split(/\r\n?|\n/).map((line) => line.split(delimiter).length)
+  return mayBeShort || widths.pop() === at + 1 || widths.includes(cells.length)
 }

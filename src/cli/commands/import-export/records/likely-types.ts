@@ -17,11 +17,27 @@ const SORTABLE_TIME = /^\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d\.\d{3}Z)?$/
 
 const isExactNumber = (text: string): boolean => PLAIN_NUMBER.test(text) && !isRounded(text)
 
+/** As a number, 3.10 reads as 3.1, and the code 12E3 as 12000. */
+const RESPELLED = /\.\d+0$|^\d+e\d+$/i
+const MAY_BE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/
+
 export class LikelyType {
+  /** A database writes no mark between thousands. */
+  readonly isOfDatabase: boolean
+  /** The first cell that would read otherwise as a number. */
+  respelled: string | undefined
+  /** The numbers of decimal places. */
+  readonly #places = new Set<number>()
+  /** Many programs write a whole float as 5.0, but then none as 5. */
+  #wholeFloat: string | undefined
+  #hasInteger = false
+  /** Undefined until a cell has a point. */
+  #mayBeThousands: boolean | undefined
   #fitting: number
   #wouldChange = false
 
-  constructor(among: 'all' | 'time') {
+  constructor(among: 'all' | 'time', isOfDatabase: boolean) {
+    this.isOfDatabase = isOfDatabase
     this.#fitting = among === 'all' ? ALL : TIME
   }
 
@@ -39,8 +55,25 @@ export class LikelyType {
     return this.#wouldChange ? FIELD_TYPES.find((one) => this.#fitting & bit(one)) : undefined
   }
 
+  /** True if the numbers would not tell what the cells were. With fixed places, as in prices, they do. */
+  get isLossy(): boolean {
+    if (this.#mayBeThousands && !this.isOfDatabase) return true
+    return this.respelled !== undefined && (this.#places.size > 1 || this.#places.has(0))
+  }
+
+  #numberTypesOf(cell: string): number {
+    const point = cell.indexOf('.')
+    this.#places.add(point < 0 ? 0 : cell.length - point - 1)
+    if (point >= 0) this.#mayBeThousands = this.#mayBeThousands !== false && MAY_BE_THOUSANDS.test(cell)
+    if (RESPELLED.test(cell)) this.respelled ??= cell
+    if (cell.endsWith('.0')) this.#wholeFloat ??= cell
+    if (/^-?\d+$/.test(cell)) this.#hasInteger = true
+    if (this.#hasInteger) this.respelled ??= this.#wholeFloat
+    return isRounded(cell) ? 0 : NUMBER | JSON_VALUE
+  }
+
   #typesOf(cell: string): number {
-    if (PLAIN_NUMBER.test(cell)) return isRounded(cell) ? 0 : NUMBER | JSON_VALUE
+    if (PLAIN_NUMBER.test(cell)) return this.#numberTypesOf(cell)
     if (TIME_TEXT.test(cell)) return TIME
     const asJson = this.#fitting & (JSON_VALUE | bit('json[]')) && isJson(cell) ? JSON_VALUE : 0
     // MySQL writes a BIT(1) as a byte.

@@ -49,10 +49,10 @@ export class Notes {
   }
 
   /** For each value of a field without a type. */
-  checkText(field: string, text: string, among: 'all' | 'time'): void {
+  checkText(field: string, text: string, among: 'all' | 'time', isOfDatabase = false): void {
     let likely = this.#likely.get(field)
     if (likely === undefined && this.#likely.size < MAX_WATCHED_FIELDS) {
-      likely = new LikelyType(among)
+      likely = new LikelyType(among, isOfDatabase)
       this.#likely.set(field, likely)
     }
     likely?.add(text)
@@ -91,12 +91,20 @@ export class Notes {
 
   /** One line with the flags that suit all records. */
   end(): void {
-    // The flag cannot name a field with a comma.
-    const types = [...this.#likely].flatMap(([name, { type }]) =>
-      type && !name.includes(',') ? `${name}:${type}` : [],
-    )
+    const [types, changes]: [string[], string[]] = [[], []]
+    for (const [name, { type, respelled, isLossy, isOfDatabase }] of this.#likely) {
+      // The flag cannot name a field with a comma.
+      if (!type || name.includes(',')) continue
+      const change = `${respelled} in ${quoted(name)} then reads as ${Number(respelled)}`
+      if (!isLossy) {
+        types.push(`${name}:${type}`)
+        if (respelled) changes.push(change)
+      } else if (isOfDatabase)
+        this.say(`only if the database holds numbers (${change}), give ${typesFlag(name, type)}`)
+    }
+    const caveat = changes.length > 0 ? ` (${changes.join(', ')})` : ''
     const flags = new Map<string, string>()
-    if (types.length > 0) flags.set('convert text', `--types ${shellWord(types.join())}`)
+    if (types.length > 0) flags.set(`convert text${caveat}`, `--types ${shellWord(types.join())}`)
     if (this.pad) flags.set('sort keys as numbers', `--pad ${shellWord(this.pad)}`)
     if (this.#canNest) flags.set('let indexes find names with dots', '--nest')
     if (flags.size > 0)

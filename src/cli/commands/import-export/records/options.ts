@@ -10,6 +10,7 @@ export const RECORD_SETTINGS = [
   'dialect',
   'null',
   'columns',
+  'shortRows',
   'pad',
   'nest',
   'encoding',

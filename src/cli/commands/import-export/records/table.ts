@@ -158,12 +158,12 @@ class Table {
   }
 
   recordOf(row: Row): SourceRecord {
-    const { line, cells } = row
+    const [{ line }, cells] = [row, this.#filled(row.cells)]
     const { exported, nullText } = this.#layout
     try {
       this.#checkIsPlain(row)
       this.#checkShape(row)
-      const written = writtenCells(row)
+      const written = this.#filled(writtenCells(row))
       if (exported?.hasValues && written[this.#columns.length - 1] !== '')
         throw new InvalidEntry(
           'its value was no JSON object, and a table lacks its content type: export to a .ndjson file, or give --dialect plain to store the row as an object',
@@ -183,6 +183,10 @@ class Table {
       if (!(error instanceof InvalidEntry)) throw error
       return { line, reason: error.message, advice: error.advice }
     }
+  }
+
+  #filled(cells: readonly string[]): readonly string[] {
+    return cells.length < this.#columns.length ? this.#columns.map(({ at }) => cells[at] ?? '') : cells
   }
 
   /** Throws Fault if a table without `--dialect` clearly needs one. */
@@ -215,7 +219,9 @@ class Table {
     const fault = this.#layout.reader.faultOf(row)
     if (fault !== undefined) throw new InvalidEntry(fault)
     const [{ cells }, { length }] = [row, this.#columns]
-    if (cells.length >= length && cells.slice(length).every(isBlank)) return
+    // A short row needs the flag, because a file that was cut off has one too.
+    const isShort = cells.length < length
+    if (isShort ? this.#options.shortRows : cells.slice(length).every(isBlank)) return
     const { dialect } = this.#layout
     const ofPlain = row.raw.includes('\\') ? `; ${DUMP_ADVICE}` : ''
     const other = dialect
@@ -223,7 +229,7 @@ class Table {
       : ofPlain
     throw new InvalidEntry(
       `the header has ${length} columns, but this row has ${cells.length}`,
-      `give them a cell for each column${other}`,
+      `give them a cell for each column${isShort ? ', or give --short-rows if their last cells are empty' : ''}${other}`,
     )
   }
 
@@ -246,7 +252,7 @@ class Table {
     // The ids of a spreadsheet are best left as text, and a type leaves its missing values out.
     const takesAny = isOfDatabase || (dialect === undefined && !this.#keyColumns.includes(column))
     if (cell !== '' && (isOfDatabase || (written !== 'NULL' && written !== '\\N')))
-      this.#options.notes.checkText(name, cell, takesAny ? 'all' : 'time')
+      this.#options.notes.checkText(name, cell, takesAny ? 'all' : 'time', isOfDatabase)
     return JSON.stringify(cell)
   }
 
