@@ -6,15 +6,31 @@ import { COMMANDS, type Command } from './command-table.js'
 import { operandText } from './resolve.js'
 import { wrapped } from './terminal.js'
 
+/** The first words of the commands for each task, in the order of the overview. */
+const TASKS = {
+  'Get started': 'dev put get list delete status',
+  'Work with data': 'change touch watch clear index explain',
+  'Use atomic keys and locks': 'atomic lock',
+  'Import, export and back up': 'import export backup backups restore',
+  'Run and check a cluster': 'start doctor ok-to-stop top usage bench compact',
+  'Resize a cluster': 'ring leave weight zone pace',
+  'Recover from failures': 'replace remove repair acknowledge-loss',
+  'Set up access and your shell': 'token cluster completion',
+}
+
 export function overview(): string {
   const widest = Math.max(...COMMANDS.map(({ name }) => name.length))
   const line = ({ name, summary }: Command) =>
     `  ${name.padEnd(widest)}  ${wrapped(summary, ' '.repeat(widest + 4)).trimStart()}`
+  const commandsOf = (word: string) => COMMANDS.filter(({ name }) => name.split(' ')[0] === word)
+  const groups = Object.entries(TASKS).map(
+    ([task, words]) => `${task}:\n${words.split(' ').flatMap(commandsOf).map(line).join('\n')}`,
+  )
   return `Rotunda ${VERSION}: a key-value database that stays writable when nodes fail.
 
 Usage: rotunda COMMAND [FLAGS]
 
-${COMMANDS.map(line).join('\n')}
+${groups.join('\n\n')}
 
 ${NOTES.map((note) => wrapped(note, '')).join('\n')}
 `

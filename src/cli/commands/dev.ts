@@ -136,7 +136,7 @@ function printReady(plans: readonly NodePlan[], supervisor: Supervisor): void {
   const tookSeconds = (performance.now() / 1000).toFixed(1)
   say(`Ready to serve after ${tookSeconds} s. Ctrl-C stops it. Try:`)
   const [first, last] = [plans[0]!, plans.at(-1)!]
-  say(`  curl -X PUT --data-binary 'hello' ${first.url}/v1/kv/demo/greeting`)
+  say(`  curl -X PUT --data-binary 'hello' "${first.url}/v1/kv/demo/greeting?replace=true"`)
   say(`  curl ${last.url}/v1/kv/demo/greeting`)
 }
 

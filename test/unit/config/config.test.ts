@@ -791,3 +791,23 @@ for (const [file, page] of Object.entries({ 'config.md': settingsPage, 'commands
       'run: UPDATE_DOCS=1 npx ava dist/test/unit/config/config.test.js',
     )
   })
+
+test('the overview lists each command once, under a task, and those for a start first', (t) => {
+  const listed = [...overview().matchAll(/^ {2}(\S.*?) {2}/gm)].map(([, name]) => name)
+  t.deepEqual(listed.toSorted(), COMMANDS.map(({ name }) => name).sort())
+  t.regex(overview(), /\[FLAGS\]\n\nGet started:\n {2}dev .*\n {2}put .*\n {2}get /)
+})
+
+test('a scope that only seems to share a prefix gets a warning', (t) => {
+  const warned = (scopes: string) => resolved(`token create a --scope ${scopes}`).warnings.join()
+  t.regex(warned('read,write:shop-'), /read applies to all buckets.* give read:shop-;/)
+  t.regex(warned('write,status,read=shop'), /write applies to all buckets.* give write=shop;/)
+  for (const right of [
+    'read,write',
+    'read:a,write:a',
+    'status,read:a',
+    'read --scope write:a',
+    'read:read,write:a',
+  ])
+    t.is(warned(right), '', right)
+})

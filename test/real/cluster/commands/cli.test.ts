@@ -362,7 +362,9 @@ test.serial('put, get, delete, a conflict and its end, from the command line', a
   t.deepEqual([first.code, first.stdout.length, first.stderr], [0, 0, ''])
   t.deepEqual((await on(n3, 'get', 'carts', 'alice')).stdout, everyByte)
 
-  t.is((await on(n2, 'put', 'carts', 'alice', 'milk')).code, 0)
+  const second = await on(n2, 'put', 'carts', 'alice', 'milk')
+  t.deepEqual([second.code, second.stdout.length], [0, 0])
+  t.regex(second.stderr, /^rotunda: warning: carts\/alice now has siblings.*--replace.*\n$/)
   const conflict = await on(n3, 'get', 'carts', 'alice')
   t.deepEqual([conflict.code, conflict.stdout.length], [1, 0])
   t.regex(conflict.stderr, /carts\/alice has 2 siblings/)
@@ -372,7 +374,7 @@ test.serial('put, get, delete, a conflict and its end, from the command line', a
     versions: unknown[]
   }
   t.is(both.length, 2)
-  t.is((await on(n1, 'put', 'carts', 'alice', 'merged', '--context', context)).code, 0)
+  t.like(await on(n1, 'put', 'carts', 'alice', 'merged', '--context', context), { code: 0, stderr: '' })
   t.is((await on(n2, 'get', 'carts', 'alice')).stdout.toString(), 'merged')
 
   const forged = await on(n1, 'put', 'carts', 'alice', 'x', '--context', `${context.slice(0, -2)}AA`)

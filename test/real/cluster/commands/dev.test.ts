@@ -39,7 +39,9 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   for (const url of first.urls) t.true(first.output().includes(url))
   const { peerPorts } = JSON.parse(readFileSync(join(data, 'dev.json'), 'utf8'))
   t.true(first.output().includes(`between nodes: ${peerPorts.join(', ')}\n`))
-  t.is((await http('PUT', kv(first.urls[0]!, 'demo', 'greeting'), { body: 'hello' })).status, 204)
+  const printed = () => /curl -X PUT .* "(.*)"/.exec(first.output())?.[1]
+  await until('the curl line is printed', () => printed() !== undefined)
+  for (const body of ['hi', 'hello']) t.is((await http('PUT', printed()!, { body })).status, 204)
   t.is((await http('GET', kv(first.urls[2]!, 'demo', 'greeting'))).body.toString(), 'hello')
   const body = JSON.stringify({ allow: [{ bucket: 'demo', key: 'greeting' }] })
   const { token } = JSON.parse(
