@@ -39,6 +39,8 @@ export interface ErrorDetails {
   readonly reason?: Failure['reason']
   readonly begun?: Failure['begun']
   readonly written?: Failure['written']
+  /** The next step, for people. It is no part of `message`, which released clients compare. */
+  readonly help?: string
   /** Further members of `error`. */
   readonly fields?: Readonly<Record<string, unknown>>
   /** Further headers. */
@@ -58,16 +60,26 @@ const ONE_WRITE_BYTES = 8 * 1024
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
-  const { message, reason, numbers, fields } = details
+  const { message, help, reason, numbers, fields } = details
   const error = {
     code,
     message: messageOfRead(code, message),
+    help,
     reason,
     ...numbers,
     ...fields,
     ...(isWrite && failedWrite({ ...(details as Failure), code })),
   }
   return JSON.stringify({ error, ...details.beside })
+}
+
+/** The next step after a 404, by the path of its route. */
+function missingHelp(path: string): string {
+  const [, , kind = ''] = path.split('/')
+  if (kind.startsWith('locks')) return 'Nobody holds this lock. POST with ?ttl=SECONDS takes it.'
+  if (/^(kv|atomic)/.test(kind))
+    return 'PUT stores a value. GET /v1/kv/BUCKET lists the plain keys, and GET /v1/atomic/BUCKET the atomic ones.'
+  return kind === 'tokens' ? 'GET /v1/tokens lists the tokens.' : 'GET /v1/cluster lists the members.'
 }
 
 export class Exchange implements PipelinedRequest, SocketExchange {
@@ -233,7 +245,11 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.send(
       status,
       headers,
-      errorJson(code, details, !this.isRead && this.request.method !== 'OPTIONS'),
+      errorJson(
+        code,
+        code === 'NOT_FOUND' ? { help: missingHelp(this.target.path), ...details } : details,
+        !this.isRead && this.request.method !== 'OPTIONS',
+      ),
       code,
     )
   }

@@ -213,7 +213,7 @@ const ERROR = new NamedSchema(
   object(
     {
       error: {
-        ...object({ code: CODE, message: TEXT }, { reason: REASON, ...OF_WRITES }),
+        ...object({ code: CODE, message: TEXT }, { reason: REASON, help: TEXT, ...OF_WRITES }),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: true,
       },

@@ -61,7 +61,7 @@ function file(name: string, type: string, summary: string): Route {
     work({ exchange }) {
       readFile(new URL(name, DASHBOARD_FOLDER)).then(
         (bytes) => exchange.attempt(() => send(exchange, type, bytes)),
-        () => exchange.fail('NOT_FOUND', { message: MISSING }),
+        () => exchange.fail('NOT_FOUND', { message: MISSING, help: 'Leave rotunda out of the bundle.' }),
       )
     },
   })

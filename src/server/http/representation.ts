@@ -114,7 +114,7 @@ export const VERSIONS = new NamedSchema(
       },
       versions: VERSION_LIST,
     },
-    NAMED_KEY,
+    { ...NAMED_KEY, help: { ...TEXT, description: 'With the status 300: the next step, for people.' } },
   ),
 )
 
@@ -153,8 +153,9 @@ export function versionsJson(
   key: Uint8Array,
   context: string,
   siblings: readonly Version[],
+  help?: string,
 ): StreamedBody {
-  return new StreamedBody(versionsParts(bucket, key, context, siblings))
+  return new StreamedBody(versionsParts(bucket, key, context, siblings, help))
 }
 
 export function versionsParts(
@@ -162,8 +163,9 @@ export function versionsParts(
   key: Uint8Array,
   context: string,
   siblings: readonly Version[],
+  help?: string,
 ): BodyPart[] {
-  const around = JSON.stringify(tombstonesJson(bucket, key, context, []))
+  const around = JSON.stringify({ help, ...tombstonesJson(bucket, key, context, []) })
   const parts: BodyPart[] = [Buffer.from(around.slice(0, -END_OF_LIST.length))]
   siblings.forEach((sibling, index) => {
     const fields = JSON.stringify(versionJson(sibling))
@@ -333,6 +335,8 @@ export const NOT_FOUND_RESPONSE = {
 const OK = 200
 const SEVERAL = 300
 const NOT_MODIFIED = 304
+const SIBLINGS_HELP =
+  'This key has siblings. PUT the merged value with this context in the header Rotunda-Context, or any value with ?replace=true.'
 
 /** Sends a 404. It has a context if the key has a history, and lists the tombstones if all versions were asked for. */
 function answerNothing(
@@ -378,10 +382,12 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
   } else {
     const status = second === undefined ? OK : SEVERAL
     const siblings = listed(versions, options.versions)
+    // Programs ask for `versions`, and `rotunda get --json` prints that answer.
+    const help = options.versions ? undefined : SIBLINGS_HELP
     const { contentType, body } =
       form === 'multipart'
         ? multipart(digest, siblings)
-        : { contentType: 'application/json', body: versionsJson(bucket, key, context, siblings) }
+        : { contentType: 'application/json', body: versionsJson(bucket, key, context, siblings, help) }
     headers.push('Last-Modified', httpDate(latestWallMs(siblings)), 'Content-Type', contentType)
     sendBuffered(exchange, status, headers, body)
   }

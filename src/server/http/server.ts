@@ -38,9 +38,10 @@ const READY = classify('/health/ready')
 const PAGE = classify(PAGE_PATH)
 
 function answerNoRoute(exchange: Exchange): void {
-  const methods = methodsOf(exchange.target.path)
-  if (methods === undefined) exchange.fail('NOT_FOUND', NO_SUCH_ROUTE)
-  else exchange.fail('METHOD_NOT_ALLOWED', { headers: ['Allow', methods.join(', ')] })
+  const methods = methodsOf(exchange.target.path)?.join(', ')
+  const help = 'PUT /v1/kv/BUCKET/KEY stores a value, and GET /openapi.json lists all routes.'
+  if (methods === undefined) exchange.fail('NOT_FOUND', { ...NO_SUCH_ROUTE, help })
+  else exchange.fail('METHOD_NOT_ALLOWED', { headers: ['Allow', methods], help: `Use ${methods}. ${help}` })
 }
 
 /** Checks a request and runs its route. It is dropped if its connection closed while it waited in the pipeline. */

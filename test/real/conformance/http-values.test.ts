@@ -237,3 +237,18 @@ test('return=body after the result was deleted already is a plain 204', async (t
   t.is(again.status, 204)
   t.is((await server.get(path)).status, 404)
 })
+
+test('the bodies of 300, 404 and 405 name a next step that works', async (t) => {
+  const path = fresh()
+  const { error } = JSON.parse((await server.get(path)).text)
+  t.is(error.message, 'There is nothing here.')
+  t.regex(error.help, /GET \/v1\/kv\/BUCKET lists/)
+  t.regex(JSON.parse((await server.post(path, 'a')).text).error.help, /^Use [A-Z, ]*PUT/)
+  const [, routes] = /GET (\S+) lists all routes/.exec((await server.get('/carts')).text)!
+  t.is((await server.get(routes!)).status, 200)
+  for (const value of ['a', 'b']) await server.put(path, value)
+  t.false('help' in JSON.parse((await server.get(`${path}?versions=true`)).text))
+  const [query] = /\?\w+=\w+/.exec(JSON.parse((await server.get(path)).text).help)!
+  await server.put(path + query, 'c')
+  t.is((await server.get(path)).text, 'c')
+})
