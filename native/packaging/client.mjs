@@ -42,8 +42,9 @@ function manifestOf({ version, license, repository, exports, typesVersions, ...r
     type: 'module',
     engines: rest.engines,
     sideEffects: false,
-    // A runtime that is neither a browser nor Node gets the build that needs only a `WebSocket`.
-    exports: { '.': { browser, node, default: browser }, ...ofClient(exports) },
+    // A runtime that is neither a browser nor Node gets the build that needs only a `WebSocket`. It gets Node's
+    // types, because `moduleResolution: bundler` sets neither condition, even for a server.
+    exports: { '.': { browser, node, default: { ...browser, types: node.types } }, ...ofClient(exports) },
     types: node.types.default,
     typesVersions: { '*': ofClient(typesVersions['*']) },
     peerDependencies: ofClient(rest.peerDependencies),

@@ -1,6 +1,6 @@
 export interface ReportOptions {
   /** Gets the errors that the library has no way to hear of. Default: a warning on the console. */
-  readonly onError?: (error: unknown) => void
+  readonly onError?: ((error: unknown) => void) | undefined
 }
 
 /** For a call that is often not awaited: its failure is reported, and is no unhandled rejection. A caller that awaits it gets it too. */

@@ -10,6 +10,7 @@ import { boundOnce } from '../client/async-context.js'
 import type { Client } from '../client/client.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS } from '../client/deadline.js'
 import { RotundaError } from '../client/errors.js'
+import { ISOLATES_REQUESTS } from '../client/platform.js'
 import { limits } from '../common/limits.js'
 
 /** The options for a turn's next request: what is left of its first call's time, at least 1 ms. */
@@ -25,9 +26,6 @@ interface Turn {
   /** The context of the last call that has joined the first. */
   inContext?: (work: () => Promise<unknown>) => Promise<unknown>
 }
-
-/** On Cloudflare Workers a request must not wait for the I/O of another. */
-const ISOLATES_REQUESTS = 'WebSocketPair' in globalThis
 
 /** The time limit of a store's calls: `given`, else the client's. */
 export function timeoutMsOf(db: object | undefined, given?: number): number {

@@ -1,7 +1,7 @@
 /** The Platform for browsers, workers and other runtimes with a global `WebSocket`. */
 import { encoder } from '../common/encoding/msgpack.js'
 import { concatBytes } from './codecs.js'
-import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
+import { ISOLATES_REQUESTS, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 
 // Taken now, so that fake timers in a program's tests neither hold calls up nor time them out.
 const { setTimeout, clearTimeout } = globalThis
@@ -64,7 +64,7 @@ export const browserPlatform: Platform = {
   },
   monotonicMs,
   wallMs: () => Date.now(),
-  isolatesRequests: 'WebSocketPair' in globalThis,
+  isolatesRequests: ISOLATES_REQUESTS,
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
 }

@@ -85,14 +85,14 @@ export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Valu
 
 export interface ReadOptions extends CallOptions {
   /** Nodes that must answer. Default: as set for the bucket, else a quorum. */
-  readonly r?: Quorum
+  readonly r?: Quorum | undefined
 }
 
 export interface EntriesOptions extends ListOptions, ReadOptions {}
 
 export interface WriteOptions extends CallOptions {
   /** Nodes that must have it on their disks. Default: as set for the bucket, else a quorum. */
-  readonly w?: Quorum
+  readonly w?: Quorum | undefined
 }
 
 export interface SetOptions extends WriteOptions {

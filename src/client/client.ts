@@ -43,15 +43,15 @@ export type ClientEvent =
 
 export interface ClientOptions {
   /** The time limit of each call, including queueing, connecting and retries. Default 5,000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /**
    * An API token, or a function that returns one. The function is called for each connection (with `transport: 'http'`
    * for each request), when a node refuses the token or a call, and after `reauthenticate`. To say that the user has signed
    * out, it throws an error with `code: 'UNAUTHENTICATED'`.
    */
-  readonly token?: string | (() => string | Promise<string>)
+  readonly token?: string | (() => string | Promise<string>) | undefined
   /** Also connect to the addresses that nodes advertise, straight to the owners of keys. Default: not in browsers. */
-  readonly direct?: boolean
+  readonly direct?: boolean | undefined
   /** Calls go to the nodes of this zone while one of them answers. Default: the nearest zone. */
   readonly zone?: string | undefined
   /** For calls that name none, in place of their bucket's. Atomic keys take neither. */
@@ -60,15 +60,15 @@ export interface ClientOptions {
   /** The default of `rerun` for this client's documents. */
   readonly rerun?: boolean | undefined
   /** `http`: one `fetch` a call, and nothing kept between calls. Default `websocket`. */
-  readonly transport?: 'websocket' | 'http'
+  readonly transport?: 'websocket' | 'http' | undefined
   /** Calls at a time, waiting or under way; more are refused with OVERLOADED. Default: as many as fit into 256 MiB. */
-  readonly maxPending?: number
-  readonly onEvent?: (event: ClientEvent) => void
+  readonly maxPending?: number | undefined
+  readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
 export interface CallOptions {
-  readonly timeoutMs?: number
-  readonly signal?: AbortSignal
+  readonly timeoutMs?: number | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface NarrowTokenOptions extends CallOptions {

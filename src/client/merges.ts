@@ -6,6 +6,7 @@
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/values/realms.js'
 import { jsonText } from './codecs.js'
 import type { Version } from './errors.js'
+import { Warnings } from './options/option-places.js'
 
 /** Merges two or more siblings. `versions` has the same values with their time, content type and meta. */
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value
@@ -60,6 +61,9 @@ function ascending([name, one]: [string, unknown], [otherName, other]: [string, 
   return name < otherName ? -1 : 1
 }
 
+/** A merge function belongs to no client. */
+const warnings = new Warnings()
+
 type FieldMerges<Value extends object> = {
   readonly [Name in keyof Value]?: (values: Exclude<Value[Name], undefined>[]) => Value[Name]
 }
@@ -78,6 +82,10 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       const distinct = [...new Map(found.map((one) => [canonicalText(one), one])).entries()].sort(ascending)
       const alternatives = distinct.map(([, one]) => one)
       const merge = merges[name]
+      if (merge === undefined && alternatives[0] === false && alternatives.at(-1) === true)
+        warnings.warn(
+          `perField lets true beat false in the field ${JSON.stringify(name)}, even if false is newer; give that field a function, such as (values) => values.every(Boolean), or use a document`,
+        )
       return [
         name,
         alternatives.length > 1 && merge !== undefined ? merge(alternatives as never) : alternatives.at(-1),

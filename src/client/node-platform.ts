@@ -5,7 +5,13 @@ import { isSlowName, probeName, sharedLookup } from '../common/network/name-look
 import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { bound } from './async-context.js'
 import { badArgument, checkOption } from './options/arguments.js'
-import { LONG_BODY_BYTES, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
+import {
+  ISOLATES_REQUESTS,
+  LONG_BODY_BYTES,
+  type Platform,
+  type PlatformSocket,
+  refusedSocket,
+} from './platform.js'
 import { isPlaintextAnswer } from './transport/runtime-errors.js'
 import { WebSocket } from './ws.js'
 
@@ -57,10 +63,10 @@ interface ConnectionOptions {
 /** PEM contents, as in the options of Node's `https`. */
 export interface ClientTls {
   /** The only CAs to trust. Default: those that Node trusts. */
-  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[]
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
   /** The client certificate, for nodes that ask for one. `key` is its private key. */
-  readonly cert?: string | Uint8Array
-  readonly key?: string | Uint8Array
+  readonly cert?: string | Uint8Array | undefined
+  readonly key?: string | Uint8Array | undefined
 }
 
 /** Runs TLS over our own TCP socket, which `opened` receives. The socket that Node would create cannot be reset. */
@@ -184,7 +190,9 @@ export const nodePlatform: Platform = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
-  fetch: fetchByName,
+  // Workers resolve names themselves.
+  fetch: ISOLATES_REQUESTS ? (url, request) => fetch(url, request) : fetchByName,
+  isolatesRequests: ISOLATES_REQUESTS,
   asyncContext: new AsyncLocalStorage(),
   captureContext: () => new AsyncResource('rotunda'),
   tracer: {

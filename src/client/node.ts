@@ -13,7 +13,7 @@ export interface NodeClientOptions extends ClientOptions {
    * The client certificate and the trusted CAs. A function is called for each connection, so it can supply renewed
    * certificates.
    */
-  readonly tls?: ClientTls | (() => ClientTls)
+  readonly tls?: ClientTls | (() => ClientTls) | undefined
 }
 
 /** Returns a client at once. Its calls wait until a node answers. */

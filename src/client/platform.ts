@@ -73,6 +73,9 @@ export interface Platform {
   readonly traced?: (fields: Fields, outcome: Outcome, failedAttempts: number, startMs: number) => void
 }
 
+/** On Cloudflare Workers a request must not wait for the I/O of another. */
+export const ISOLATES_REQUESTS = 'WebSocketPair' in globalThis
+
 /** A body above this size is read in pieces, which count as signs of life on a slow line. */
 export const LONG_BODY_BYTES = 16_384
 

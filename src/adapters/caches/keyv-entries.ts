@@ -10,7 +10,7 @@ import { CODECS } from '../../client/codecs.js'
 import { checkSize, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
-import { type Expiring, ExpirySupport, isExpired, purge } from '../expiring.js'
+import { type Expiring, ExpirySupport, isExpired, pagesOf, purge } from '../expiring.js'
 import { sha256 } from '../sha-256.js'
 import { Turns } from '../turns.js'
 import { beginningOf, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
@@ -20,6 +20,8 @@ export interface Entry extends Expiring<string> {
   readonly key?: string
   /** True if Keyv 5 gave the key without its namespace. Absent in the values of older stores. */
   readonly isBare?: boolean
+  /** False if its cache has no namespace. Absent in the values of stores up to 0.8.0. */
+  readonly hasNamespace?: boolean
   /** Set instead of `value` if the value is stored in parts. Older stores see a miss. */
   readonly parts?: Head
 }
@@ -115,6 +117,17 @@ export class Entries {
   async clear(prefix: string): Promise<void> {
     await this.bucket.clear({ prefix: prefix || undefined })
     if (prefix && prefix.length <= PREFIX_CHARACTERS) await this.bucket.clear({ prefix: PARTS + prefix })
+  }
+
+  /** Reads the whole bucket. `isMeant` gets no entry for a value that is unreadable. */
+  async clearWhere(isMeant: (key: string, entry: Entry | undefined) => boolean): Promise<void> {
+    for await (const page of pagesOf(this.bucket.keys())) {
+      const keys = page.filter((key) => !key.startsWith(PARTS))
+      const reads = await this.bucket.getMany(keys, { onError() {} })
+      const remove = (key: string, entry: Entry | undefined) =>
+        isMeant(key, entry) && (entry?.parts ? this.delete(key) : this.bucket.delete(key))
+      await Promise.all(keys.map((key, at) => remove(key, reads[at]!.value)))
+    }
   }
 
   purge(): Promise<number> {

@@ -20,11 +20,11 @@ import { Outage } from './outage.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
   /** `getMany` and `has` reject when the cluster fails, and do not report a miss. Keyv 5's option of this name does not reach these two. */
-  readonly throwOnErrors?: boolean
+  readonly throwOnErrors?: boolean | undefined
   /** With Keyv 6: what stands between namespace and key. Default `::`; with `:` it finds the values of Keyv 5. */
-  readonly namespaceSeparator?: string
+  readonly namespaceSeparator?: string | undefined
 }
 
 interface SetEntry {
@@ -144,12 +144,16 @@ export class KeyvRotunda {
     return this
   }
 
-  /** Keyv turns a rejection into a miss, unless it is to throw. */
-  async get(key: string): Promise<string | undefined> {
+  /** Keyv turns a rejection into a miss, unless it is to throw. The types of Keyv 5 demand the generic forms. */
+  get(key: string): Promise<string | undefined>
+  get<Value>(key: string): Promise<Value | undefined>
+  async get(key: string) {
     return (await this.#read([key], true))[0]
   }
 
-  getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>
+  getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]>
+  getMany(keys: readonly string[]) {
     return this.#read(keys)
   }
 
@@ -198,11 +202,15 @@ export class KeyvRotunda {
     return (namespace) => this.#iterate(takenBy, namespace ?? this.#namespace)
   }
 
-  /** Removes the keys of the namespace, or all of the bucket where there is none. */
+  /** Removes the keys of this cache. A store with neither a Keyv nor a namespace clears the whole bucket. */
   async clear(): Promise<void> {
     this.#refuseIfShared('clear()')
     const prefix = this.#prefixOf(this.#namespace)
-    await this.#outage.write(this.#writes.settled().then(() => this.#entries.clear(prefix)))
+    const clear = () =>
+      prefix || this.#version === undefined
+        ? this.#entries.clear(prefix)
+        : this.#entries.clearWhere((key, entry) => !this.#isInNamespace(key, entry))
+    await this.#outage.write(this.#writes.settled().then(clear))
   }
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
@@ -217,6 +225,11 @@ export class KeyvRotunda {
 
   #prefixOf(namespace: string | undefined): string {
     return namespace ? namespace + (this.#version === 6 ? (this.opts.namespaceSeparator ?? '::') : ':') : ''
+  }
+
+  /** Of an older store's value, only the key tells it. */
+  #isInNamespace(key: string, entry: Entry | undefined): boolean {
+    return entry?.hasNamespace ?? (this.#version === 6 && key.includes(this.opts.namespaceSeparator || '::'))
   }
 
   /** True if Keyv 5 has put its namespace before the key. Like Keyv itself, this goes by how the key begins. */
@@ -246,7 +259,8 @@ export class KeyvRotunda {
     const place = this.#placeOf(key)
     const { whole, stored, former } = place
     const isBare = former !== undefined
-    const content = { value: value as string, isBare, ...(stored !== whole && { key: whole }) }
+    const hasNamespace = Boolean(this.#namespace)
+    const content = { value: value as string, isBare, hasNamespace, ...(stored !== whole && { key: whole }) }
     const ttlMs = typeof expires === 'number' ? expires - Date.now() : ttlMsOf(ttl)
     if (ttlMs !== undefined && ttlMs <= 0) await this.#entries.delete(stored)
     else await this.#entries.set(stored, content, ttlMs)
@@ -304,6 +318,7 @@ export class KeyvRotunda {
     const prefix = this.#prefixOf(namespace)
     await this.#writes.settled()
     for await (const [stored, entry] of this.#entries.list(prefix)) {
+      if (!prefix && this.#version !== undefined && this.#isInNamespace(stored, entry)) continue
       const isBare = this.#version === 6 || entry.isBare
       yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]
     }

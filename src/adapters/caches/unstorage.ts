@@ -6,6 +6,7 @@ import type { Client, ClientOptions } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
 import { RotundaError } from '../../client/errors.js'
 import { open } from '../../client/node.js'
+import { ISOLATES_REQUESTS } from '../../client/platform.js'
 import type { Watch, WatchEvent } from '../../client/watch/watch.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import { ttlMsOfSeconds } from '../durations.js'
@@ -17,20 +18,22 @@ import { type ItemFacts, Items, isPart } from './unstorage-items.js'
 
 export interface RotundaDriverOptions extends ReportOptions {
   /** Default `unstorage`. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
   /** A prefix for each key. A colon is added after it. */
-  readonly base?: string
+  readonly base?: string | undefined
   /** Seconds to live, for writes that name no `ttl`; -1: for ever. Default: the bucket's `ttlSeconds`, else for ever. */
-  readonly ttl?: number
+  readonly ttl?: number | undefined
 }
 
 /** For a configuration that must be plain data. The driver opens a client at its first call, and closes it in `dispose`. */
 export interface RotundaDriverConfig extends RotundaDriverOptions, Pick<ClientOptions, 'zone' | 'r' | 'w'> {
   /** The URLs of nodes, as a list or separated by commas. Default: the environment's ROTUNDA_URL. */
-  readonly url?: string | readonly string[]
+  readonly url?: string | readonly string[] | undefined
   /** Default: the environment's ROTUNDA_TOKEN. */
-  readonly token?: string
-  readonly timeoutMs?: number
+  readonly token?: string | undefined
+  readonly timeoutMs?: number | undefined
+  /** Default: `http` on Cloudflare Workers, else `websocket`. */
+  readonly transport?: ClientOptions['transport']
 }
 
 type Database = Pick<Client, 'bucket'>
@@ -45,6 +48,7 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 function openFrom({
   url,
   token = process.env.ROTUNDA_TOKEN,
+  transport = ISOLATES_REQUESTS ? 'http' : 'websocket',
   timeoutMs,
   zone,
   r,
@@ -54,6 +58,7 @@ function openFrom({
   if (!urls) throw new TypeError('the driver needs a client, the option url, or the variable ROTUNDA_URL')
   const list = typeof urls === 'string' ? urls.split(/\s*,\s*/) : urls
   return open(list, {
+    transport,
     zone,
     r,
     w,

@@ -15,9 +15,9 @@ import { UseCache, type UseCacheEntry } from './next-use-cache.js'
 
 export interface CacheHandlerOptions extends ReportOptions {
   /** Default `next`. Each application needs its own. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
   /** How long rendered pages and data are kept. Pages of the build do not expire. Default: a week. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
 }
 
 type Durations = { expire?: number }

@@ -7,6 +7,7 @@
 import type { AtomicBucket, AtomicValue } from '../../client/atomic/atomic.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
+import { Warnings } from '../../client/options/option-places.js'
 import { limits } from '../../common/limits.js'
 import { boundedTtlMs } from '../durations.js'
 import { pagesOf } from '../expiring.js'
@@ -15,9 +16,9 @@ import { type Perform, type TimeLeft, Turns, timeoutMsOf } from '../turns.js'
 
 export interface RateLimitOptions {
   /** A bucket of atomic keys. Default `rate-limits`. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
   /** How long a request waits for the cluster. Default: the client's `timeoutMs`. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 export interface Count {
@@ -44,7 +45,12 @@ const MAX_ATTEMPTS = 3
 /** A refund treats a window as open if at least this much of it is left. */
 const OPEN_MARGIN_MS = 1_000
 
+/** The limiters of each client, to find two that count together. */
+const limiters = new WeakMap<object, { readonly ids: Set<string>; readonly warnings: Warnings }>()
+
 export class Counters {
+  readonly #db: object
+  readonly #bucketName: string
   /** Other calls of these keys take their turns here too. */
   readonly turns: Turns
   readonly #bucket: AtomicBucket<number>
@@ -53,9 +59,21 @@ export class Counters {
   readonly #endsMs = new Map<string, number>()
 
   constructor(db: Pick<Client, 'atomic'>, { bucket = 'rate-limits', timeoutMs }: RateLimitOptions) {
+    this.#db = db
+    this.#bucketName = bucket
     this.#bucket = db.atomic<number>(bucket)
     this.#options = { timeoutMs: timeoutMsOf(db, timeoutMs) }
     this.turns = new Turns(this.#options.timeoutMs)
+  }
+
+  /** Warns if an earlier limiter has this prefix, and makes its keys with the same code. */
+  addLimiter(prefix: string, keyGenerator: unknown, advice: string): void {
+    if (!limiters.has(this.#db)) limiters.set(this.#db, { ids: new Set(), warnings: new Warnings() })
+    const { ids, warnings } = limiters.get(this.#db)!
+    const id = `${this.#bucketName}\n${prefix}\n${keyGenerator}`
+    if (ids.has(id))
+      warnings.warn(`two rate limiters with equal settings share the counters "${prefix}"; ${advice}`)
+    else if (ids.size < limits.storeWindows) ids.add(id)
   }
 
   /** Counts a hit. The first one begins a window. */

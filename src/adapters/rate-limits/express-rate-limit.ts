@@ -8,7 +8,7 @@ import { type Count, Counters, type RateLimitOptions } from './counters.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** Limiters with the same prefix share their counters. Default: the limiter's limit and window, as in `5/60000:`. */
-  readonly prefix?: string
+  readonly prefix?: string | undefined
 }
 
 export interface ClientRateLimitInfo {
@@ -37,9 +37,19 @@ export class RotundaStore {
   }
 
   /** The middleware calls this with its options. */
-  init({ windowMs, limit }: { readonly windowMs: number; readonly limit?: unknown }): void {
+  init({
+    windowMs,
+    limit,
+    keyGenerator,
+  }: {
+    windowMs: number
+    limit?: unknown
+    keyGenerator?: unknown
+  }): void {
     this.#windowMs = windowMs
-    if (!this.#hasPrefix) this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
+    if (this.#hasPrefix) return
+    this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
+    this.#counters.addLimiter(this.prefix, keyGenerator, 'give each store a prefix')
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {

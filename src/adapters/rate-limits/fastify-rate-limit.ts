@@ -8,7 +8,7 @@ import { type Count, Counters, type RateLimitOptions } from './counters.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** A prefix for each key. Applications that share a bucket need different ones. */
-  readonly prefix?: string
+  readonly prefix?: string | undefined
 }
 
 /** `ttl`: milliseconds until the window ends. */
@@ -38,6 +38,8 @@ interface Target {
 
 /** The plugin's options, or those of a route. */
 interface Settings {
+  readonly global?: boolean
+  readonly keyGenerator?: unknown
   readonly max?: unknown
   readonly timeWindow?: unknown
   readonly continueExceeding?: boolean
@@ -125,7 +127,10 @@ export function rotundaStore(
     constructor(settings: Settings) {
       this.#settings = settings
       this.#scope = scopeOf(settings)
-      const { routeInfo, groupId } = settings
+      const { routeInfo, groupId, keyGenerator } = settings
+      const advice = routeInfo ? 'give each a groupId' : 'give each store a prefix'
+      if (routeInfo ? !routeInfo.url && !groupId : settings.global !== false && options.prefix === undefined)
+        counters.addLimiter(nameOf(this.#scope, ''), keyGenerator, advice)
       if (routeInfo !== undefined && routeInfo.url === undefined) return
       const route = routeInfo ? `${routeInfo.method} ${routeInfo.url}` : 'global'
       registered.set(`${route} ${this.#scope}`, { scope: this.#scope, route, groupId })

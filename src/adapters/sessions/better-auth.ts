@@ -19,7 +19,7 @@ import type { TimeLeft } from '../turns.js'
 
 export interface RotundaStorageOptions {
   /** Default `better-auth`. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
 }
 
 /** Times to live are seconds. The functions need no `this`. */

@@ -20,11 +20,11 @@ import {
 
 export interface SessionOptions<Data> {
   /** Default `sessions`. Logouts are noted in a second bucket, whose name has `-logouts` appended. */
-  readonly bucket?: string
+  readonly bucket?: string | undefined
   /** How long a session lives whose cookie ends with the browser. Default: a day. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /** A request extends its session only if the expiry moves by at least this much. Default: a tenth of the session's life, at most a minute. */
-  readonly touchAfterMs?: number
+  readonly touchAfterMs?: number | undefined
   /** Merges concurrent saves of a session. Default: the last save wins. */
   readonly merge?: Merge<Expiring<Data>>
   /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
@@ -33,7 +33,7 @@ export interface SessionOptions<Data> {
    * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a login costs the same in a cluster of any size.
    * With `'only'`, `allOf` and `destroyAllOf` skip the ungrouped lists too: set it once no store runs without `groupUsers`. Default: false.
    */
-  readonly groupUsers?: boolean | 'only'
+  readonly groupUsers?: boolean | 'only' | undefined
 }
 
 /** Without `atomic`, two concurrent regenerates of a session end it. */

@@ -12,14 +12,14 @@ export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
   /** Called after each step with the number of keys deleted so far. */
-  readonly onProgress?: (deleted: number) => void
+  readonly onProgress?: ((deleted: number) => void) | undefined
 }
 
 export interface BucketsOptions extends CallOptions {
   /** Only names that begin with this. */
-  readonly prefix?: string
+  readonly prefix?: string | undefined
   /** True: the buckets of atomic keys instead of the plain ones. */
-  readonly atomic?: boolean
+  readonly atomic?: boolean | undefined
 }
 
 export interface GetManyOptions extends CallOptions {

@@ -9,7 +9,7 @@ import type { RotundaError } from '../../../src/client/errors.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { until } from '../../support/processes/until.js'
-import { db, newBucket } from './expiry-world.js'
+import { db, newBucket, node } from './expiry-world.js'
 
 interface Store {
   get(key: string): Promise<string | null | undefined>
@@ -132,3 +132,20 @@ for (const name of ['Keyv', 'unstorage'] as const) {
     await t.notThrowsAsync(store.set('k', 'slow'))
   })
 }
+
+test.serial('the unstorage driver takes the transport for its own client', async (t) => {
+  const real = globalThis.fetch
+  const methods: unknown[] = []
+  globalThis.fetch = (url, request) => {
+    methods.push(request?.method)
+    return real(url, request)
+  }
+  t.teardown(() => Object.assign(globalThis, { fetch: real }))
+  for (const transport of [undefined, 'http'] as const) {
+    const driver = rotundaDriver({ url: node.url, bucket: await newBucket(), transport, timeoutMs: 60_000 })
+    methods.length = 0
+    await driver.setItem('k', 'v')
+    t.deepEqual([await driver.getItem('k'), methods.includes('PUT')], ['v', transport === 'http'])
+    await driver.dispose()
+  }
+})

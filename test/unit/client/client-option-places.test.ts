@@ -241,3 +241,29 @@ test.serial(
     )
   },
 )
+
+test.serial('a list of keys in place of options gets one warning', async (t) => {
+  warnings = []
+  const db = newClient()
+  for (const bucket of [db.bucket('b'), db.documents('b'), db.atomic('b')])
+    for (const options of [['a'], new Set(['a']), { key: 'a' }, {}])
+      await bucket.watch(options as object).return()
+  t.deepEqual(
+    warnings.map((text) => /(\S+) ignores a list of keys/.exec(text)?.[1]),
+    ['bucket.watch', 'documents.watch', 'atomic.watch'],
+  )
+})
+
+test.serial('perField warns once when true beats false in a field without a function', (t) => {
+  warnings = []
+  const siblings = [true, false].map((flag) => ({
+    admin: flag,
+    named: flag,
+    same: true,
+    count: Number(flag),
+  }))
+  const merge = browser.perField<(typeof siblings)[0]>({ named: (values) => values.every(Boolean) })
+  for (const values of [siblings, siblings.toReversed()])
+    t.deepEqual(merge(values), { admin: true, named: false, same: true, count: 1 })
+  t.regex(warnings.join('\n'), /^rotunda: perField lets true beat false in the field "admin".*$/)
+})

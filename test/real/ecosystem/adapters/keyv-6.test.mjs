@@ -78,3 +78,18 @@ test('a failed call is one error event', async () => {
   const results = [cache.get('a'), cache.getMany(['a']), cache.set('a', 1), cache.deleteMany(['a', 'b'])]
   expect([await Promise.all(results), errors]).toEqual([[undefined, [undefined], false, [false, false]], 4])
 })
+
+test('a cache without a namespace clears and lists only its own values', async () => {
+  const [bare, raw] = [cacheOn('mixed'), node.bucket('mixed')]
+  const others = [cacheOn('mixed', 'a'), new Keyv5({ store: new KeyvRotunda(node, { bucket: 'mixed' }) })]
+  const [large, older] = ['x'.repeat(1_100_000), { value: '{"value":1}', until: null }]
+  for (const other of others) await other.set('k', large)
+  await raw.set('a::older', older)
+  const kept = await raw.count()
+  await Promise.all([bare.set('ip ::1', 1), bare.set('large', large), raw.set('older:1', older)])
+  expect((await entriesOf(bare)).map(([key]) => key)).toEqual(['ip ::1', 'large', 'older:1'])
+  await node.bucket('mixed', { codec: 'text' }).set('unreadable', '{')
+  await bare.clear()
+  expect([await entriesOf(bare), await raw.count()]).toEqual([[], kept])
+  for (const other of others) expect((await other.get('k')) === large).toBe(true)
+})

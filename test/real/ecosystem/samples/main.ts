@@ -26,7 +26,7 @@ const { versionOf } = await script('test/real/ecosystem/adapters/versions.mjs')
 
 const PEERS = '@fastify/rate-limit @fastify/session better-auth express-rate-limit express-session unstorage'
 const OTHERS = `@fastify/cookie@11 @nestjs/throttler@6 @opentelemetry/api@1 @types/express-session@1 @types/node@20
-  eventsource@4 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
+  cacheable@2 eventsource@4 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
 const LIBRARIES: string[] = [
   ...PEERS.split(' ').map((name) => versionOf(name, 'newest')),
   versionOf('keyv', 'newest', 5),
@@ -102,10 +102,11 @@ test('each frame fits exactly one sample', () => {
 })
 
 /** Returns the compiler's errors. Their paths name the page and the line of the sample. */
-async function compile(samples: readonly Sample[], strict: boolean): Promise<string[]> {
+async function compile(samples: readonly Sample[], strict: boolean, more = {}): Promise<string[]> {
   const compilerOptions = {
     ...{ strict, allowJs: true, checkJs: !strict, noEmit: true, skipLibCheck: true, strictNullChecks: true },
     ...{ module: 'nodenext', target: 'esnext', lib: ['esnext', 'dom'], types: ['node'] },
+    ...more,
   }
   for (const sample of samples) write(pathOf(sample), sample.program)
   write('tsconfig.json', JSON.stringify({ compilerOptions, files: ['untyped.d.ts', ...samples.map(pathOf)] }))
@@ -116,6 +117,17 @@ async function compile(samples: readonly Sample[], strict: boolean): Promise<str
 
 test('the TypeScript samples compile with strict checks', async () => {
   assert.deepEqual(await compile(SAMPLES.filter(isTyped), true), [])
+})
+
+test('the TypeScript samples compile for a bundler, with exact optional properties', async () => {
+  const program = `import { open } from 'rotunda-client'
+    import driver from 'rotunda-client/unstorage'
+    const { X } = process.env
+    await open('', { token: X, tls: { ca: X, cert: X, key: X } }).bucket('b').get('k', { signal: undefined })
+    driver({ url: X, token: X, bucket: X })`
+  const unset = { page: 'unset', line: 1, code: program, file: 'options.mts', program }
+  const settings = { module: 'esnext', moduleResolution: 'bundler', exactOptionalPropertyTypes: true }
+  assert.deepEqual(await compile([unset, ...SAMPLES.filter(isTyped)], true, settings), [])
 })
 
 test('the JavaScript samples use only calls and options that the client has', async () => {
