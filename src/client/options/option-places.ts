@@ -109,7 +109,7 @@ export class Warnings {
   /** Warns of each of our options that has no effect at this place. */
   checkPlace(place: Place, options: object): void {
     if (options?.[Symbol.iterator as never] && LIVE.includes(place))
-      this.warn(`${place} ignores a list of keys, and covers the whole bucket; give it { key } or { prefix }`)
+      this.warn(`${place} ignores a list of keys, and covers the whole bucket; use { key } or { prefix }`)
     for (const name in options) {
       const option = OPTIONS.get(name)
       if (option === undefined || option.places.has(place) || (options[name as never] ?? null) === null)
