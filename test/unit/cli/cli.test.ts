@@ -81,12 +81,13 @@ test('put sends the argument, a file, or standard input, byte for byte', async (
   ]) {
     t.deepEqual([ended.code, ended.stdout.toString(), ended.stderr], [0, '', ''])
   }
+  const puts = asked.filter(({ method }) => method !== 'HEAD')
   t.deepEqual(
-    asked.map(({ body }) => body),
+    puts.map(({ body }) => body),
     [Buffer.from('grüße'), everyByte, everyByte, Buffer.alloc(0)],
   )
   t.deepEqual(
-    asked.map(({ headers }) => headers['content-length']),
+    puts.map(({ headers }) => headers['content-length']),
     ['7', '256', '256', '0'],
   )
 })

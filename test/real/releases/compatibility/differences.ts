@@ -17,6 +17,18 @@ export type Difference = {
 
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
+  '0.8.0': [
+    {
+      file: 'unit/cli/cli',
+      title: 'put sends the argument, a file, or standard input, byte for byte',
+      internal: 'It counts requests. A put without a context is now followed by a HEAD, to warn of siblings.',
+    },
+    {
+      file: 'unit/cli/import-dumps',
+      title: 'quotes, CR and lines in well-formed CSV get no note',
+      corrected: 'Two stray quotes give the same bytes, and then a row was lost without a note.',
+    },
+  ],
   '0.7.0': [
     ...Object.entries({ ist: 2, CET: 3, EST: 4, CEST: 5, PDT: 6, SST: 7, AET: 8, 'Etc/GMT+1': 9 }).map(
       ([zone, nth]) => ({
