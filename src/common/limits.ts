@@ -240,6 +240,10 @@ export const limits = {
   diskBehindMs: 2_000,
   /** Recent forwarded writes kept to detect duplicate frames. */
   forwardsRemembered: 1_024,
+  /** A later forward with the same id is another write. At 100,000 requests a second, ids wrap after six hours. */
+  forwardMemoryMs: 3_600_000,
+  /** An actor has 12 bits for the boot number, so the incarnation must change when that wraps. */
+  bootsOfAnIncarnation: 4_096,
   /**
    * Answered requests that wait for slow replicas. Counted separately, so that a silent replica does not cause load
    * shedding.

@@ -22,6 +22,8 @@ export class EngineError extends Error {
   }
 }
 
+export const WENT_BACK = new EngineError('corrupt', 'the database has gone back to an older state')
+
 export type BatchOperation = (
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | {
@@ -35,6 +37,8 @@ export type BatchOperation = (
 ) & {
   /** The size of the value that this replaces or deletes, if known. It tells an engine when to compact. */
   readonly replacedBytes?: number
+  /** See `Engine.comparesInBatch`. */
+  readonly mayReplace?: (stored: Uint8Array | undefined) => boolean
 }
 
 export interface ScanRange {
@@ -121,6 +125,8 @@ export interface Engine {
   readonly mayGoBack?: boolean
   /** How many calls of `getMany` can wait for the disk at once. Default: 1. */
   readonly readThreads?: number
+  /** True if a batch asks each `mayReplace` within its transaction, and fails with `WENT_BACK` if one says no. */
+  readonly comparesInBatch?: boolean
   /**
    * Inspects the files of a closed engine without changing them. True if `open` would drop writes from the middle of
    * the log and erase the evidence. Fails if `open` would delete intact rows. Absent if the engine cannot tell.

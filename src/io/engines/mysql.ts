@@ -18,6 +18,7 @@ import {
   type ScanRange,
   type ScanResult,
   type ScanRow,
+  WENT_BACK,
 } from '../../ports/engine.js'
 import { toCompletion } from '../files.js'
 import { Gate, refuse } from './gate.js'
@@ -45,6 +46,7 @@ interface Sessions {
 export class MysqlEngine implements Engine, Space {
   readonly name = 'mysql'
   readonly mayGoBack = true
+  readonly comparesInBatch = true
   readonly #options: MysqlTable
   readonly #table: string
   readonly #gate = new Gate()
@@ -168,7 +170,7 @@ export class MysqlEngine implements Engine, Space {
     })
   }
 
-  /** A single statement is a transaction by itself. */
+  /** A plain read would not see a restore that is still uncommitted. A locking read waits for it, and keeps others out. */
   async #commit(operations: readonly BatchOperation[]): Promise<EngineError | undefined> {
     const writer = this.#sessions?.writer
     if (writer === undefined) return new EngineError('io', 'MySQL: the connection is broken')
@@ -177,11 +179,17 @@ export class MysqlEngine implements Engine, Space {
       operations.flatMap((one) => this.#parts!.split(one)),
     )
     try {
-      if (statements.length > 1) await writer.query('START TRANSACTION')
+      await writer.query('START TRANSACTION')
+      for (const { key, mayReplace } of operations) {
+        if (mayReplace === undefined) continue
+        const sql = `SELECT k, v FROM ${this.#table} WHERE k = ? FOR UPDATE`
+        if (!mayReplace(rowsOf(await writer.execute(sql, [asBuffer(key)]))[0]?.value)) throw WENT_BACK
+      }
       for (const { sql, parameters } of statements) await writer.execute(sql, parameters)
-      if (statements.length > 1) await writer.query('COMMIT')
+      await writer.query('COMMIT')
       return undefined
     } catch (cause) {
+      await writer.query('ROLLBACK').catch(() => {})
       const error = mysqlError(cause)
       if (error.kind === 'full') this.#fullUntilMs = performance.now() + FULL_MS
       return error

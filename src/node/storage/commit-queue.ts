@@ -245,7 +245,8 @@ export class CommitQueue {
       sync ||= operations.some(asksForSync)
     }
     const { boot, incarnation } = this.#epoch
-    batch.push(markOperation({ boot, incarnation, commit: flight.commit, hasRows: this.#hasRows }))
+    const mark = { boot, incarnation, commit: flight.commit, hasRows: this.#hasRows }
+    batch.push(markOperation(mark, { commit: this.#lastCommit }))
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()

@@ -377,8 +377,13 @@ export function appendOperations(
   }
 }
 
-export function markOperation(mark: CommitMark): BatchOperation {
-  return { type: 'put', key: MARK_KEY, value: encodeMark(MARK_NAME_SUM, mark) }
+/** `previous` is the mark that it replaces. To overwrite an older one would hide that the database has gone back. */
+export function markOperation(mark: CommitMark, previous?: { commit: number } | 'damaged'): BatchOperation {
+  const mayReplace = (stored: Uint8Array | undefined) => {
+    const found = stored && decodeMark(MARK_KEY, stored)
+    return typeof previous !== 'object' || (typeof found === 'object' && found.commit >= previous.commit)
+  }
+  return { type: 'put', key: MARK_KEY, value: encodeMark(MARK_NAME_SUM, mark), mayReplace }
 }
 
 /** True if the operation stores user data. Such writes need free space, and make the node non-empty. */

@@ -136,7 +136,7 @@ export class StorageGuard {
       clock,
       scheduler,
       sync: options.durability !== 'os',
-      checkMark: (done) => this.#checkMark(done),
+      checkMark: ports.engine.comparesInBatch ? (done) => done(undefined) : (done) => this.#checkMark(done),
       committed: (flight, batch) => this.#committed(flight, batch),
       failed: (error, flight) => this.#failed(error, flight),
     })

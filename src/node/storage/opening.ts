@@ -10,6 +10,7 @@
  */
 
 import { latin1 } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/limits.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'
@@ -64,6 +65,7 @@ class Opening {
   readonly #deps: OpeningDeps
   readonly #done: Opened
   #slots: readonly [Slot, Slot] = [undefined, undefined]
+  #foundMark: Inspection['mark']
   #hasLogGap = false
 
   constructor(deps: OpeningDeps, done: Opened) {
@@ -122,11 +124,11 @@ class Opening {
   #inspect(): void {
     const lostPageCache = this.#deps.unsynced && this.#deps.sideFile.predatesHostStart === true
     inspect(this.#deps.engine, (error, inspection) => {
-      if (error !== undefined) this.#giveUp(error)
-      else
-        this.#record(
-          assessDirectory({ slots: this.#slots, hasLogGap: this.#hasLogGap, lostPageCache, ...inspection }),
-        )
+      if (error !== undefined) return this.#giveUp(error)
+      this.#foundMark = inspection.mark
+      this.#record(
+        assessDirectory({ slots: this.#slots, hasLogGap: this.#hasLogGap, lostPageCache, ...inspection }),
+      )
     })
   }
 
@@ -145,7 +147,7 @@ class Opening {
     const { boot, clean, fresh, shared, lost, hasRows } = assessment
     const lastCommit = assessment.lastCommit + 1
     this.#deps.engine.batch(
-      [markOperation({ commit: lastCommit, boot, incarnation, hasRows })],
+      [markOperation({ commit: lastCommit, boot, incarnation, hasRows }, this.#foundMark)],
       true,
       (error) => {
         if (error !== undefined) this.#giveUp(error)
@@ -278,9 +280,6 @@ interface Assessment extends Omit<OpenReport, 'incarnation'> {
  */
 const UNKNOWN_COMMITS = 1_000_000
 
-/** Actors hold the boot number modulo this, so the incarnation must change when it wraps. */
-const BOOTS_OF_AN_INCARNATION = 4096
-
 /**
  * The only place that decides whether a node keeps its incarnation. It does so only if database, commit mark and
  * watermark agree on a clean stop. Otherwise it takes a new one, so that it cannot reuse a dot that it has forgotten.
@@ -294,7 +293,7 @@ export function assessDirectory(found: DirectoryState): Assessment {
   const lostNow = fresh ? 'nothing' : lostIn(found, watermark, clean)
   const known = Math.max(watermark?.commit ?? 0, mark?.commit ?? 0)
   const boot = Math.max(watermark?.boot ?? 0, mark?.boot ?? 0) + 1
-  const keeps = clean && lostNow === 'nothing' && boot % BOOTS_OF_AN_INCARNATION !== 0
+  const keeps = clean && lostNow === 'nothing' && boot % limits.bootsOfAnIncarnation !== 0
   return {
     boot,
     incarnation: keeps ? watermark.incarnation : undefined,

@@ -16,7 +16,7 @@
 
 import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
-import { EngineError } from '../../ports/engine.js'
+import { EngineError, WENT_BACK } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -29,7 +29,6 @@ import type { Lost, ReopenReport } from './types.js'
 
 /** The reason for a fence that starts a table repair, where no write has failed. */
 export const TABLE_REPAIR = new EngineError('corrupt', 'damaged tables are being taken out of the database')
-const WENT_BACK = new EngineError('corrupt', 'the database has gone back to an older state')
 
 interface RecoveryDeps {
   readonly engine: OwnedEngine
@@ -176,17 +175,17 @@ export class Recovery {
     findBatch(this.#deps.engine, flight, inspection.mark, (failedBatch) => {
       const broken = failedBatch === 'partly' ? 'tail' : 'nothing'
       this.#lost = worse(worse(this.#lost, broken), lostSince(inspection, lastCommit))
-      if (this.#lost === 'nothing') this.#mark(failedBatch)
+      if (this.#lost === 'nothing') this.#mark(failedBatch, inspection)
       // A loss is recorded before the new mark, which would hide a missing tail.
-      else this.#record(() => this.#mark(failedBatch))
+      else this.#record(() => this.#mark(failedBatch, inspection))
     })
   }
 
-  #mark(failedBatch: ReopenReport['failedBatch']): void {
+  #mark(failedBatch: ReopenReport['failedBatch'], { mark }: Inspection): void {
     const { boot, lastCommit, flight, hasRows, lost } = this.#deps.commitState()
     const incarnation = this.#incarnation
     const commit = Math.max(lastCommit, flight?.commit ?? 0) + 1
-    this.#deps.engine.batch([markOperation({ boot, incarnation, commit, hasRows })], true, (error) => {
+    this.#deps.engine.batch([markOperation({ boot, incarnation, commit, hasRows }, mark)], true, (error) => {
       if (error !== undefined) this.#retry(error)
       else if (!this.#isStopped()) {
         this.#finish(

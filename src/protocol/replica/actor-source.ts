@@ -7,7 +7,8 @@
  * dot is minted twice, even by a node that forgot its writes. (Riak lost data for years without this: riak_kv#679.)
  */
 
-const BOOTS = 0x1000
+import { limits } from '../../common/limits.js'
+
 /** 2^36 new keys per boot is more than a host can store. */
 const COUNTER_END = 0x10_0000_0000
 
@@ -21,7 +22,7 @@ export class ActorSource {
   constructor(incarnation: string, boot: number) {
     this.#incarnation = Buffer.from(incarnation, 'hex')
     if (this.#incarnation.length !== 8) throw new RangeError('an incarnation has 16 hex digits')
-    this.#boot = boot % BOOTS
+    this.#boot = boot % limits.bootsOfAnIncarnation
     this.#next = this.#make()
   }
 
