@@ -137,6 +137,8 @@ export interface NodeOptions {
   readonly build?: string
   /** The supported wire and storage versions. Default: this build's. Another range imitates an earlier build. */
   readonly speaks?: SupportedVersions
+  /** For the simulator. See `IdRules.candidate`. */
+  readonly idCandidate?: (isInUse: (id: number) => boolean) => number
 }
 
 export interface StartFailure {
@@ -145,7 +147,7 @@ export interface StartFailure {
    * - `fault`: an operating error (exit 1).
    * - `superseded`: the directory is an old copy, or of a cluster founded by mistake. Set it aside and start on an empty one with `join`.
    * - `clone`: another process runs as this member. The directory must not be started again (exit 1).
-   * - `left`: the node was asked to leave and has transferred everything (exit 0).
+   * - `left`: the node was asked to leave and has transferred everything (exit 0), unless `unmerged` is set (exit 1).
    * - `removed`: an operator removed or replaced it (exit 1).
    * - `stuck`: the storage and thus the node cannot close, so the process must end (exit 1).
    */
@@ -153,7 +155,7 @@ export interface StartFailure {
   /** One sentence or two for the operator. */
   readonly message: string
   readonly join?: readonly string[]
-  /** With `superseded`: the directory may hold acknowledged writes that no member has. */
+  /** With `superseded` or `left`: the directory may hold acknowledged writes that no member has. */
   readonly unmerged?: Unmerged
   /** With `superseded`: so are the directories of the member's other processes. */
   readonly withWorkers?: boolean

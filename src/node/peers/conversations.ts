@@ -27,6 +27,13 @@ interface Entry {
   retries: number
 }
 
+export interface IdRules {
+  /** True while a service uses the id outside of the table. A subscription may do so for months. */
+  readonly isTaken?: (id: number) => boolean
+  /** The next id to try, instead of the following number. With it, ids wrap within a simulated history. */
+  readonly candidate?: ((isInUse: (id: number) => boolean) => number) | undefined
+}
+
 const LATE: Input = { kind: 'late' }
 
 /**
@@ -67,8 +74,9 @@ export class Conversations {
     perform: Perform,
     bug: (error: unknown) => void,
     begun: (machine: StateMachine) => void = () => {},
+    ids: IdRules = {},
   ) {
-    this.#entries = new ConversationTable(firstId)
+    this.#entries = new ConversationTable(firstId, ids)
     this.#begun = begun
     this.#perform = perform
     this.#bug = bug
@@ -271,9 +279,13 @@ export class ConversationTable<Entry> {
   #ids: Uint32Array
   #size = 0
   #lastId: number
+  /** Until then no service can have the next id, so none is asked. */
+  #hasWrapped = false
+  readonly #rules: IdRules
 
   /** The first id issued follows `firstId`. */
-  constructor(firstId: number) {
+  constructor(firstId: number, rules: IdRules = {}) {
+    this.#rules = rules
     this.#lastId = firstId
     this.#slots = new Array(MIN_SLOTS).fill(undefined)
     this.#ids = new Uint32Array(MIN_SLOTS)
@@ -286,10 +298,15 @@ export class ConversationTable<Entry> {
   /** An unused id from 1 to 2^31 − 2 whose slot is free. */
   nextId(): number {
     do {
-      this.#lastId = this.#lastId >= LAST_ID ? 1 : this.#lastId + 1
-    } while (this.#slots[this.#slotOf(this.#lastId)] !== undefined)
+      const last = this.#lastId
+      this.#lastId = this.#rules.candidate?.(this.#isInUse) ?? (last >= LAST_ID ? 1 : last + 1)
+      this.#hasWrapped ||= this.#lastId < last
+    } while (this.#isInUse(this.#lastId))
     return this.#lastId
   }
+
+  readonly #isInUse = (id: number): boolean =>
+    this.#slots[this.#slotOf(id)] !== undefined || (this.#hasWrapped && this.#rules.isTaken?.(id) === true)
 
   get(id: number): Entry | undefined {
     const place = this.#slotOf(id)

@@ -58,7 +58,7 @@ const NOTHING = new Uint8Array(0)
 export class ForwardHandler {
   readonly #deps: ForwardHandlerDeps
   /** Recently forwarded writes, by peer and message id. */
-  readonly #seenForwards = new Set<string>()
+  readonly #seenForwards = new Map<string, number>()
   /** Forwarded requests in progress here. */
   #forwarded = 0
   /** When this node began to refuse forwarded writes, and when it last refused one. Undefined while it accepts them. */
@@ -227,10 +227,12 @@ export class ForwardHandler {
    * a second owner.
    */
   #isNew(forward: string): boolean {
-    if (this.#seenForwards.has(forward)) return false
-    this.#seenForwards.add(forward)
+    const [nowMs, seenMs] = [this.#deps.clock.monotonicMs(), this.#seenForwards.get(forward)]
+    if (seenMs !== undefined && nowMs - seenMs < limits.forwardMemoryMs) return false
+    this.#seenForwards.delete(forward)
+    this.#seenForwards.set(forward, nowMs)
     if (this.#seenForwards.size > limits.forwardsRemembered)
-      this.#seenForwards.delete(this.#seenForwards.values().next().value!)
+      this.#seenForwards.delete(this.#seenForwards.keys().next().value!)
     return true
   }
 

@@ -153,7 +153,9 @@ export class RequestPath {
       this.#checkLateSoon()
     }
     const bug = (error: unknown) => this.#reportBug(error)
-    this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, begun)
+    const firstId = (random.below(0xffff_fff0) % FIRST_IDS) + 1
+    const ids = { isTaken: (id: number) => node.services.owns(id), candidate: options.idCandidate }
+    this.conversations = new Conversations(firstId, perform, bug, begun, ids)
     const { outbox, replica, conversations } = this
     this.startingCores = new StartingCores({
       clock,

@@ -24,6 +24,7 @@ export interface ClockComparisonDeps {
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
   wireWith(peer: string): number
+  nextId(): number
   send(to: string, message: TimeMessage): void
 }
 
@@ -45,7 +46,6 @@ export class ClockComparison implements Service {
   #memberOf = new Map<string, string>()
   /** The members whose builds tell their clocks. */
   #voters = 0
-  #lastId = 0
 
   constructor(deps: ClockComparisonDeps) {
     this.#deps = deps
@@ -126,8 +126,7 @@ export class ClockComparison implements Service {
     const { clock, wireWith, send } = this.#deps
     if (clock.isTrusted || !this.#memberOf.has(peer) || wireWith(peer) < WIRE_OF_CLUSTER_TIME) return
     const { reading } = clock
-    this.#lastId = (this.#lastId + 1) >>> 0
-    const id = this.#lastId
+    const id = this.#deps.nextId()
     this.#questions.set(peer, { id, askedMs: clock.monotonicMs(), isOpen: true, isOutdated: false })
     send(peer, { type: 'timeAsk', id, ...reading })
   }

@@ -147,6 +147,10 @@ export class Watches implements Service, WatcherHost {
     return topics.some((topic) => topic.remembers(rowKey))
   }
 
+  owns(id: number): boolean {
+    return this.#feeds.get(id) !== undefined
+  }
+
   stop(): void {
     for (const watcher of this.#watchers) watcher.end(STOPPING)
   }

@@ -29,7 +29,8 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const diskStalls = new DiskStallMonitor(guard, log)
   const restarts = new Restarts({ clock, log, membership, guard })
   const poorLinks = new PoorLinks()
-  const clocks = new ClockComparison({ clock, membership, peers, poorLinks, lacksMembership, wireWith, send })
+  const asking = { wireWith, send, nextId: () => base.requests.conversations.nextId() }
+  const clocks = new ClockComparison({ clock, membership, peers, poorLinks, lacksMembership, ...asking })
   const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
   const outrunLostVersions = () =>
     membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
