@@ -32,6 +32,8 @@ export interface ClusterView
   readonly partitions: number
   readonly members: readonly MemberView[]
   readonly reapHistory: GcHistoryJson | undefined
+  /** The node has not read its directory, which may well have a cluster. The other fields mean nothing. */
+  readonly isUnknown?: boolean
 }
 
 export type Condition = ViewOf<Omit<ConditionJson, 'groups' | 'placement'>> &

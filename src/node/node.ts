@@ -1,12 +1,12 @@
 /** A node's entry points for the server. It also starts, joins and stops, as its life cycle (protocol/life-cycle.ts) decides. */
 
 import type { ErrorCode } from '../common/errors.js'
-import { groupOfKey, isGroupedBucket } from '../common/groups.js'
+import { groupOfKey } from '../common/groups.js'
 import { limits } from '../common/limits.js'
 import type { RequestKind, ShortageJson } from '../common/status/cluster-json.js'
 import { keyHash, splitRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
-import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { atomicBucket } from '../protocol/atomic/key-space.js'
 import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.js'
 import { bucketProperties } from '../protocol/buckets/buckets.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
@@ -16,7 +16,7 @@ import { isYoung } from '../protocol/joining/bootstrap.js'
 import { decideSwitch, LifeCycle, type LifeEvent } from '../protocol/life-cycle.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { largestBuckets } from '../protocol/replica/bucket-tally.js'
-import { TokenSet } from '../protocol/tokens/tokens.js'
+import type { TokenSet } from '../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../wire/space.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type {
@@ -62,6 +62,7 @@ import { placedIn } from './backups/restorer.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
+import { GATES, type GatedCall, type RequestOf, refusalAt } from './gates.js'
 import { mayHaveTooManyTerms, withinTermLimit } from './indexes/term-limit.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
@@ -84,6 +85,7 @@ import type {
   WriteRequest,
   Written,
 } from './requests.js'
+import { Restart } from './restart.js'
 import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
 import {
@@ -97,6 +99,7 @@ import { ClusterClock } from './time/cluster-clock.js'
 import { NO_CLUSTER } from './view-codec.js'
 import { clusterView, conditionOf, explainPlacement, reasonsNotReady, ringView, warningsOf } from './views.js'
 import { type InnerPorts, type Lasting, lastingParts } from './wiring/base.js'
+import type { NodeParts } from './wiring/parts.js'
 
 /** How long `stop` lets requests in flight finish. */
 const DRAIN_MS = 5000
@@ -111,29 +114,10 @@ const NOT_READY: Failure = {
   message: 'The node is starting or stopping; nothing was done.',
 }
 
-const WAS_PAUSED: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message: 'The node was paused for a while; nothing was written.',
-}
-
-const CHECKS_CLOCK: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message:
-    "The node's clock has just jumped, and it asks the other members for the time; nothing was written.",
-}
-
 const NO_WATCHES: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
   message: 'Watches work once every member is upgraded, and one still runs an older build.',
-}
-
-const NO_PLAIN_WRITE: Failure = {
-  status: 'error',
-  code: 'BAD_KEY',
-  message: 'This bucket name is reserved for atomic keys; nothing was written.',
 }
 
 export class RotundaNode implements Database {
@@ -156,12 +140,7 @@ export class RotundaNode implements Database {
   #life = new LifeCycle()
   readonly #lasting: Lasting
   readonly #whenClosed: (() => void)[] = []
-  /** The run is being closed after a loss of rows. A stop or a failure calls the next start off. */
-  #startsAgain = false
-  /** Until then, requests wait for that start. */
-  #holdsUntilMs = 0
-  /** Clients stay connected while the node starts again, and must not be told that their tokens are invalid. */
-  #earlierTokens = new TokenSet()
+  readonly #restart: Restart
   #isDraining = false
   #networkUp = false
   #started: Started | undefined
@@ -181,6 +160,13 @@ export class RotundaNode implements Database {
     this.#lasting = lastingParts(this.clock)
     this.#storagePorts = ports
     this.#guard = this.#newGuard()
+    this.#restart = new Restart({
+      ...this.#ports,
+      node: this,
+      isOver: () => this.#life.isOver,
+      endRun: (done) => this.#endRun(done),
+      startRun: () => this.#startAgain(),
+    })
     const { name, peerAddress } = options
     this.#hello = {
       nodeId: '',
@@ -199,7 +185,7 @@ export class RotundaNode implements Database {
     const listener: GuardListener = {
       fenced: () => this.#running?.fenced(),
       reopened: (report) => this.#running?.reopened(report),
-      lostRows: (report) => this.#startAgain(report),
+      lostRows: (report) => this.#lostRows(report),
       stuck: (message) => this.#fatal({ kind: 'stuck', message }),
       unreadable: (rowKey) => this.#running?.parts.rebuilder.unreadable(rowKey),
       incomplete: (rowKey) => this.#running?.parts.rebuilder.suspect(rowKey),
@@ -236,52 +222,21 @@ export class RotundaNode implements Database {
     return startup
   }
 
-  /**
-   * The one way back after a loss of rows: a stop and a start within the process. Trees, hints, counts and indexes are
-   * then derived from the disk as at any start, and no service has to know what the loss has voided.
-   */
-  #startAgain(report: ReopenReport): void {
+  #lostRows(report: ReopenReport): void {
     const running = this.#running
     if (this.#life.isOver) return
     if (running === undefined || this.#life.phase === 'switching')
       return this.#fatal({ kind: 'fault', message: LOST_AT_START })
-    this.#earlierTokens = this.tokenBook
-    this.#startsAgain = true
-    this.#holdsUntilMs = this.clock.monotonicMs() + limits.restartHoldMs
-    this.#endRun(() => {
-      if (!this.#startsAgain) return
-      this.#startsAgain = false
-      running.leave()
-      this.#running = undefined
-      this.#life = new LifeCycle()
-      this.#guard = this.#newGuard(this.#guard.stats)
-      this.#newStartup(this.#options.join).begin()
-    })
+    this.#restart.begin()
     running.parts.tableRepair.ended(report)
   }
 
-  /**
-   * True if the request waits for the start after a loss, and will be given to `serve` again. A load balancer has no
-   * warning of that start. The server's limit of requests in flight bounds those that wait.
-   *
-   * Requests that are refused after a pause must not wait, because a starting node notices no pause.
-   */
-  #holds<Request extends { readonly deadlineMs: number }, Done extends (failure: Failure) => void>(
-    serve: (request: Request, done: Done) => void,
-    request: Request,
-    done: Done,
-  ): boolean {
-    const untilMs = Math.min(this.#holdsUntilMs, request.deadlineMs - limits.restartReserveMs)
-    if (!this.#goesOn || this.clock.monotonicMs() >= untilMs) return false
-    this.#ports.scheduler.after(DRAIN_STEP_MS, () => {
-      if (this.clock.monotonicMs() < untilMs) serve.call(this, request, done)
-      else done(this.#notReady)
-    })
-    return true
-  }
-
-  get #goesOn(): boolean {
-    return this.#startsAgain || !this.#life.isOver
+  #startAgain(): void {
+    this.#running!.leave()
+    this.#running = undefined
+    this.#life = new LifeCycle()
+    this.#guard = this.#newGuard(this.#guard.stats)
+    this.#newStartup(this.#options.join).begin()
   }
 
   /** The node will stop soon. It still serves, but other members must not count on it. */
@@ -291,7 +246,7 @@ export class RotundaNode implements Database {
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
   stop(done: () => void): void {
-    this.#startsAgain = false
+    this.#restart.isPending = false
     this.#endRun(done)
   }
 
@@ -349,65 +304,49 @@ export class RotundaNode implements Database {
     this.#running?.parts.clientOutcomes.count(kind, error)
   }
 
-  get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
+  /** Takes a request for keys through its gates (gates.ts). Undefined if it was refused, or will be made again later. */
+  #admit<Call extends GatedCall>(call: Call, request: RequestOf<Call>, done: (failure: Failure) => void) {
+    const [gates, running, { deadlineMs }] = [GATES[call], this.#serving(), request]
+    const retry = (): void => this[call](request as never, done as never)
+    const refuse = (failure = this.#notReady) => done({ ...failure, ...gates.refusal })
+    if (running === undefined)
+      return void (gates.isUnsafeLate?.(request) ? refuse() : this.#restart.hold(deadlineMs, retry, refuse))
+    const refusal = refusalAt(gates, request, running)
+    if (refusal !== undefined) return void refuse(refusal)
+    const bucket = gates.bucketWritten?.(request)
+    if (bucket === undefined || !running.parts.groups.mustHold(bucket)) return running
+    return void running.parts.groups.hold({ bucket, deadlineMs, retry, refuse: done })
+  }
+
+  /** The only gate of all other requests. Undefined unless the node serves. */
+  #enter(refuse?: (failure: Failure) => void): NodeParts | undefined {
     const running = this.#serving()
-    if (running === undefined && this.#holds(this.get, request, done)) return
-    if (running === undefined) return done(this.#notReady)
-    running.parts.requests.coordinator.get(request, this.#timed(running, done))
+    if (running === undefined) refuse?.(this.#notReady)
+    else running.enter()
+    return running?.parts
+  }
+
+  get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
+    const running = this.#admit('get', request, done)
+    running?.parts.requests.coordinator.get(request, this.#timed(running, done))
   }
 
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined && request.operation === undefined && this.#holds(this.write, request, done))
-      return
-    if (running === undefined) return done(this.#notReady)
-    if (isAtomicBucket(request.bucket)) return done(NO_PLAIN_WRITE)
-    // Clients retry a write with an operation id on another node. Applied here after a pause, it could replace newer
-    // values.
-    if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
-    if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
-    if (running.parts.groups.mustHold(request.bucket))
-      return running.parts.groups.hold({ ...request, retry: () => this.write(request, done), refuse: done })
+    const running = this.#admit('write', request, done)
+    if (running === undefined) return
     const [{ requests }, timed] = [running.parts, this.#timed(running, done)]
     if (!mayHaveTooManyTerms(request.value)) requests.coordinator.write(request, timed)
     else withinTermLimit(requests, request, done, () => requests.coordinator.write(request, timed))
   }
 
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
-    const running = this.#serving()
-    if (
-      running === undefined &&
-      request.operation === undefined &&
-      this.#holds(this.changeDocument, request, done)
-    )
-      return
-    if (running === undefined) return done(this.#notReady)
-    if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
-    if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
-    if (running.parts.groups.mustHold(request.bucket))
-      return running.parts.groups.hold({
-        ...request,
-        retry: () => this.changeDocument(request, done),
-        refuse: done,
-      })
-    running.parts.requests.coordinator.changeDocument(request, this.#timed(running, done))
+    const running = this.#admit('changeDocument', request, done)
+    running?.parts.requests.coordinator.changeDocument(request, this.#timed(running, done))
   }
 
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined && request.operation.kind === 'get' && this.#holds(this.atomic, request, done))
-      return
-    if (running === undefined) return done({ ...this.#notReady, begun: false })
-    // The request may have waited through the pause, beyond its client's deadline.
-    if (request.operation.kind !== 'get' && running.mayReadBacklog())
-      return done({ ...WAS_PAUSED, begun: false })
-    if (request.operation.kind !== 'get' && this.clock.isChecking)
-      return done({ ...CHECKS_CLOCK, begun: false })
-    if (request.operation.kind !== 'get' && isGroupedBucket(request.bucket)) {
-      const [{ groups }, bucket] = [running.parts, atomicBucket(request.bucket)]
-      if (groups.mustHold(bucket))
-        return groups.hold({ ...request, bucket, retry: () => this.atomic(request, done), refuse: done })
-    }
+    const running = this.#admit('atomic', request, done)
+    if (running === undefined) return
     const [{ requests, atomicKeys }, timed] = [running.parts, this.#timed(running, done)]
     const { operation } = request
     if (!('value' in operation) || !mayHaveTooManyTerms(operation.value))
@@ -417,40 +356,34 @@ export class RotundaNode implements Database {
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined && !request.precedesWrites && this.#holds(this.list, request, done)) return
-    if (running === undefined) return done(this.#notReady)
-    if (request.precedesWrites && running.mayReadBacklog()) return done(WAS_PAUSED)
+    const running = this.#admit('list', request, done)
+    if (running === undefined) return
     // Long pages are bulk work, as of an export. Their times would hide how long other clients wait.
     const isShort = request.limit <= limits.listPageKeysDefault
     running.parts.listing.begin(request, running.enter(), isShort ? this.#timed(running, done) : done)
   }
 
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined && this.#holds(this.bucketNames, request, done)) return
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.bucketNames.ask(request, done)
+    const running = this.#admit('bucketNames', request, done)
+    running?.enter()
+    running?.parts.bucketNames.ask(request, done)
   }
 
   watch(request: WatchRequest, wake: () => void): Watch | Failure {
-    const running = this.#serving()
-    if (running === undefined) return this.#notReady
-    running.enter()
-    const isUpgraded = running.parts.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
-    return isUpgraded ? running.parts.watches.begin(request, wake) : NO_WATCHES
+    const parts = this.#enter()
+    if (parts === undefined) return this.#notReady
+    const isUpgraded = parts.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
+    return isUpgraded ? parts.watches.begin(request, wake) : NO_WATCHES
   }
 
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
+    const parts = this.#enter(done)
+    if (parts === undefined) return
     const { bucket, key, deadlineMs } = request
-    const rowKey = rowKeyIn(running.parts.membership, bucket, key)
-    const group = placesByGroup(running.parts.membership, bucket) ? groupOfKey(key) : undefined
-    const where = explainPlacement(running.parts.membership, rowKey)
-    running.parts.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
+    const rowKey = rowKeyIn(parts.membership, bucket, key)
+    const group = placesByGroup(parts.membership, bucket) ? groupOfKey(key) : undefined
+    const where = explainPlacement(parts.membership, rowKey)
+    parts.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
       done({ ...where(keyHash(bucket, group ?? key), answers), ...(group && { group }) }),
     )
   }
@@ -465,7 +398,8 @@ export class RotundaNode implements Database {
 
   get zone(): string | undefined {
     const membership = this.#running?.parts.membership
-    return membership?.ring.hasZones ? membership.ring.zones.of(membership.self) : undefined
+    if (membership === undefined) return this.#lastKnown?.zone
+    return membership.ring.hasZones ? membership.ring.zones.of(membership.self) : undefined
   }
 
   bucket(bucket: Uint8Array): BucketView | undefined {
@@ -473,28 +407,22 @@ export class RotundaNode implements Database {
   }
 
   setBucket(request: BucketRequest, done: (outcome: BucketSet | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
+    const parts = this.#enter(done)
+    if (parts === undefined) return
     const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
-    if (needsExpiry && !running.parts.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    if (needsExpiry && !parts.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const needsSites = isSiteQuorum(request.properties?.r) || isSiteQuorum(request.properties?.w)
-    if (needsSites && !running.parts.membershipService.versions.hasSites) return done(NO_SITES)
-    running.parts.buckets.put(request, running.parts.secondCopy.after('membership', request, done))
+    if (needsSites && !parts.membershipService.versions.hasSites) return done(NO_SITES)
+    parts.buckets.put(request, parts.secondCopy.after('membership', request, done))
   }
 
   changeIndex(request: IndexChange, done: (outcome: Recorded | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.indexes.change(request, running.parts.secondCopy.after('indexes', request, done))
+    const parts = this.#enter(done)
+    parts?.indexes.change(request, parts.secondCopy.after('indexes', request, done))
   }
 
   listIndexes(request: IndexesRequest, done: (outcome: IndexesListed | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.indexes.list(request, done)
+    this.#enter(done)?.indexes.list(request, done)
   }
 
   indexes(): readonly IndexDefinition[] | undefined {
@@ -503,37 +431,33 @@ export class RotundaNode implements Database {
 
   get tokenBook(): TokenSet {
     const tokens = this.#running?.parts.tokens
-    return tokens?.isLoaded ? tokens.book : this.#earlierTokens
+    return tokens?.isLoaded ? tokens.book : this.#restart.tokens
   }
 
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.tokens.change(request, running.parts.secondCopy.after('tokens', request, done))
+    const parts = this.#enter(done)
+    parts?.tokens.change(request, parts.secondCopy.after('tokens', request, done))
   }
 
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) done(this.#notReady)
-    else running.parts.backups.view(request, done)
+    this.#enter(done)?.backups.view(request, done)
   }
 
   /** A repair ends with a start of its member. The answer waits for that, since a restore is likely to follow. */
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
+    const parts = this.#enter(done)
+    if (parts === undefined) return
     const member = request.member ?? this.nodeId
     const incarnation = () =>
       this.#serving()?.parts.membership.state.facts.find(({ id }) => id === member)?.incarnation
     const before = incarnation()
     const answer = (outcome: Repaired | Failure): void => {
       const isBehind = outcome.status === 'ok' && outcome.tables > 0 && incarnation() === before
-      if (this.#goesOn && (isBehind || !this.#serving()) && this.clock.monotonicMs() < request.deadlineMs)
-        this.#ports.scheduler.after(DRAIN_STEP_MS, () => answer(outcome))
-      else done(outcome)
+      const [again, finish] = [() => answer(outcome), () => done(outcome)]
+      if (isBehind || !this.#serving()) this.#restart.retryUntil(request.deadlineMs, again, finish)
+      else finish()
     }
-    running.parts.backups.repair(request, answer)
+    parts.backups.repair(request, answer)
   }
 
   reportActivityOf(source: ActivitySource): void {
@@ -541,24 +465,15 @@ export class RotundaNode implements Database {
   }
 
   activity(deadlineMs: number, done: (outcome: Activity | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.activity.survey(deadlineMs, done)
+    this.#enter(done)?.activity.survey(deadlineMs, done)
   }
 
   usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.usage.survey(request, done)
+    this.#enter(done)?.usage.survey(request, done)
   }
 
   compact(request: CompactRequest, done: (outcome: Compacting | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.usage.compact(request, done)
+    this.#enter(done)?.usage.compact(request, done)
   }
 
   ownBuckets(): readonly BucketAmount[] {
@@ -568,15 +483,13 @@ export class RotundaNode implements Database {
   }
 
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) done(this.#notReady)
-    else running.parts.backups.copy(request, done)
+    this.#enter(done)?.backups.copy(request, done)
   }
 
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    const { groups, membership, backups } = running.parts
+    const parts = this.#enter(done)
+    if (parts === undefined) return
+    const { groups, membership, backups } = parts
     const buckets = request.isDryRun ? [] : request.rows.map(({ rowKey }) => splitRowKey(rowKey).bucket)
     const bucket = buckets.find((one) => groups.mustHold(one))
     if (bucket !== undefined)
@@ -585,9 +498,7 @@ export class RotundaNode implements Database {
   }
 
   recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) done(this.#notReady)
-    else running.parts.backups.record(request, done)
+    this.#enter(done)?.backups.record(request, done)
   }
 
   /** With those that a failing disk has kept this node from saving. They are in effect at the other members. */
@@ -596,13 +507,10 @@ export class RotundaNode implements Database {
   }
 
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    const confirm = running.parts.secondCopy.after('membership', request, done)
-    running.parts.membershipService.changes.record(request, (outcome) =>
-      confirm(this.#namingStalledDisk(outcome)),
-    )
+    const parts = this.#enter(done)
+    if (parts === undefined) return
+    const confirm = parts.secondCopy.after('membership', request, done)
+    parts.membershipService.changes.record(request, (outcome) => confirm(this.#namingStalledDisk(outcome)))
   }
 
   #namingStalledDisk(outcome: Changed | Failure): Changed | Failure {
@@ -614,41 +522,46 @@ export class RotundaNode implements Database {
   }
 
   acknowledgeLoss(request: LossAcknowledgement, done: (outcome: LossAcknowledged | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
-    running.parts.losses.acknowledge(request, running.parts.secondCopy.after('losses', request, done))
+    const parts = this.#enter(done)
+    parts?.losses.acknowledge(request, parts.secondCopy.after('losses', request, done))
   }
 
   setPace(request: PaceRequest, done: (outcome: PaceSet | Failure) => void): void {
-    const running = this.#serving()
-    if (running === undefined) return done(this.#notReady)
-    running.enter()
+    const parts = this.#enter(done)
+    if (parts === undefined) return
     const answer = (outcome: Recorded | Failure) =>
-      done(outcome.status === 'ok' ? running.parts.pace.answerTo(outcome) : outcome)
-    running.parts.pace.set(request, running.parts.secondCopy.after('register', request, answer))
+      done(outcome.status === 'ok' ? parts.pace.answerTo(outcome) : outcome)
+    parts.pace.set(request, parts.secondCopy.after('register', request, answer))
   }
 
   plan(request: PlanRequest): Planned | Failure {
-    const running = this.#serving()
-    if (running === undefined) return this.#notReady
+    const parts = this.#enter()
+    if (parts === undefined) return this.#notReady
     return plan(
       request,
-      running.parts.membership,
-      running.parts.antiEntropy.treeStore.trees,
-      running.parts.peers,
-      (after) => running.parts.jobs.demandsOf(after),
-      running.parts.partitionSizes.large,
+      parts.membership,
+      parts.antiEntropy.treeStore.trees,
+      parts.peers,
+      (after) => parts.jobs.demandsOf(after),
+      parts.partitionSizes.large,
     )
+  }
+
+  get #lastKnown() {
+    return this.#restart.lastKnown(this.#running)
   }
 
   cluster(): ClusterView {
     const running = this.#running
-    if (running !== undefined) return clusterView(running.parts, () => this.#condition(running))
-    return { ...NO_CLUSTER, waitsFor: this.#reasons().join('; ') }
+    if (this.#lastKnown !== undefined) return this.#lastKnown.cluster
+    if (running === undefined)
+      return { ...NO_CLUSTER, waitsFor: this.#reasons()[0], isUnknown: this.#life.phase !== 'joining' }
+    const view = clusterView(running.parts, () => this.#condition(running))
+    return running.phase === 'lost' ? { ...view, waitsFor: running.refusal } : view
   }
 
   ring(): RingView {
+    if (this.#lastKnown !== undefined) return this.#lastKnown.ring
     if (this.#running !== undefined) return ringView(this.#running.parts.membership)
     return { partitions: 0, n: 0, ringDigest: '', members: [], owners: [] }
   }
@@ -729,11 +642,6 @@ export class RotundaNode implements Database {
     }
   }
 
-  /** True if the write stores an expiry, and the time is in doubt for a moment. */
-  #cannotStamp({ bucket, expiryMs }: Pick<WriteRequest, 'bucket' | 'expiryMs'>): boolean {
-    return expiryMs !== 0 && this.clock.isChecking && (expiryMs ?? this.bucket(bucket)?.ttlMs) !== undefined
-  }
-
   #serving(): RunningNode | undefined {
     return this.#running?.refusal === undefined ? this.#running : undefined
   }
@@ -753,6 +661,7 @@ export class RotundaNode implements Database {
 
   #join(startup: Startup, nodeId: string, report: OpenReport, addresses: readonly string[]): void {
     this.#on('join')
+    this.#restart.forget()
     const { incarnation, boot } = report
     this.#hello = { ...this.#hello, nodeId, clusterId: '', boot, incarnation, births: true }
     this.#listen(() => {
@@ -952,8 +861,8 @@ export class RotundaNode implements Database {
   }
 
   #fatal(failure: StartFailure): void {
-    if (this.#life.phase === 'ended' && !(this.#startsAgain && failure.kind === 'stuck')) return
-    this.#startsAgain = false
+    if (this.#life.phase === 'ended' && !(this.#restart.isPending && failure.kind === 'stuck')) return
+    this.#restart.isPending = false
     this.#on('end')
     this.#running?.stop()
     this.#ports.log[failure.kind === 'left' ? 'info' : 'error']('must-stop', { reason: failure.message })

@@ -1,7 +1,7 @@
 /** A node that has a cluster. It passes the events of peers, storage and time to its parts, which wiring/ creates. */
 
 import type { Channel, DialFailure, Hello } from '../ports/network.js'
-import type { LifeCycle, Standing } from '../protocol/life-cycle.js'
+import type { LifeCycle, Phase, Standing } from '../protocol/life-cycle.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
 import { answerHello } from './identity/handshake.js'
 import type { ReopenReport } from './storage/index.js'
@@ -50,7 +50,7 @@ export class RunningNode implements Standing {
       ...listener,
       enter: () => this.enter(),
       busyPercent: () => this.parts.trends.busyNow.percent ?? 0,
-      phase: () => this.#advanced.phase,
+      phase: () => this.phase,
       lacksMembership: () => this.#advanced.lacksMembership,
       lostMembers: () => this.#lostMembers(),
       confirmed: () => this.#confirmed(),
@@ -91,6 +91,10 @@ export class RunningNode implements Standing {
   /** Why this node must not serve clients now; undefined if it may. */
   get refusal(): string | undefined {
     return this.#advanced.refusal(this)
+  }
+
+  get phase(): Phase {
+    return this.#advanced.phase
   }
 
   get #advanced(): LifeCycle {

@@ -28,6 +28,7 @@ import {
   type Scope,
   scopeText,
   type TokenRecord,
+  UNKNOWN_TOKENS,
 } from '../protocol/tokens/tokens.js'
 import { WireError } from '../wire/bytes.js'
 import { quoted } from './http/url.js'
@@ -196,7 +197,7 @@ export class Access {
     const record = hash && this.#find(hash)
     // After the lookup, compare the full hash in constant time.
     if (!record || !timingSafeEqual(Buffer.from(record.hash), Buffer.from(hash)))
-      throw unauthenticated(INVALID_TOKEN)
+      throw this.#unrecognised(INVALID_TOKEN)
   }
 
   #authenticateNarrow(caller: Caller, token: string): void {
@@ -206,15 +207,15 @@ export class Access {
     const known = id === idOf(ANONYMOUS) ? this.#anonymous : database.tokenBook.withId(id)
     const parent = surplus === undefined ? known : undefined
     const opened = parent && sealer.open('narrow', Buffer.from(parent.hash), NO_BYTES, sealed)
-    if (parent === undefined || opened === undefined) throw unauthenticated(INVALID_NARROW)
+    if (parent === undefined || opened === undefined) throw this.#unrecognised(INVALID_NARROW)
     try {
       const { subject, endsMs, entries } = decodeTerms(opened.payload)
       caller.narrow = { parent: parent.hash, subject, endsMs, entries }
     } catch (error) {
-      throw error instanceof WireError ? unauthenticated(INVALID_NARROW) : error
+      throw error instanceof WireError ? this.#unrecognised(INVALID_NARROW) : error
     }
     caller.hash = parent.hash
-    if (!this.#isValid(caller.narrow)) throw unauthenticated(INVALID_NARROW)
+    if (!this.#isValid(caller.narrow)) throw this.#unrecognised(INVALID_NARROW)
   }
 
   /** Makes a narrow token for a caller that was authorized. Throws UNAUTHENTICATED or FORBIDDEN. */
@@ -279,16 +280,16 @@ export class Access {
     const scope = needs === 'operator' ? 'admin' : needs
     if (caller.hash !== undefined) {
       const record = this.#find(caller.hash)
-      if (record === undefined) throw unauthenticated(INVALID_TOKEN)
+      if (record === undefined) throw this.#unrecognised(INVALID_TOKEN)
       if (allows(record, scope, bucket)) return
     } else {
       const records = this.#recordsOf(caller.certificate)
       if (records.some((record) => allows(record, scope, bucket))) return
       if (records.length === 0) {
         if (!this.required && needs !== 'operator') return
-        throw caller.certificate === undefined
-          ? unauthenticated(NO_TOKEN)
-          : unauthenticated(NO_SCOPES, 'certificate-refused')
+        if (caller.certificate !== undefined) throw this.#unrecognised(NO_SCOPES, 'certificate-refused')
+        // Where tokens are optional, a node that knows none has ignored the caller's.
+        throw this.required ? unauthenticated(NO_TOKEN) : this.#unrecognised(NO_TOKEN)
       }
     }
     const shown = caller.hash === undefined ? 'certificate' : 'token'
@@ -297,7 +298,7 @@ export class Access {
   }
 
   #authorizeNarrow(narrow: Narrow, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
-    if (!this.#isValid(narrow)) throw unauthenticated(INVALID_NARROW)
+    if (!this.#isValid(narrow)) throw this.#unrecognised(INVALID_NARROW)
     if (bucket === undefined || keys === undefined || (needs !== 'read' && needs !== 'write'))
       throw new RotundaError(
         'FORBIDDEN',
@@ -361,6 +362,12 @@ export class Access {
     })
     if (!isGood)
       throw unauthenticated('The proof was not made with the secret of this cluster; nothing was done.')
+  }
+
+  /** A starting node cannot tell whether credentials are good. */
+  #unrecognised(message: string, reason?: ErrorReason): RotundaError {
+    const isKnown = this.#parts.database.tokenBook !== UNKNOWN_TOKENS
+    return isKnown ? unauthenticated(message, reason) : new RotundaError('NOT_READY')
   }
 
   #certificateError(certificate: ClientCertificate | undefined): string | undefined {

@@ -2,7 +2,7 @@
 
 import type { Member } from '../../backup/members.js'
 import type { ClusterJson, MoveJson } from '../../common/status/cluster-json.js'
-import { ignoreFault } from '../../config/errors.js'
+import { Fault, ignoreFault } from '../../config/errors.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,
@@ -15,10 +15,12 @@ import {
   type TransferProgress,
 } from '../../diagnostics/jobs/rebalance.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
-import { ask, type HttpResponse, json } from './http.js'
+import { ask, codeOf, type HttpResponse, json } from './http.js'
 import { isFromMember, MemberRoutes, surveyCluster } from './member-routes.js'
 
 const POLL_MS = 500
+/** A node that is starting is given a minute. */
+const START_POLLS = 120
 /** The interval of progress lines without a terminal. */
 const LINE_MS = 5_000
 
@@ -64,11 +66,18 @@ export async function look(
   url: URL,
   member: string | undefined,
   timeoutMs: number | undefined,
+  polls = START_POLLS,
 ): Promise<HttpResponse> {
   const httpRequest = { method: 'GET', path: '/v1/cluster', timeoutMs } as const
-  if (member === undefined) return ask(url, httpRequest)
-  const answer = await ask(url, { ...httpRequest, query: { member } })
-  return answer.status === 200 && isFromMember(answer, member) ? answer : ask(url, httpRequest)
+  const named = member === undefined ? undefined : await ask(url, { ...httpRequest, query: { member } })
+  const answer = named?.status === 200 && isFromMember(named, member!) ? named : await ask(url, httpRequest)
+  // A node without a cluster shows no members and no move, as if all were done.
+  const waitsFor =
+    codeOf(answer) === 'NOT_READY' ? 'it is not ready' : json<ClusterJson>(answer, url, []).waitsFor
+  if (waitsFor == null) return answer
+  if (polls === 0) throw new Fault(`the node at ${url.origin} does not know its cluster: ${waitsFor}`)
+  await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+  return look(url, member, timeoutMs, polls - 1)
 }
 
 interface ProgressReporter {

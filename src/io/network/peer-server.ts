@@ -77,6 +77,8 @@ export class PeerServer {
     this.#upgrade.on('wsClientError', (_error, socket) => socket.destroy())
     this.#httpListeners = this.#http.listeners('connection') as ((socket: Socket) => void)[]
     this.#http.removeAllListeners('connection')
+    // After listening, 'error' tells of failed accepts (no file descriptors left): the caller will come again.
+    this.#http.on('error', () => {})
     this.#http.on('connection', (socket) => this.#arrived(socket))
     this.#http.on('clientError', (_error, socket) => socket.destroy())
     this.#http.on('upgrade', (request, socket, head) => this.#upgraded(request, socket, head))
@@ -103,8 +105,6 @@ export class PeerServer {
     this.#http.once('error', failed)
     this.#http.listen(this.#options.port, this.#options.host, () => {
       this.#http.off('error', failed)
-      // After listening, 'error' tells of failed accepts (no file descriptors left): the caller will come again.
-      this.#http.on('error', () => {})
       done()
     })
   }

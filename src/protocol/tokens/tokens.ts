@@ -292,3 +292,6 @@ export class TokenSet {
 function hasEnded({ endsMs }: TokenRecord, wallMs: number): boolean {
   return endsMs > 0 && endsMs <= wallMs
 }
+
+/** Stands for the tokens of a node that has not read them yet. */
+export const UNKNOWN_TOKENS = new TokenSet()

@@ -23,6 +23,7 @@ import { requestOf } from '../activity.js'
 import { valueFields } from '../atomic.js'
 import { auditedName } from '../http/audit.js'
 import { fieldOf } from '../indexes.js'
+import { knownRing } from '../known-cluster.js'
 import { narrowRequestOf } from '../narrow-token.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
@@ -429,7 +430,7 @@ interface Topology extends Pick<ClusterJson, 'clusterId' | 'self' | 'n' | 'q' | 
 
 export function topologyOf(database: Database): Topology {
   const { clusterId, self, members, versions } = database.cluster()
-  const ring = database.ring()
+  const ring = knownRing(database)
   const known = new Map(members.map((member) => [member.id, member]))
   return {
     clusterId,
@@ -448,9 +449,9 @@ export function topologyOf(database: Database): Topology {
 
 /** Changes whenever clients need a new topology. It is cheap, because it does not read the partitions. */
 export function topologySignature(database: Database): string {
-  const { ringDigest, members, versions } = database.cluster()
+  const { ringDigest, members, versions, waitsFor } = database.cluster()
   const seen = members.map(
     ({ id, address, tls, status, liveness }) => `${id} ${address} ${tls} ${status} ${liveness}`,
   )
-  return `${ringDigest} ${versions.wire}\n${seen.join('\n')}`
+  return `${ringDigest} ${versions.wire} ${waitsFor === undefined}\n${seen.join('\n')}`
 }

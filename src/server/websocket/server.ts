@@ -193,7 +193,7 @@ export class ClientSockets {
     const before = this.#topologySignature
     this.#topologySignature = signature
     // The first subscriber gets one extra push, because the signature it saw is unknown.
-    if (signature === before) return
+    if (signature === before || database.cluster().waitsFor !== undefined) return
     const message = { op: 'topology', ...topologyOf(database) }
     for (const connection of wanting) connection.push(message)
   }

@@ -140,8 +140,9 @@ export const listBucketProperties = defineRoute({
   errors: ['NOT_READY'],
   work({ exchange }) {
     const buckets = exchange.server.database.savedBuckets()
-    if (buckets === undefined) exchange.fail('NOT_READY')
-    else sendJson(exchange, { buckets, indexes: exchange.server.database.indexes()?.map(definitionJson) })
+    const indexes = exchange.server.database.indexes()?.map(definitionJson)
+    if (buckets === undefined || indexes === undefined) exchange.fail('NOT_READY')
+    else sendJson(exchange, { buckets, indexes })
   },
 })
 

@@ -3,6 +3,7 @@
 import { ERRORS, RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { Caller } from '../../access.js'
+import { knownCluster } from '../../known-cluster.js'
 import type { ServerState } from '../../state.js'
 import { refuseBody } from '../body-reader.js'
 import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
@@ -32,6 +33,7 @@ function follow(exchange: Exchange): void {
   NO_PARAMETERS.read(target)
   refuseBody(exchange)
   if (server.closing) throw new RotundaError('NOT_READY', 'This node is stopping.')
+  knownCluster(server.database)
   const feed = feeds.get(server) ?? new ClusterFeed(server, sourceOf(server))
   if (feed.viewers >= limits.clusterViewers)
     throw new RotundaError(

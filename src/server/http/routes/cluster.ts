@@ -34,6 +34,7 @@ import {
 } from '../../../common/status/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
+import { knownCluster, knownRing } from '../../known-cluster.js'
 import {
   BUCKETS_SECONDS,
   keyAccessOf,
@@ -603,7 +604,7 @@ const CLUSTER = new NamedSchema(
     reapHistory: GC_HISTORY,
     waitsFor: {
       type: ['string', 'null'],
-      description: 'What the node waits for while it is not a member of a cluster yet, in a sentence.',
+      description: 'What the node waits for while it does not know the members of a cluster, in a sentence.',
     },
     versions: {
       ...object({ wire: COUNT, storage: COUNT }),
@@ -668,7 +669,7 @@ export const showCluster = defineRoute({
     const show = (view: ClusterView, requests: KeyRequestsJson | null) =>
       sendJson(exchange, clusterJson(view, requests, mayListBucket(exchange)), memberHeader(exchange, member))
     if (member === undefined || member === database.nodeId)
-      show(database.cluster(), keyRequests(exchange.server))
+      show(knownCluster(database), keyRequests(exchange.server))
     else
       exchange.ask<Viewed>(
         (done) => database.view({ member, deadlineMs: sinceMs + timeout }, done),
@@ -710,6 +711,6 @@ export const showRing = defineRoute({
   summary: 'Which nodes own which partition, and how a key finds its partition',
   answers: { 200: { content: inJson(RING) } },
   work({ exchange }) {
-    sendJson(exchange, ringJson(exchange.server.database.ring()))
+    sendJson(exchange, ringJson(knownRing(exchange.server.database)))
   },
 })

@@ -5,6 +5,7 @@ import type { StopVerdictJson } from '../../../common/status/cluster-json.js'
 import { judgeStop } from '../../../diagnostics/quorums/ok-to-stop.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
+import { knownCluster } from '../../known-cluster.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
 import { badParameter, flag, names, TIMEOUT } from '../url.js'
@@ -50,7 +51,9 @@ export const showOkToStop = defineRoute({
     }
     const request = { members, zones, majorityOnly: majorityOnly === true }
     const buckets = request.majorityOnly ? [] : database.savedBuckets()
-    judgeStop(request, asView(database.cluster()), database.ownerLists(), ask, buckets)
+    const [own, owners] = [knownCluster(database), database.ownerLists()]
+    if (own.waitsFor === undefined && owners.length === 0) return exchange.fail('NOT_READY')
+    judgeStop(request, asView(own), owners, ask, buckets)
       .then((verdict) => {
         if (verdict.okToStop) return sendJson(exchange, verdict)
         const message = `Not ok to stop: ${verdict.reasons.join('; ')}.`

@@ -1,0 +1,17 @@
+/** A node's views of its cluster, for clients. Both throw NOT_READY where an empty view would pass for a fact. */
+
+import { RotundaError } from '../common/errors.js'
+import type { ClusterView, RingView } from '../node/cluster-view.js'
+import type { Database } from '../node/database.js'
+
+export function knownCluster(database: Database): ClusterView {
+  const view = database.cluster()
+  if (view.isUnknown) throw new RotundaError('NOT_READY')
+  return view
+}
+
+export function knownRing(database: Database): RingView {
+  const { waitsFor } = database.cluster()
+  if (waitsFor === undefined) return database.ring()
+  throw new RotundaError('NOT_READY', `The node does not know the members yet: ${waitsFor}.`)
+}
