@@ -68,7 +68,9 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
       return runNode({ ...run, config: { ...config, join: end.join?.map(hostPort) ?? config.join } })
     }
     case 'left':
-      return 'left'
+      // A worker's directory is set aside, and its member goes on.
+      if (end.unmerged === undefined || config.core !== undefined) return 'left'
+      throw new Fault(namingDirectory(end.message, config.dataDirectory))
     default:
       return end.kind satisfies never
   }
@@ -101,7 +103,7 @@ async function runOnce({
   if (early === undefined) log.info('ready', readyFields(config))
   const end = early ?? (await Promise.race([broken, stopRequested.then(() => drain(composed, config, log))]))
   if (end === 'asked') log.info('stopping')
-  else if (end.kind === 'left') log.info('stopping', { reason: end.message })
+  else if (end.kind === 'left' && !end.unmerged) log.info('stopping', { reason: end.message })
   else log.error('stopping', { reason: end.message })
   // Refuse new requests, finish those in flight, then close the node. Stuck storage prevents the last two.
   const late = setTimeout(

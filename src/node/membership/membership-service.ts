@@ -42,6 +42,7 @@ import type { Replica } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { type ChangesDeps, MembershipChanges } from './changes.js'
+import { judgeDeparture, LEFT, LEFT_WITH_ROWS } from './departure.js'
 
 const PERSIST_AGAIN_MS = 500
 /** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */
@@ -88,7 +89,8 @@ export class MembershipService implements Service {
   readonly #cores: OwnCores
   #stopped = false
   #changesLogged = 0
-  #isLeaving = false
+  /** Set once it has left. True if this run has recorded that itself, and so holds nothing. */
+  #hasHandedOver: boolean | undefined
   #mayBeOldCopy = true
 
   constructor(deps: MembershipServiceDeps) {
@@ -364,13 +366,13 @@ export class MembershipService implements Service {
   }
 
   #adopted(ringChanged: boolean): void {
-    const { membership, guard } = this.#deps
+    const { membership, guard, replica } = this.#deps
     this.#connect()
     this.versions.adopted()
     this.#noteSavedLoss()
     if (removed(membership.state).includes(membership.self)) {
       // A cancel that comes too late ends in a removal.
-      if (membership.hasLeft) this.#deps.fatal({ kind: 'left', message: LEFT })
+      if (membership.hasLeft) this.#deps.fatal((this.#hasHandedOver ?? replica.isRetired) ? LEFT : LEFT_WITH_ROWS)
       else this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
       return
     }
@@ -405,17 +407,17 @@ export class MembershipService implements Service {
 
   /** This node has left. It must not exit before a peer knows, or the others would wait for it for ever. */
   #beginLeaving(): void {
+    if (this.#hasHandedOver !== undefined) return
+    this.#hasHandedOver = this.#deps.replica.isRetired
     this.#deps.replica.retire()
-    if (this.#isLeaving) return
-    this.#isLeaving = true
     this.#exitOnceAcknowledged()
   }
 
   #exitOnceAcknowledged(): void {
-    const { scheduler, log, fatal } = this.#deps
+    const { scheduler, log, guard, fatal } = this.#deps
     scheduler.after(LEAVE_WAIT_MS, () => {
       if (this.#stopped) return
-      if (this.#mayExit()) return fatal({ kind: 'left', message: LEFT })
+      if (this.#mayExit()) return this.#hasHandedOver ? fatal(LEFT) : judgeDeparture(guard, fatal)
       log.warn('leaving-unheard', { peers: this.#deps.peers.ids.length })
       this.#exitOnceAcknowledged()
     })
@@ -449,9 +451,6 @@ function versionsFromHello(hello: Hello | undefined): SupportedVersions {
   const { wireMin, wireMax, storageMin, storageMax } = hello
   return { wire: { min: wireMin, max: wireMax }, storage: { min: storageMin, max: storageMax } }
 }
-
-const LEFT =
-  'This node has left the cluster: all that it held is with other members. To join again, start it with an empty data directory; on Kubernetes, delete its volume claim and its pod.'
 
 /** A uniform sample of `count` items. If there are no more than that, returns all in order and draws nothing. */
 export function randomSample<T>(

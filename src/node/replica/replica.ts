@@ -188,6 +188,10 @@ export class Replica {
       )
   }
 
+  get isRetired(): boolean {
+    return this.#isRetired
+  }
+
   /** Refuses all further writes, because this node is leaving and could not pass them on. */
   retire(): void {
     this.#isRetired = true
