@@ -157,9 +157,12 @@ export class Hints {
     return this.#queues.has(rowKey)
   }
 
-  /** Like `read`, but synchronous if there are no hints at all. No record is readable while the hints are being counted. */
+  /**
+   * Like `read`, but synchronous if there are no hints at all. During a count, which a damaged table holds up for good, it
+   * only tells that a key has no record.
+   */
   find(rowKey: Uint8Array, done: (record: FallbackRead) => void): void {
-    if (this.#loading) done('unreadable')
+    if (this.#loading) this.read(rowKey, (record) => done(record && 'unreadable'))
     else if (this.count.hints === 0) done(undefined)
     else this.read(rowKey, done)
   }

@@ -133,6 +133,20 @@ test('a table repair keeps records and keys, and reports its loss, wherever a st
     }
 })
 
+test('a single node that starts with a damaged table collects new tombstones', (t) => {
+  const cluster = ScriptedCluster.formed(1)
+  const host = cluster.hosts[0]!
+  cluster.write(host, 'put', 'lost')
+  const lost = rowsOn(host)
+  stop(cluster, host)
+  host.disk.damageTable(lost)
+  cluster.start([host])
+  cluster.settle()
+  for (const kind of ['put', 'delete'] as const) cluster.write(host, kind, 'gone')
+  cluster.wait(10_000)
+  t.deepEqual([rowsOn(host), host.disk.hasDamagedTable], [lost, true])
+})
+
 test('a node ends if its engine hangs in the close that follows a repair', (t) => {
   const { cluster, host, repair } = damagedAlone()
   const failures: string[] = []
