@@ -865,7 +865,9 @@ export class RotundaNode implements Database {
     this.#restart.isPending = false
     this.#on('end')
     this.#running?.stop()
-    this.#ports.log[failure.kind === 'left' && !failure.unmerged ? 'info' : 'error']('must-stop', { reason: failure.message })
+    this.#ports.log[failure.kind === 'left' && !failure.unmerged ? 'info' : 'error']('must-stop', {
+      reason: failure.message,
+    })
     this.onFatal(failure)
   }
 

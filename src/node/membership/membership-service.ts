@@ -372,7 +372,8 @@ export class MembershipService implements Service {
     this.#noteSavedLoss()
     if (removed(membership.state).includes(membership.self)) {
       // A cancel that comes too late ends in a removal.
-      if (membership.hasLeft) this.#deps.fatal((this.#hasHandedOver ?? replica.isRetired) ? LEFT : LEFT_WITH_ROWS)
+      if (membership.hasLeft)
+        this.#deps.fatal((this.#hasHandedOver ?? replica.isRetired) ? LEFT : LEFT_WITH_ROWS)
       else this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
       return
     }

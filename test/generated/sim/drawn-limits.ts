@@ -84,6 +84,7 @@ const STEPS = {
   watchPagesAtOnce: FEW,
   watchKeptPageBytes: [1, 40_000],
   gossipPartners: [1, 2],
+  bootsOfAnIncarnation: [2, 3],
 } satisfies Choices
 
 /** Work beyond these is refused or forgotten. Few are small at a time, or a seed would do little but refuse. */

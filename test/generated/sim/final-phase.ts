@@ -513,11 +513,8 @@ export class FinalPhase {
     }))
   }
 
-  /** No wait ends while a node restarts after a table repair. Its ring names no owners, so none would seem to differ. */
   #within(ms: number, done: () => boolean): boolean {
-    const { world } = this.#deps
-    const isRestarting = ({ state, node }: SimHost) => state === 'up' && node!.ring().owners.length === 0
-    return this.#runUntil(world.timeline.nowMs + ms, () => done() && !world.hosts.some(isRestarting))
+    return this.#runUntil(this.#deps.world.timeline.nowMs + ms, done)
   }
 }
 

@@ -8,6 +8,7 @@ import { siteOf } from './check/site-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
 import type { Config } from './swarm.js'
+import { wrappingIds } from './wrapping-ids.js'
 
 export const FLOOR_BYTES = 64 * 1024
 /** Shorter than most faults. */
@@ -15,8 +16,11 @@ const SEEDS_AFTER_MS = 500
 /** More than a seed writes. */
 const CACHE_BYTES = 8 * 1024 * 1024
 
-/** `onOldRelease` is called for each start that speaks the wire version of an earlier release. */
-export function makeNode(config: Config, onOldRelease: () => void, isUpgraded = () => false): NodeMaker {
+export function makeNode(
+  config: Config,
+  count: (event: string) => void,
+  isUpgraded = () => false,
+): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
   const prng = new Prng(`seed ${config.seed}`).split('options')
   // The range cache gets a sixteenth: room for no range, or for one or two.
@@ -30,12 +34,13 @@ export function makeNode(config: Config, onOldRelease: () => void, isUpgraded = 
     expiryGraceMs: EXPIRY_GRACE_MS,
     seedsAfterMs: SEEDS_AFTER_MS,
   }
+  const ids = wrappingIds(config, () => count('request ids reused'))
   let starts = 0
   return (ports, identity, join, place) => {
     // The first use of groups bars earlier releases, so such seeds only upgrade.
     const mayBeOld = !config.groups || starts++ < config.nodes
     const isOld = config.mixed && builds.chance(0.4) && !isUpgraded() && mayBeOld
-    if (isOld) onOldRelease()
+    if (isOld) count('starts of an old release')
     return new RotundaNode(ports, {
       ...identity,
       zone: siteOf(identity.name, config.sites),
@@ -45,6 +50,7 @@ export function makeNode(config: Config, onOldRelease: () => void, isUpgraded = 
       ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
       ...(!config.asShipped && cutDown),
       ...(config.transferRate > 0 && { transferRate: config.transferRate }),
+      ...ids(() => ports.clock.monotonicMs()),
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,

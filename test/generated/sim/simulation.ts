@@ -106,7 +106,7 @@ export class Simulation {
     this.#config = config
     const make = makeNode(
       config,
-      () => this.#counters.count('starts of an old release'),
+      (event) => this.#counters.count(event),
       () => this.#world.isUpgraded,
     )
     this.#prng = new Prng(`seed ${config.seed}`)

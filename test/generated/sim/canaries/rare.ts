@@ -121,8 +121,8 @@ export const RARE_CANARIES: readonly Canary[] = [
     ['node/cluster-races', 'a forwarded write that arrives twice is stored once'],
     {
       file: 'src/node/requests/forward-handler.js',
-      find: 'if (this.#seenForwards.has(forward))',
-      replace: 'if (false)',
+      find: 'seenMs !== undefined',
+      replace: 'false',
     },
   ),
   canary(
@@ -702,6 +702,30 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a start derives the hints from their records, whichever entries and marks are lost',
     ],
     { file: 'src/node/replica/hints.js', find: 'mayWrite &&', replace: 'false &&' },
+  ),
+  canary(
+    'restart-shows-no-members',
+    'A node shows an empty cluster while it restarts after a table repair.',
+    ['node/repair/restart-hold', 'a restarting node shows its last known members at every moment'],
+    { file: 'src/node/restart.js', find: 'return this.#lastKnown;', replace: 'return undefined;' },
+  ),
+  canary(
+    'subscription-id-reissued',
+    'After ids have wrapped, a new subscription silences the old one with its id.',
+    ['node/watch/wrapped-ids', 'a watch goes on when the ids of its subscriptions come round again'],
+    { file: 'src/node/watch/watches.js', find: 'this.#feeds.get(id) !== undefined', replace: 'false' },
+  ),
+  canary(
+    'former-member-denies-its-writes',
+    'A former member says that others have the writes that it took while cut off.',
+    ['node/identity/former-member', 'a former member that took writes keeps them, and says so at each start'],
+    { file: 'src/node/membership/departure.js', find: '? LEFT_WITH_ROWS :', replace: '? LEFT :' },
+  ),
+  canary(
+    'uncounted-hints-stop-gc',
+    'A node that cannot scan collects no tombstones.',
+    ['node/repair/bad-disk', 'a single node that starts with a damaged table collects new tombstones'],
+    { file: 'src/node/replica/hints.js', find: "record && 'unreadable'", replace: "'unreadable'" },
   ),
   canary(
     'mark-overwritten-unread',

@@ -81,6 +81,40 @@ onServer('a value above max_allowed_packet is stored in parts, which go with it'
   }
 })
 
+onServer('a restore in one transaction is noticed by the write or the start that waits for it', async (t) => {
+  const login = { address: { socketPath: server.socket }, user: 'root', password: '', database: 'rotunda' }
+  const session = await MysqlSession.open(login, () => {})
+  t.teardown(() => session.end())
+  for (const waiter of ['write', 'start'])
+    for (const lost of ['tail', 'everything']) {
+      const directory = temporary(t)
+      const node = new StorageNode(directory, settings())
+      const [table, dump] = [`\`${node.table}\``, `dump_${waiter}_${lost}`]
+      await node.open()
+      await session.query(`CREATE TABLE ${dump} AS SELECT * FROM ${table} WHERE ${lost === 'tail'}`)
+      await node.put('later', 'v')
+      if (waiter === 'start') await node.close()
+      for (const sql of [
+        'START TRANSACTION',
+        `DELETE FROM ${table}`,
+        `INSERT INTO ${table} SELECT * FROM ${dump}`,
+      ])
+        await session.query(sql)
+      const start = () => new StorageNode(directory, settings()).open()
+      const outcome = waiter === 'write' ? node.put('beside', 'v') : start().catch((error: Error) => error)
+      await until('it waits for the restore', async () => {
+        const [row] = await session.query("SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'")
+        return Number(row![1]) > 0
+      })
+      await session.query('COMMIT')
+      t.regex(((await outcome) as Error).message, /has gone back/)
+      const next = waiter === 'write' ? node : new StorageNode(directory, settings())
+      if (next === node) await until('it has reopened', () => node.reopens.length > 0)
+      t.like(next.reopens[0] ?? (await next.open()), { lost })
+      await next.close()
+    }
+})
+
 onServer('a second node on the table is refused, and the first goes on', async (t) => {
   const directory = temporary(t)
   const holder = await StorageChild.start(directory, settings())
@@ -118,7 +152,7 @@ onServer('a commit whose answer was lost is looked up before anything else is wr
   const node = new StorageNode(temporary(t), { ...settings(), socketPath: way.path })
   await node.open()
   t.is(await node.put('before', 'v'), undefined)
-  way.holdsFrom = 'unanswered'
+  way.holdsFrom = 'COMMIT'
   const fault = node.put('unanswered', 'v')
   await until('the server has it', async () => {
     const [[count]] = (await server.run(
@@ -223,7 +257,7 @@ class SocketProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #holds = false
-  /** Answers are held from the first request with this text on. The commit mark is read before each write. */
+  /** Answers are held from the first request with this text on. */
   holdsFrom: string | undefined
 
   private constructor(path: string, server: Server) {

@@ -63,3 +63,45 @@ test(
   'remove',
   true,
 )
+
+/** A member that has left, with a snapshot from before. `ending` runs it until it ends. */
+function afterLeave() {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [staying, former] = [cluster.hosts.slice(0, 3), cluster.hosts[3]!]
+  const ending = () => {
+    if (former.state === 'off') cluster.start([former], staying)
+    cluster.until('ended', () => former.state === 'off')
+    const { kind, unmerged } = cluster.ended.pop()!
+    return `${kind} ${unmerged ?? 'empty'}`
+  }
+  cluster.start([former], staying)
+  cluster.settle()
+  const snapshot = former.disk.snapshot()
+  for (const key of KEYS) cluster.write(former, 'put', key)
+  cluster.ask<Changed>(former, (node, deadlineMs, done) =>
+    node.change({ kind: 'leave', member: former.name, deadlineMs }, done),
+  )
+  return { cluster, staying, former, snapshot, ending, firstEnding: ending() }
+}
+
+test('a member that has handed everything over reports no writes, at any start', (t) => {
+  const { firstEnding, ending } = afterLeave()
+  t.deepEqual([firstEnding, ending()], ['left empty', 'left empty'])
+})
+
+test('a former member that took writes keeps them, and says so at each start', (t) => {
+  // It owns some of the keys, and is only a fallback for the others.
+  for (const key of KEYS.slice(0, 6)) {
+    const { cluster, staying, former, snapshot, ending } = afterLeave()
+    const stored = () => former.disk.keys().filter((one) => /^[df]/.test(one))
+    former.disk.restore(snapshot)
+    cluster.cut([former], staying)
+    cluster.start([former], staying)
+    cluster.wait(10_000)
+    cluster.write(former, 'put', key, 1, { sloppy: true })
+    const written = stored()
+    cluster.cut([former], staying, false)
+    t.deepEqual([ending(), ending()], ['left old-copy', 'left old-copy'])
+    t.true(written.length > 0 && written.every((one) => stored().includes(one)))
+  }
+})

@@ -93,6 +93,19 @@ test('a request that waits for a restart is not applied after a long pause', (t)
   t.deepEqual([answers, cluster.has(first, 'write')], [all('NOT_READY'), false])
 })
 
+test('a restarting node shows its last known members at every moment', (t) => {
+  const { cluster, first, frail } = restarting()
+  const [node, { timeline }] = [frail.node!, cluster]
+  timeline.runUntil(timeline.nowMs + 3_000, () => {
+    const { members, condition } = node.cluster()
+    t.deepEqual(node.ring(), first.node!.ring())
+    t.deepEqual(members.map(({ liveness }) => liveness).sort(), ['self', 'up', 'up'])
+    t.is(condition!.reasons.length === 0, node.health().ready)
+    return node.health().ready
+  })
+  t.true(node.health().ready)
+})
+
 test('a stop answers the requests that wait for a restart', (t) => {
   const { cluster, frail, send } = restarting()
   frail.disk.slowMs = 100
