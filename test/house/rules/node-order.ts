@@ -6,7 +6,8 @@ import { type Finding, lineAt, type Source } from '../repository.js'
  * Biome matches the text of an import, so it would need a list of its own for each of them.
  */
 export const NODE_ORDER: readonly string[] = [
-  ['node.ts', 'running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
+  ['node.ts', 'restart.ts', 'gates.ts'],
+  ['running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
   ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/', 'activity/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
