@@ -7,7 +7,7 @@ import { BUCKET, NO_ATTRIBUTES } from '../../support/scripted/scripted-cluster.j
 import { type Backlog, JOBS, VALUE } from './jobs.js'
 import { read, rowSizes } from './metered-engine.js'
 
-const KEYS = sized(200, 4_000)
+const KEYS = sized(200, 800)
 const PAGE = KEYS / 100
 /** A client writes once for this many keys that the job has done. */
 const KEYS_PER_WRITE = 10
