@@ -25,7 +25,6 @@ interface Policies {
 export interface Client {
   set(key: string, value: Buffer): Promise<unknown>
   get(key: string): Promise<Uint8Array | undefined>
-  close(): unknown
 }
 
 export interface Contender {
@@ -57,7 +56,6 @@ export const CONTENDERS: Readonly<Record<string, Contender>> = {
       return {
         set: (key, value) => keys.set(key, value),
         get: async (key) => (await keys.get(key)).value,
-        close: () => db.close(),
       }
     },
   },
@@ -78,7 +76,6 @@ export const CONTENDERS: Readonly<Record<string, Contender>> = {
       return {
         set: (key, value) => retried(() => store.put(key, value)),
         get: async (key) => (await retried(() => store.get(key)))?.value,
-        close: () => connection.close(),
       }
     },
   },
@@ -104,7 +101,6 @@ export const CONTENDERS: Readonly<Record<string, Contender>> = {
       return {
         set: (key, value) => retried(() => client.put(key).value(value)),
         get: async (key) => (await retried(() => client.get(key).buffer())) ?? undefined,
-        close: () => client.close(),
       }
     },
   },

@@ -2,15 +2,17 @@
  * Failed calls and p99.9 while one of three nodes has a lasting fault, beside NATS and etcd. The method is in
  * docs/internals/benchmarks.md. Exits with 1 if a fault had no effect, or if Rotunda fails a call or returns a stale value.
  */
+
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Worker } from 'node:worker_threads'
 import * as option from '../../support/harness/options.js'
 import { writeJson } from '../../support/harness/report.js'
-import { fail, options, withCleanup } from '../../support/harness/run.js'
-import { CONTENDERS, VARIANTS } from './contenders.js'
-import { Load } from './load.js'
+import { atEnd, fail, options, withCleanup } from '../../support/harness/run.js'
+import { CALL_MS, CONTENDERS, VARIANTS } from './contenders.js'
+import type { Loaded, LoadPlan } from './load-thread.js'
 import { columnOf, HEALTHY_SECONDS, type Outcome, pictureOf, printTables } from './report.js'
 import { type Case, FAULTS, Stage } from './stage.js'
 
@@ -31,6 +33,7 @@ if (given.faults.includes('hung-disk') && process.getuid?.() !== 0)
 
 /** Steady load that is not measured. */
 const CALM_MS = 2_000
+const SHORT_ATTEMPT_MS = 1_000
 
 function processorTimes(): { idleMs: number; allMs: number } {
   const all = cpus().map(({ times }) => times)
@@ -41,30 +44,43 @@ function processorTimes(): { idleMs: number; allMs: number } {
   }
 }
 
-async function prepare(played: Case): Promise<{ stage: Stage; load: Load } | undefined> {
+async function prepare(played: Case): Promise<{ stage: Stage; load: Worker } | undefined> {
   const stage = await Stage.open(played)
   if (stage === undefined) return undefined
-  const load = new Load(stage.clients, given.rate, given.valueBytes)
-  await load.fill()
+  const workerData: LoadPlan = {
+    system: played.contender.system,
+    variant: played.variant,
+    hosts: stage.hosts,
+    // A short timeout leaves a silent node sooner, but on slow links it would end attempts that succeed.
+    attemptMs: played.fault === 'slow-links' ? CALL_MS : SHORT_ATTEMPT_MS,
+    rate: given.rate,
+    valueBytes: given.valueBytes,
+  }
+  const load = new Worker(new URL('load-thread.js', import.meta.url), { workerData })
+  atEnd(() => load.terminate())
+  await once(load, 'message')
   return { stage, load }
 }
 
-async function measure(stage: Stage, load: Load): Promise<Outcome> {
+async function measure(stage: Stage, load: Worker): Promise<Outcome> {
   const { played } = stage
   const name = `${played.fault}: ${columnOf(played)}`
   await stage.chooseVictim()
   const beforeMs = CALM_MS + 1_000 * HEALTHY_SECONDS
-  const struckMs = performance.now() + beforeMs
-  const [calls] = await Promise.all([
-    load.run(beforeMs + 1_000 * given.seconds),
+  load.postMessage(beforeMs + 1_000 * given.seconds)
+  const [[{ calls, pauseMs }]] = await Promise.all([
+    once(load, 'message') as Promise<[Loaded]>,
     sleep(beforeMs).then(() => stage.strike(given.delayMs)),
   ])
   if (!(await stage.showsFault())) throw new Error('the fault had no effect')
   const errors = calls.flatMap(({ error }) => error ?? [])
   const stale = calls.filter(({ isStale }) => isStale).length
   const last = errors.length > 0 ? ` (the last: ${errors.at(-1)})` : ''
-  console.error(`${name}: ${stale} stale gets, ${errors.length} failed calls${last}`)
+  console.error(
+    `${name}: clients paused up to ${Math.round(pauseMs)} ms, ${stale} stale gets, ${errors.length} failed calls${last}`,
+  )
   if (played.contender.system === 'rotunda' && errors.length + stale > 0) process.exitCode = 1
+  const struckMs = calls[0]!.atMs + beforeMs
   return { ...played, calls: calls.map((call) => ({ ...call, atMs: call.atMs - struckMs })) }
 }
 
@@ -75,27 +91,28 @@ async function playSideBySide(cases: readonly Case[]): Promise<void> {
   const leaveOut = (played: Case) => (error: unknown) =>
     void fail(`${played.fault}: ${columnOf(played)}: left out: ${error}`)
   const ready = await Promise.all(cases.map((played) => prepare(played).catch(leaveOut(played))))
-  const delays = monitorEventLoopDelay()
-  delays.enable()
   const before = processorTimes()
   const measured = await Promise.all(
     ready.map((one) => one && measure(one.stage, one.load).catch(leaveOut(one.stage.played))),
   )
   outcomes.push(...measured.filter((outcome) => outcome !== undefined))
-  delays.disable()
   const now = processorTimes()
   const busy = 1 - (now.idleMs - before.idleMs) / (now.allMs - before.allMs)
-  if (measured.some(Boolean))
-    console.error(
-      `  the processors were ${Math.round(100 * busy)} % busy, and the clients paused for up to ${Math.round(delays.max / 1e6)} ms`,
-    )
+  if (measured.some(Boolean)) console.error(`  the processors were ${Math.round(100 * busy)} % busy`)
 }
+
+let isInterrupted = false
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => {
+    isInterrupted = true
+  })
 
 const contenders = given.systems.map((name) => CONTENDERS[name]!)
 for (const fault of given.faults)
   for (const turn of [0, 1] as const) {
     const cases = contenders.map((contender) => ({ fault, contender, variant: contender.variants[turn] }))
     await withCleanup(() => playSideBySide(cases.filter(({ variant }) => given.variants.includes(variant))))
+    if (isInterrupted) throw new Error('interrupted')
   }
 if (outcomes.length === 0) throw new option.UsageError('No case was measured.')
 outcomes.sort((one, other) => contenders.indexOf(one.contender) - contenders.indexOf(other.contender))

@@ -6,6 +6,8 @@ import type { Call } from './load.js'
 import { type Case, FAULTS, type Fault } from './stage.js'
 
 export const HEALTHY_SECONDS = 3
+/** A call that begins just before the fault may still meet it. */
+const MARGIN_SECONDS = 0.5
 const ONSET_SECONDS = 10
 /** Fewer calls have no p99.9. A window of a thousand may lose a few at its edges. */
 const FEWEST_CALLS = 990
@@ -14,8 +16,8 @@ const FAILED_MS = 10_000
 const CURVES: Readonly<Record<Variant, { readonly name: string; readonly colour: string }>> = {
   plain: { name: 'plain keys', colour: '#2c7a3f' },
   atomic: { name: 'atomic keys', colour: '#8e5bb5' },
-  follower: { name: 'on a follower', colour: '#2f6f9f' },
-  leader: { name: 'on the leader', colour: '#d9772b' },
+  follower: { name: 'follower', colour: '#2f6f9f' },
+  leader: { name: 'leader', colour: '#d9772b' },
 }
 
 /** The fault begins at the time 0 of its calls. */
@@ -69,7 +71,9 @@ export function printTables(outcomes: readonly Outcome[], rate: number, seconds:
     )
   }
   console.log('\nEach cell has the number of failed calls, and p99.9. A dash means that over 0.1 % failed.')
-  print('The first', 0, Math.min(seconds, ONSET_SECONDS), [rowOf('none', outcomes, -HEALTHY_SECONDS, 0)])
+  print('The first', 0, Math.min(seconds, ONSET_SECONDS), [
+    rowOf('none', outcomes, -HEALTHY_SECONDS, -MARGIN_SECONDS),
+  ])
   if (seconds > ONSET_SECONDS) print('The next', ONSET_SECONDS, seconds)
 }
 
@@ -88,7 +92,7 @@ export function pictureOf(outcomes: readonly Outcome[], seconds: number): string
     to: FAILED_MS,
     ticks: [1, 10, 100, 1_000, FAILED_MS],
     scale: 'log',
-    text: (ms) => (ms === FAILED_MS ? 'failed' : ms === 1_000 ? '1 s' : `${ms} ms`),
+    text: (ms) => (ms === FAILED_MS ? 'failed' : ms >= 100 ? `${ms / 1_000} s` : `${ms} ms`),
   }
   const curveOf = (outcome: Outcome) => ({
     ...CURVES[outcome.variant],

@@ -9,7 +9,7 @@ import type { Peer } from '../../requests/peers/system.js'
 import { startSystem } from '../../requests/peers/systems.js'
 import { atEnd, freshDirectory } from '../../support/harness/run.js'
 import { threadStates } from '../../support/measure/cpu.js'
-import { CALL_MS, type Client, type Contender, type Variant } from './contenders.js'
+import type { Contender, Variant } from './contenders.js'
 import { DelayProxy } from './delay-proxy.js'
 
 export const FAULTS = ['killed', 'frozen', 'hung-disk', 'slow-links', 'cut-link'] as const
@@ -22,12 +22,11 @@ export interface Case {
 }
 
 const NODES = [0, 1, 2]
-const SHORT_ATTEMPT_MS = 1_000
 
 export class Stage {
   readonly played: Case
-  /** Each knows all nodes, and lists another one first. */
-  readonly clients: Client[] = []
+  /** For each client, the addresses of all nodes. Each list begins with another node. */
+  readonly hosts: string[][] = []
   readonly #peer: Peer
   readonly #proxy: DelayProxy
   readonly #mountPoints: readonly string[]
@@ -47,7 +46,7 @@ export class Stage {
 
   /** Undefined if the system is not installed. */
   static async open(played: Case): Promise<Stage | undefined> {
-    const { fault, contender, variant } = played
+    const { fault, contender } = played
     const ports = await freePorts(2 * NODES.length)
     // Only the links between nodes pass the proxy.
     const told = [...ports.slice(0, NODES.length), ...(await freePorts(NODES.length))]
@@ -62,10 +61,7 @@ export class Stage {
     const peer = await startSystem(contender.system, { ports, told, directory })
     if (peer === undefined) return undefined
     const stage = new Stage(played, peer, proxy, mountPoints)
-    // A short timeout leaves a silent node sooner, but on slow links it would end attempts that succeed.
-    const attemptMs = fault === 'slow-links' ? CALL_MS : SHORT_ATTEMPT_MS
-    for (const node of NODES)
-      stage.clients.push(await contender.connect(hostsFrom(ports, node), variant, attemptMs))
+    stage.hosts.push(...NODES.map((node) => hostsFrom(ports, node)))
     return stage
   }
 
@@ -115,9 +111,7 @@ export class Stage {
   async #end(): Promise<void> {
     this.#isOver = true
     await this.#freezing?.then(() => command('fsfreeze', '--unfreeze', this.#mountPoints[this.#victim]!))
-    const closed = Promise.allSettled(this.clients.map((client) => client.close()))
     signal(this.#peer.pids, 'SIGKILL')
-    await closed
   }
 }
 

@@ -15,7 +15,7 @@ test('p99.9 counts failed calls as the slowest, and needs a thousand calls', (t)
 })
 
 test('the load reports refused writes as failed, and reads of lost writes as stale', async (t) => {
-  const client: Client = { set: async () => {}, get: async () => undefined, close() {} }
+  const client: Client = { set: async () => {}, get: async () => undefined }
   const load = new Load([client], 200, 16)
   await load.fill()
   client.set = () => Promise.reject(new Error('refused'))
