@@ -24,5 +24,5 @@ test('the load reports refused writes as failed, and reads of lost writes as sta
   const kinds = calls.map(({ tookMs, isStale }) =>
     tookMs === FAILED ? 'failed' : isStale ? 'stale' : 'good',
   )
-  t.deepEqual(new Set(kinds), new Set(['failed', 'stale']))
+  t.deepEqual([...new Set(kinds)].sort(), ['failed', 'stale'])
 })
