@@ -98,8 +98,8 @@ async function duringBackup(client: Client, id: string): Promise<void> {
     await recipes.setEmail(name, text)
     await recipes.setUnique(name, { email: text, handle: text })
   }
-  await recipes.move(`in${id}`, { [`a${id}`]: 10 })
-  await recipes.move(`on${id}`, { [`a${id}`]: -4, [`b${id}`]: 4 })
+  await recipes.move(`in${id}`, Object.entries({ [`a${id}`]: 10 }))
+  await recipes.move(`on${id}`, Object.entries({ [`a${id}`]: -4, [`b${id}`]: 4 }), 'ticket')
   await recipes.saveOrder(id, () => ({ status: 'paid' }))
   await pointersOf(client).saveWithPointer({ id, user: id, placedAt: '2030' })
   await shopOf(client).checkOut(id)
@@ -180,8 +180,13 @@ test.serial('repairAccounts leaves each move whole or absent, so that it can be 
     await accountFaults(db),
     overdrawn.map((name) => `${name} has -4 of -4, and holds []`),
   )
-  await each((id) => app.move(`in${id}`, { [`a${id}`]: 10 }))
-  await each((id) => app.move(`on${id}`, { [`a${id}`]: -4, [`b${id}`]: 4 }))
+  for (const id of IDS)
+    t.is(
+      (await app.orderOf(`on${id}`)) ? 4 : 0,
+      (await db.atomic<Untyped>('accounts').get(`b${id}`)).value.free,
+    )
+  await each((id) => app.move(`in${id}`, Object.entries({ [`a${id}`]: 10 })))
+  await each((id) => app.move(`on${id}`, Object.entries({ [`a${id}`]: -4, [`b${id}`]: 4 })))
   for await (const [name, account] of db.atomic('accounts').entries())
     t.deepEqual(account, { free: name[0] === 'a' ? 6 : 4, holds: [] })
 })

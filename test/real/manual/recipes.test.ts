@@ -96,7 +96,10 @@ test.serial('e-mail: two users who ask for one address never both get it', async
 test.serial('e-mail: a user who changes back to the old address is found by it', async (t) => {
   const race = newAddress(({ setEmail }) => setEmail('ada', 'old'))
   t.deepEqual(await faultsOf(race), [])
-  const code = naive('await freeIfUnused(user.value.email)', 'await emails.delete(user.value.email)')
+  const code = naive(
+    'await freeIfUnused(plainEmail(user.value.email))',
+    'await emails.delete(user.value.email)',
+  )
   t.regex(`${await faultsOf(race, code)}`, /old belongs to \[ada\], and finds \[\]/)
 })
 
@@ -158,15 +161,17 @@ test.serial('unique fields: a profile that takes its old value back keeps it', a
 const moving = (amounts: Record<string, number>, rival: Race['rival']): Race => ({
   async prepare({ openAccount, move }) {
     await Promise.all(['a', 'b'].map(openAccount))
-    await move('delivery', { a: 10 })
+    await move('delivery', Object.entries({ a: 10 }))
   },
-  slow: ({ move }) => move('m', amounts),
+  slow: ({ move }) => move('m', Object.entries(amounts)),
   rival,
   faults: (store) => accountFaults(store, true),
 })
 
 test.serial('moves: a transfer that is repeated meanwhile counts once', async (t) => {
-  const race = moving({ a: -4, b: 4 }, async ({ move }) => t.true(await move('m', { a: -4, b: 4 })))
+  const race = moving({ a: -4, b: 4 }, async ({ move }) =>
+    t.true(await move('m', Object.entries({ a: -4, b: 4 }))),
+  )
   t.deepEqual(await faultsOf(race), [])
   t.regex(
     `${await faultsOf(race, naive(" || (await moves.get(id)).value.state !== 'open'", ''))}`,
@@ -175,12 +180,14 @@ test.serial('moves: a transfer that is repeated meanwhile counts once', async (t
 })
 
 test.serial('moves: two of them never spend the same amount', async (t) => {
-  const race = moving({ a: -7, b: 7 }, ({ move }) => move('rival', { a: -7 }))
+  const race = moving({ a: -7, b: 7 }, ({ move }) => move('rival', [['a', -7]]))
+  const code = `${naive('const { value } = await accounts.update(', 'const { value } = await getAndSet(')}
+    async function getAndSet(name, change) {
+      const value = await change((await accounts.get(name)).value)
+      return value === SKIP ? {} : accounts.set(name, value).then(() => ({ value }))
+    }`
   t.deepEqual(await faultsOf(race), [])
-  t.regex(
-    `${await faultsOf(race, naive('replace(name, held, { version })', 'set(name, held).then(() => ({ written: true }))'))}`,
-    /a has 3 of -4/,
-  )
+  t.regex(`${await faultsOf(race, code)}`, /a has 3 of -4/)
 })
 
 test.serial('moves: another process gives back the stock that a refused order holds', async (t) => {

@@ -33,8 +33,9 @@ export interface Recipes {
   setUnique(id: string, fields: Record<string, string>): Promise<string | undefined>
   repairClaims(field: string): Promise<string[]>
   openAccount(name: string): Promise<void>
-  move(id: string, amounts: Record<string, number>): Promise<boolean>
-  finishHeldMoves(): Promise<void>
+  move(id: string, amounts: [string, number][], order?: unknown): Promise<boolean>
+  orderOf(id: string): Promise<unknown>
+  finishHeldMoves(): Promise<Map<string, Error>>
   repairAccounts(): Promise<string[]>
   createIndexes(): Promise<void>
   addOrder(id: string, order: Order): Promise<void>
@@ -100,7 +101,7 @@ export function load(
   localStorage = newStorage(),
   timer: unknown = setTimeout,
 ): Recipes {
-  const names = [...code.matchAll(/^(?:async )?function\*? (\w+)/gm)].map(([, name]) => name)
+  const names = [...code.matchAll(/^(?:(?:async )?function\*?|const) (\w+)/gm)].map(([, name]) => name)
   const make = compileFunction(`'use strict'\n${code}\nreturn { ${names} }`, [
     'db',
     'localStorage',

@@ -134,7 +134,7 @@ export const CASES: readonly RivalCase[] = [
     {
       uses: ['function finishMove'],
       prepare: `await openAccount('tea')`,
-      run: `await move('m', { tea: 5 })`,
+      run: `await move('m', Object.entries({ tea: 5 }))`,
       check: `if (rival?.kind === 'update') assert.equal((await accounts.get('tea')).value.free, 5)
         if (error) assert.equal(rival.bucket, 'moves')`,
       // The page forbids deleting a move.
@@ -142,7 +142,7 @@ export const CASES: readonly RivalCase[] = [
     },
     {
       uses: ['function finishMove'],
-      run: `await openAccount('tea').then(() => repairAccounts())`,
+      run: `await openAccount('tea').then(() => finishHeldMoves()).then(() => repairAccounts())`,
       creates: ['accounts'],
     },
     {

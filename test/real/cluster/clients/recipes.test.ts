@@ -72,9 +72,9 @@ async function serve(db: Database, server: number, { runs, errors }: Work): Prom
       untilDone('the fields are set', () =>
         recipes.setUnique(`user${server}`, { email: id, handle: `${(round + server) % 4}` }),
       ),
-      untilDone('the shared move ends', () => recipes.move(id, { user0: -3, user1: 3 })),
+      untilDone('the shared move ends', () => recipes.move(id, Object.entries({ user0: -3, user1: 3 }))),
       untilDone('the own move ends', () =>
-        recipes.move(note, { [`user${server}`]: -4, [`user${(server + 1) % 3}`]: 4 }),
+        recipes.move(note, Object.entries({ [`user${server}`]: -4, [`user${(server + 1) % 3}`]: 4 })),
       ),
       untilDone('the order is saved', () => recipes.saveOrder(`${round % 2}`, change)),
       untilDone('orders are listed', () => all(recipes.ordersWithStatus(STATUSES[server]!))),
@@ -108,7 +108,7 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   for (const id of ['user0', 'user1', 'user2']) {
     for (const bucket of ['users', 'profiles']) await db.atomic(bucket).create(id, {})
     await load(db).openAccount(id)
-    t.true(await load(db).move(id, { [id]: 10 }))
+    t.true(await load(db).move(id, Object.entries({ [id]: 10 })))
   }
 
   let calls = 0

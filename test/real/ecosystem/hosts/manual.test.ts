@@ -57,7 +57,8 @@ test.serial(
   'docs/recipes.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
   async (t) => {
     const printed = blocks(page('docs/recipes.md'), 'js').find((code) => code.includes('checkOut'))!
-    const program = `export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
+    const program = `import { SKIP } from 'rotunda-client'
+      export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
     const { shopOf } = await import(
       pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href
     )

@@ -1,0 +1,282 @@
+/**
+ * The recipes with what a form may send, with and without an ordinary schema. Each argument in turn, and each part of one,
+ * is missing, empty, text for a number, too long, or equal to another. The call may reject, but the recipe's promise holds.
+ * Without `FULL=1`, a quarter of the cases run.
+ */
+import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import test from 'ava'
+import { z } from 'zod'
+import { connect, type Database } from '../../../src/client/node.js'
+import type { Any } from '../../generated/client-model/dice.js'
+import { IS_FULL } from '../../support/full-run.js'
+import { db, newBucket, node } from '../conformance/expiry-world.js'
+import { samplesOf } from '../ecosystem/samples/samples.js'
+import { accountFaults, all, claimFaults, emailFaults, load } from './recipes.js'
+
+const ODD = [undefined, null, '', '5', -5, 0.5, ' Ann ', 'a/b', '__proto__', 'x'.repeat(70_000)]
+const [text, lower] = [z.string(), z.string().trim().toLowerCase().optional()]
+const state = z.looseObject({}).optional()
+const SCHEMAS: Record<string, z.ZodType> = {
+  users: z.object({ email: lower }),
+  profiles: z.object({ email: lower, handle: lower }),
+  accounts: z.object({ free: z.int(), holds: z.array(text).default([]) }),
+  moves: z.object({ amounts: z.record(text, z.int()), order: z.any().optional(), state: text }),
+  orders: z.union([z.array(z.any()), z.object({ status: text.default('new') })]),
+  credits: z.int(),
+  lists: z.object({
+    entries: z.array(z.looseObject({ id: text, text: text.max(1_000).optional() })).default([]),
+  }),
+  fleet: z.object({ name: text, desired: state, reported: state }),
+  'tickets@grouped': z.looseObject({ id: text, tenant: text, status: text }),
+  customers: z.object({ addressLine: text.optional(), address: z.object({ city: text }).optional() }),
+  carts: z.object({
+    pieces: z
+      .array(z.object({ id: text, product: text, addedAt: z.number().default(Math.random) }))
+      .default([]),
+    orderNumber: z.number().optional(),
+  }),
+  names: text,
+  links: text,
+  payments: z.object({ status: text, receipt: z.number().optional() }),
+}
+
+interface Recipe {
+  /** By function, its ordinary arguments. */
+  readonly calls: Record<string, unknown[]>
+  prepare?(app: Any, raw: Any): Promise<unknown>
+  /** Asserts the promise. `done` has the arguments of a call that resolved. */
+  check(app: Any, raw: Any, done?: Any[]): Promise<void>
+}
+
+const valuesOf = async (bucket: Any): Promise<Any[]> =>
+  (await all<Any>(bucket.entries())).map(([, value]) => value)
+const notAgain = () => assert.fail('it runs again')
+
+/** `bob` has the value `ann`, and `cy` an unused claim on `free`. All have a field that the schema does not know. */
+const unique = (
+  name: string,
+  set: (app: Any, id: string, value: string) => unknown,
+  faults: (raw: Any, held: string[]) => Promise<string[]>,
+) => ({
+  async prepare(app: Any, raw: Any) {
+    for (const id of ['ada', 'bob', 'cy']) await raw.atomic(name).create(id, { newer: 1 })
+    await Promise.all([set(app, 'bob', 'Ann'), set(app, 'cy', 'free')])
+    await raw.atomic(name).set('cy', { newer: 1 })
+  },
+  async check(_: Any, raw: Any) {
+    const stored = await valuesOf(raw.atomic(name))
+    assert.deepEqual(
+      stored.map(({ newer }) => newer),
+      [1, 1, 1],
+    )
+    assert.deepEqual(
+      await faults(
+        raw,
+        stored.flatMap(({ email }) => email ?? []),
+      ),
+      [],
+    )
+  },
+})
+
+const RECIPES: Recipe[] = [
+  {
+    calls: { setEmail: ['ada', 'free'] },
+    ...unique('users', (app, id, email) => app.setEmail(id, email), emailFaults),
+  },
+  {
+    calls: { setUnique: ['ada', { email: 'free', handle: 'h' }] },
+    ...unique(
+      'profiles',
+      (app, id, email) => app.setUnique(id, { email }),
+      async (raw) => (await claimFaults(raw)).filter((fault) => !fault.includes('newer')),
+    ),
+  },
+  {
+    calls: {
+      transfer: ['t', 'a', 'b', 5],
+      move: [
+        'm',
+        [
+          ['a', -5],
+          ['b', 5],
+        ],
+        'ticket',
+      ],
+      openAccount: ['c'],
+    },
+    prepare: (app) => Promise.all(['a', 'b'].map(app.openAccount)).then(() => app.move('5', [['a', 100]])),
+    async check(app, raw, done) {
+      assert.deepEqual(await accountFaults(raw), [])
+      const before = await valuesOf(raw.atomic('accounts'))
+      if (done?.length !== 3)
+        assert.equal(
+          before.reduce((sum, { free }) => sum + free, 0),
+          100,
+        )
+      else if (before[0].free !== 100) assert.deepEqual(await app.orderOf(done[0]), done[2])
+      await app.repairAccounts()
+      assert.deepEqual(await valuesOf(raw.atomic('accounts')), before)
+    },
+  },
+  {
+    calls: { addOrder: ['7', { status: 'new' }], saveOrder: ['1', () => ({ status: 'paid' })] },
+    prepare: (app) => app.addOrder('1', { status: 'new' }),
+    check: async (_, raw) =>
+      assert.ok((await valuesOf(raw.atomic('orders'))).every((one) => typeof one.status === 'string')),
+  },
+  {
+    calls: { runNightly: ['report', '2030-01-31', () => {}] },
+    async check(app, raw, done) {
+      assert.doesNotMatch(`${await all(raw.atomic('jobs-done').keys())}`, /\/(undefined|null|)$/)
+      assert.equal(
+        await (done
+          ? app.runNightly(done[0], done[1], notAgain)
+          : app.runNightly('report', '2030-01-31', () => {})),
+        !done,
+      )
+    },
+  },
+  {
+    calls: { credit: [{ id: 'e', userId: 'a', cents: 5 }] },
+    async check(app, _, [event] = []) {
+      assert.equal(await app.balance('a'), event?.userId === 'a' ? +event.cents : 0)
+      assert.ok(!event || (event.id && event.userId))
+    },
+  },
+  {
+    calls: { handleWebhook: [{ id: 'e' }, () => {}] },
+    check: async (app, _, done) =>
+      assert.equal(await app.handleWebhook(done?.[0] ?? { id: 'e' }, done ? notAgain : () => {}), 200),
+  },
+  {
+    calls: { openList: ['ada'], add: ['milk'], remove: [{ id: 'gone' }] },
+    prepare: async (app) => Object.assign(app, app.openList('ada')),
+    async check(app) {
+      await app.sync().then(app.sync)
+      assert.ok(app.items().every((item: Any) => typeof item.text === 'string'))
+    },
+  },
+  {
+    calls: {
+      addDevice: ['a/2', 'porch'],
+      configureDevice: ['a/1', {}],
+      reportState: ['a/1', {}],
+      removeDevice: ['a/2'],
+      removeDevicesOf: ['b'],
+    },
+    prepare: (app) => app.addDevice('a/1', 'hall'),
+    check: async (app) => assert.deepEqual(await app.reportState('a/1', {}), {}),
+  },
+  {
+    calls: { addTicket: ['a', 7, { due: 'may' }], saveTicket: ['a', 1, { due: 'may' }] },
+    prepare: (app) => app.addTicket('a', 1, {}),
+    async check(_, raw) {
+      for await (const [key, { due, open_due }] of raw.documents('tickets@grouped').entries())
+        assert.deepEqual([/^[^/]+\/\d{10}$/.test(key), open_due], [true, due])
+    },
+  },
+  {
+    calls: { setAddress: ['ada', { city: 'Ulm' }] },
+    prepare: (_, raw) => raw.documents('customers').set('ada', { addressLine: 'Elm 1, Bonn' }),
+    check: async (app, _, done) =>
+      assert.equal(app.addressOf((await app.customers.get('ada')).value).city, done?.[1].city ?? 'Bonn'),
+  },
+  {
+    calls: { claimName: ['ann', 'u1'] },
+    check: async (app, _, done) => assert.equal(await app.claimName(done?.[0] ?? 'ann', 'u2'), !done),
+  },
+  {
+    calls: { makeLink: ['u1'], signIn: ['guess'] },
+    prepare: (app) => app.makeLink('u2'),
+    check: async (app) => assert.ok((await valuesOf(app.links)).includes('u2')),
+  },
+  {
+    calls: { isAllowed: ['ip'] },
+    check: async (app, _, done) => assert.deepEqual(await valuesOf(app.hits), done ? [1] : []),
+  },
+  {
+    calls: { payOnce: ['r', () => 1] },
+    check: async (app, _, done) =>
+      assert.equal((await app.payOnce(done?.[0] ?? 'r', () => 2)).receipt, done ? 1 : 2),
+  },
+  {
+    calls: { checkOut: ['ada'], putIn: ['ada', 'gum'], takeOut: ['ada', { id: 'gone' }] },
+    prepare: (app) => app.putIn('ada', 'tea'),
+    async check(app) {
+      await app.checkOut('ada').then(() => app.checkOut('ada'))
+      assert.equal((await valuesOf(app.orders)).flat().filter(({ product }) => product === 'tea').length, 1)
+    },
+  },
+]
+
+/** Copies in which one part is odd, or equal to a neighbour. */
+function variants(value: Any): Any[] {
+  if (typeof value !== 'object') return []
+  const names = Object.keys(value).filter((name) => typeof value[name] !== 'function')
+  return names.flatMap((name) =>
+    [
+      ...ODD,
+      ...names.filter((other) => other !== name).map((other) => value[other]),
+      ...variants(value[name]),
+    ].map((part) => Object.assign(Array.isArray(value) ? [] : {}, value, { [name]: part })),
+  )
+}
+
+function bucketsOf(prefix: string, schemas: typeof SCHEMAS = {}): Database {
+  const open = (kind: 'atomic' | 'documents') => (name: string, options?: object) =>
+    (db as Any)[kind](`${prefix}-${name}`, { ...options, schema: schemas[name] })
+  return { atomic: open('atomic'), documents: open('documents') } as Database
+}
+
+db.warnings.warn = () => {}
+
+for (const { calls, prepare, check } of RECIPES)
+  test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {
+    const { code } = samplesOf('docs/recipes.md').find((one) =>
+      one.code.includes(`function ${Object.keys(calls)[0]}(`),
+    )!
+    const faults: string[] = []
+    for (const [name, ordinary] of Object.entries(calls))
+      for (const [at, given] of [ordinary, ...variants(ordinary)].entries())
+        for (const schemas of IS_FULL || at === 0 ? [{}, SCHEMAS] : [[SCHEMAS], [], [{}], []][at % 4]!) {
+          const prefix = await newBucket()
+          const [app, raw]: Any[] = [load(bucketsOf(prefix, schemas), code), bucketsOf(prefix)]
+          await prepare?.(app, raw)
+          const call = (async () => app[name](...given))().then(() => given)
+          await check(app, raw, await (at === 0 ? call : call.catch(() => undefined))).catch((error) =>
+            faults.push(`${name} ${JSON.stringify(given).slice(0, 80)}: ${error.message.slice(0, 200)}`),
+          )
+        }
+    t.deepEqual(faults, [])
+  })
+
+test.serial('a rush of 100 buyers costs 14 requests for each, and sells exactly the stock', async (t) => {
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const { openAccount, move } = load(client)
+  const buyers = Array.from({ length: 100 }, (_, at) => `buyer${at}`)
+  await Promise.all(
+    [...buyers, 'seats'].map((name) => openAccount(name).then(() => move(`for-${name}`, [[name, 90]]))),
+  )
+  const call = mock.method(client, 'call')
+  const sold = await Promise.all(
+    buyers.map((name) =>
+      move(name, [
+        [name, -5],
+        ['seats', -1],
+      ]),
+    ),
+  )
+  t.true(call.mock.callCount() <= 1_400, `${call.mock.callCount()}`)
+  t.deepEqual([sold.filter(Boolean).length, await accountFaults(client)], [90, []])
+})
+
+test.serial('finishHeldMoves goes on after a move that fails', async (t) => {
+  const raw = bucketsOf(await newBucket())
+  await raw.atomic('moves').set('good', { amounts: { a: 5 }, state: 'open' })
+  await raw.atomic('accounts').set('a', { free: 0, holds: ['lost', 'good'] })
+  t.deepEqual([...(await load(raw).finishHeldMoves()).keys()], ['lost'])
+  t.deepEqual(await valuesOf(raw.atomic('accounts')), [{ free: 5, holds: ['lost'] }])
+})
