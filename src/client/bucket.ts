@@ -433,6 +433,7 @@ export class PlainBucket<Value, Input = never> {
     queue = new KeyQueue(this.#caller.platform, () => {}),
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     const { r, w, ttl, reruns, normalize } = how
+    deadline.isBackfill = !!normalize
     const tidiesDocument = !!normalize && this.holdsDocuments && this.#coder.schema !== undefined
     const onlyUnedited = tidiesDocument && !reruns
     let change = given

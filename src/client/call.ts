@@ -342,8 +342,9 @@ export class Call {
     })
     // The token was accepted at first, and has ended during a long wait.
     if (this.attempts.at(-1)!.ms >= ACCEPTED_MS) this.#renewed = undefined
+    const { token, deadline } = this.#request
     if (this.#signOut) this.#failSignedOut()
-    else if (error?.code === 'FORBIDDEN' && this.#request.token?.isFunction && !this.#hasNewToken)
+    else if (error?.code === 'FORBIDDEN' && token?.isFunction && !deadline.isOptional && !this.#hasNewToken)
       void this.#retryWithNewToken(one.sinceMs)
     else if (error !== undefined && this.#isFinal(error.code, one.target))
       this.#fail(error.code, forgotten ? FORGOTTEN : error.message)

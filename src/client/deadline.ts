@@ -21,6 +21,10 @@ export class Deadline {
   readonly endMs: number
   /** The call's share of the client's memory budget. Above 0, the call and all its requests are admitted. */
   heldBytes = 0
+  /** The call stores what its read shows, so a difference between the two is no reason to warn. */
+  isBackfill = false
+  /** The call can do without this request, so FORBIDDEN is no reason to fetch another token. */
+  isOptional = false
   #context: CapturedContext | undefined
 
   constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined, endMs?: number) {
@@ -49,9 +53,10 @@ export class Deadline {
     return deadline
   }
 
-  /** For a request of an admitted call that may take this share of the time left. */
+  /** For an optional request of an admitted call, which may take this share of the time left. */
   share(share: number): Deadline {
-    return this.withSignal(this.signal, this.endMs - this.leftMs * (1 - share))
+    const endMs = this.endMs - this.leftMs * (1 - share)
+    return Object.assign(this.withSignal(this.signal, endMs), { isOptional: true })
   }
 
   /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. */

@@ -6,11 +6,13 @@ import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
 import { checkOption } from './options/arguments.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
+import { DIFFERS, differingFields, noteUse } from './schemas/differing-fields.js'
 import { withStoredDigits } from './schemas/edits.js'
-import { markElements, unmarkElements, type View } from './schemas/elements.js'
-import { newDefaults, tidiedFields } from './schemas/gaps.js'
+import { markElements, unmarkElements } from './schemas/elements.js'
+import { newDefaults, type Place, tidiedFields } from './schemas/gaps.js'
+import { classesIn, opened } from './schemas/instances.js'
 import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
-import { isSame, overlaid, snapshotOf } from './schemas/trees.js'
+import { allParts, fingerprint, isSame, overlaid, restored, snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
 
 export interface ValueOptions<Value, Input = unknown> {
@@ -94,7 +96,10 @@ export class ValueCoder<Value> {
     if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
     const earlier = ConvertedReads.of(this.schema).find(this.nameOf(key), value)
     const search = new SchemaWrite(this.schema, this.codec).whole(value, earlier)
-    return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
+    return this.#found(key, search, deadline).then(({ bytes, value }) => {
+      this.#warnOfInputs(this.codec.decode(new Uint8Array(bytes)), value, [])
+      return this.#charged(bytes, deadline)
+    })
   }
 
   /**
@@ -103,15 +108,16 @@ export class ValueCoder<Value> {
    */
   editor(key: Key, read: readonly (readonly [Stored, Value])[], deadline: Deadline, isDocument = false) {
     const { schema, codec } = this
-    const views: View[] = schema
-      ? read.map(([raw, shown]) => ({ stored: this.decoded(key, raw), shown: snapshotOf(shown) }))
-      : []
-    for (const [at, { stored }] of views.entries()) markElements({ stored, shown: read[at]![1] })
+    const inputs = schema ? read.map(([raw]) => this.decoded(key, raw)) : []
+    const outputs = read.map(([, shown]) => shown)
+    const classes = classesIn(inputs, outputs)
+    const views = inputs.map((stored, at) => ({ stored, shown: opened(outputs[at], classes, snapshotOf) }))
+    for (const [at, { stored }] of views.entries()) markElements({ stored, shown: outputs[at] })
     return async (
       returned: unknown,
       { normalize, onlyUnedited }: EditOptions = {},
     ): Promise<Edited<Value>> => {
-      if (views.length > 0) unmarkElements([returned, read.map(([, shown]) => shown)])
+      if (views.length > 0) unmarkElements([returned, outputs])
       if (returned === undefined && codec === CODECS.json)
         throw this.refused(key, {
           reason: 'the function returned undefined; return a value, or SKIP to write nothing',
@@ -126,37 +132,83 @@ export class ValueCoder<Value> {
           this.#caller.warnings.warn('update ignores the option normalize in a bucket without a schema')
         return { defaults: undefined, ...finished({ bytes: this.#bytesOf(key, returned), value: returned }) }
       }
-      const own = await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned), deadline)
+      const write = new SchemaWrite(schema, codec, classes)
+      const own = await this.#found(key, write.edited(views, returned), deadline)
       const edited = codec.decode(new Uint8Array(own.bytes))
       const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))
       const all =
-        normalize && !(isEdited && onlyUnedited) ? await this.#normalized(key, own, normalize, deadline) : own
+        normalize && !(isEdited && onlyUnedited)
+          ? await this.#found(key, this.#normalized(write, own, normalize), deadline)
+          : own
       const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
       this.#noteRead(key, all.bytes, written, all.value)
+      this.#warnOfInputs(written, all.value, inputs)
+      const place = {
+        stored: edited,
+        read: opened(own.value, classes),
+        views,
+        returned: opened(returned, classes),
+      }
+      if (views[0]) this.#warnOfMoves(place)
       const defaults = isDocument
-        ? overlaid(
-            newDefaults({ stored: edited, read: own.value, views, returned }),
-            tidiedFields(views[0]?.stored, edited, written),
-          )
+        ? overlaid(newDefaults(place), tidiedFields(views[0]?.stored, edited, written))
         : undefined
       return { defaults, isEdited, isTidied: !isSame(edited, written), ...finished(all) }
     }
   }
 
-  async #normalized(
-    key: Key,
-    edited: Encoded,
-    named: readonly string[],
-    deadline: Deadline,
-  ): Promise<Encoded> {
-    const search = new SchemaWrite(this.schema!, this.codec).normalized(edited, named).then((normalized) => {
-      for (const path of normalized.kept)
+  async #normalized(write: SchemaWrite, edited: Encoded, named: readonly string[]): Promise<Encoded> {
+    const normalized = await write.normalized(edited, named)
+    for (const path of normalized.kept)
+      this.#caller.warnings.warn(
+        `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
+      )
+    return normalized
+  }
+
+  /** Warns of what a write stores anew, and reads show as something else. `before` has the versions that it edits. */
+  #warnOfInputs(written: unknown, shown: unknown, before: readonly unknown[]): void {
+    // An update leaves old defaults out on purpose.
+    const inputs = differingFields(written, shown).filter(
+      ({ stored }) => stored !== undefined || before.length === 0,
+    )
+    const old = new Set(
+      inputs[0] &&
+        allParts(before)
+          .slice(1)
+          .map(({ path, input }) => path + fingerprint(input)),
+    )
+    for (const { path, stored } of inputs)
+      if (!old.has(path + fingerprint(stored)))
         this.#caller.warnings.warn(
-          `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
+          `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
         )
-      return normalized
-    })
-    return await this.#found(key, search, deadline)
+  }
+
+  /** A value that the schema shows in another field is lost when an update edits the field that stores it. */
+  #warnOfMoves({ views: [view], returned, read }: Place): void {
+    const changed = differingFields(returned, read).filter(({ stored }) => stored !== undefined)
+    if (changed.length === 0) return
+    const old = differingFields(view!.stored, restored(view!.shown)).filter(
+      ({ stored }) => stored !== undefined,
+    )
+    const shown = new Set(old.map((one) => one.path + fingerprint(one.read)))
+    for (const { path, stored } of changed)
+      if (shown.has(path + fingerprint(stored)))
+        this.#caller.warnings.warn(
+          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and has changed with an update of other fields. Backfill first, and name these fields in normalize`,
+        )
+  }
+
+  /** Warns if one field both differs in a read and is touched by an operator, in either order. */
+  noteUses(use: number, fields: readonly { path: string }[]): void {
+    for (const path of new Set(fields.map((one) => one.path))) {
+      const field = noteUse(this.schema!, `${this.#bucket}`, path, use)?.slice(1)
+      if (field !== undefined)
+        this.#caller.warnings.warn(
+          `change acts on the stored value of ${field || 'documents'} in ${this.#bucket}, which reads show as something else. Use update, or backfill first with its option normalize`,
+        )
+    }
   }
 
   async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
@@ -206,7 +258,7 @@ export class ValueCoder<Value> {
     if (this.schema === undefined) return value as Value
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
     if (checked.issues === undefined) {
-      this.#noteRead(key, bytes, value, checked.value)
+      this.#noteRead(key, bytes, value, checked.value, deadline.isBackfill)
       return checked.value
     }
     throw new CodecError(
@@ -216,7 +268,10 @@ export class ValueCoder<Value> {
     )
   }
 
-  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown): void {
+  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown, isBackfill = false): void {
+    // A schema may have changed its input in place.
+    const differing = differingFields(this.codec === CODECS.json ? this.codec.decode(bytes) : input, output)
+    if (!isBackfill) this.noteUses(DIFFERS, differing)
     if (conversions(input, output).length > 0)
       ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }

@@ -23,6 +23,7 @@ import { amended, asIndeterminate, CodecError, checkSize, RotundaError, repeatab
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
 import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
+import { DIFFERS, TOUCHED } from '../schemas/differing-fields.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'
 import {
@@ -36,7 +37,14 @@ import {
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText, wholeUpdateText } from './document-update.js'
-import { refusalOfFirst, refusalOfOutput, withStoredMembers } from './schema-change.js'
+import {
+  addsObjects,
+  holdsRemoved,
+  refusalOfFirst,
+  refusalOfOutput,
+  touchedBy,
+  withStoredMembers,
+} from './schema-change.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
@@ -58,7 +66,7 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
 /** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_CHANGE_BYTES = 1024 * 1024
 
-/** The read before a change waits for its quorum for this share of the time. */
+/** A read that a change can do without may take this share of the time. */
 const READ_SHARE = 0.25
 
 /** The result of a change. It is also `void`, as which earlier programs pass it on. */
@@ -100,7 +108,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   }
 
   /**
-   * Applies the change whole or not at all. Only `add` and `remove` with a schema need a read before it. A first change creates the document, unless it
+   * Applies the change whole or not at all. With a schema, `remove` and an `add` of objects read first. A first change creates the document, unless it
    * only removes or has `create: false`. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
    * have been applied: repeat it with the error's `operation`.
    */
@@ -334,33 +342,52 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     deadline: Deadline,
   ): Promise<Fields> {
     const schema = this.#schema!
+    this.coder.noteUses(TOUCHED, touchedBy(given))
+    const earlier = ConvertedReads.of(schema).find(this.coder.nameOf(key), undefined)
+    // A text or number to add can only be a converted one if an earlier read gave it.
+    const remembered = earlier && given.add ? [jsonIn(earlier.bytes)] : []
+    const needsRead = given.remove ?? addsObjects(given)
     let change = given
-    for (const { value } of (given.remove ?? given.add) ? await this.#storedVersions(key, w, deadline) : []) {
-      const found = await deadline.awaits(withStoredMembers(schema, jsonIn(value), change, !!isCombined))
+    for (const stored of needsRead ? await this.#storedVersions(key, given, w, deadline) : remembered) {
+      const found = await deadline.awaits(withStoredMembers(schema, stored, change, !!isCombined))
       if ('reason' in found) throw this.coder.refused(key, found)
+      if (stored && needsRead) this.coder.noteUses(DIFFERS, found.differing)
       change = found.change
     }
     if (!(given.replace ?? given.set ?? given.add)) return change
-    const earlier = ConvertedReads.of(schema).find(this.coder.nameOf(key), undefined)
     const refusal = earlier && (await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change)))
     if (refusal) throw this.coder.refused(key, refusal)
     return change
   }
 
-  /** A missing document is an empty one. The read must not fail a change that could be written, so at last one node will do. */
-  async #storedVersions(key: Key, w: unknown, deadline: Deadline): Promise<readonly { value: Uint8Array }[]> {
-    const read = (r: unknown, within: Deadline) =>
-      this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, within)
-    try {
-      const reply = await read(w === 'local' ? w : undefined, deadline.share(READ_SHARE)).catch((error) =>
-        error?.isRetryable ? read(1, deadline) : Promise.reject(error),
+  /**
+   * One node may answer for an `add`, and may confirm that elements are stored as given. Any other element is looked for
+   * at the bucket's quorum. A missing document is undefined.
+   */
+  async #storedVersions(key: Key, change: Fields, w: unknown, deadline: Deadline): Promise<unknown[]> {
+    const { r = w === 'local' ? w : undefined } = this.withQuorums<{ r?: Quorum }>({})
+    const read = async (r: unknown, within: Deadline) => {
+      const versions = versionsOf(
+        await this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, within),
       )
-      return versionsOf(reply).length > 0 ? versionsOf(reply) : [{ value: encoder.encode('{}') }]
-    } catch (error) {
-      // A token that may only write has read no element either.
-      if ((error as RotundaError)?.code === 'FORBIDDEN') return []
-      throw error
+      return versions.length > 0 ? versions.map(({ value }) => jsonIn(value)) : [undefined]
     }
+    const isOne = (quorum: unknown) => quorum === 1 || quorum === 'one'
+    for (const quorum of !change.remove || isOne(r) ? [1] : isOne(w) ? [1, r] : [r, 1])
+      try {
+        const found = await read(quorum, deadline.share(READ_SHARE))
+        if (quorum === r || isOne(r) || found.every((one) => holdsRemoved(one, change))) return found
+      } catch (error) {
+        // A token that may only write has read no element either.
+        if ((error as RotundaError)?.code === 'FORBIDDEN') return []
+        if (!(error as RotundaError)?.isRetryable) throw error
+      }
+    if (change.remove && !isOne(w)) return await read(r, deadline)
+    for (const { path } of touchedBy({ remove: change.remove ?? {} }))
+      this.#caller.warnings.warn(
+        `too few nodes answered a read of ${path.slice(1)} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,
+      )
+    return []
   }
 
   async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {

@@ -4,23 +4,25 @@
  *     stored   { pieces: [{ id: 'p1', note: 'red' }] }
  *     shown    { pieces: [{ id: 'p1', gift: false }] }      to remove this piece, a change must name the stored one
  *
- * Changes are parsed JSON here. Each function returns a Refusal where the change would do something else than it says.
+ * Changes are parsed JSON here. A Refusal means that the change would destroy stored data.
  */
 import { keepsValue } from '../../common/values/same-value.js'
 import { issuePath, issueText, jsonText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice } from '../schemas/converted-reads.js'
+import { type Difference, differingFields } from '../schemas/differing-fields.js'
 import { mapGaps } from '../schemas/gaps.js'
+import { classesIn, opened } from '../schemas/instances.js'
 import type { Refusal } from '../schemas/schema-write.js'
 import {
+  allParts,
   counterparts,
   type Fields,
   fieldOf,
   fingerprint,
   isFields,
   isSame,
-  jsonOf,
+  jsonForm,
   mapFields,
-  mapLeaves,
   overlaid,
 } from '../schemas/trees.js'
 
@@ -46,10 +48,10 @@ async function validated(schema: Schema, stored: unknown) {
   }
 }
 
-/** What a read shows, with dates as text. Undefined if the schema refuses the document. */
+/** What a read shows, as JSON. Undefined if the schema refuses the document. */
 async function shownOf(schema: Schema, stored: unknown): Promise<unknown> {
   const result = await validated(schema, stored)
-  return result.issues ? undefined : mapLeaves(result.value, (leaf) => jsonOf(leaf) ?? leaf)
+  return result.issues ? undefined : opened(result.value, classesIn(stored, result.value), jsonForm)
 }
 
 /** For a change that would create its document: every read and listing of an invalid one would fail. */
@@ -72,7 +74,7 @@ export async function refusalOfOutput(
   // A list that was read from a text is no valid input, so it would make the document unreadable.
   if (after.issues) {
     const faulty = Array.from(after.issues, (issue) => `.${issuePath(issue)}`.replace(/\.\d+(\..*)?$/, ''))
-    const parts = partsOf(withValues({}, change)).filter(({ path }) =>
+    const parts = allParts(withValues({}, change)).filter(({ path }) =>
       faulty.some((one) => path.startsWith(one)),
     )
     return convertedTwice(ofRead, parts)
@@ -84,131 +86,113 @@ export async function refusalOfOutput(
   )
 }
 
-function partsOf(input: unknown, path = ''): { path: string; input: unknown }[] {
-  const inner = isFields(input) || Array.isArray(input) ? Object.entries(input) : []
-  return [
-    { path, input },
-    ...inner.flatMap(([name, part]) => partsOf(part, isFields(input) ? `${path}.${name}` : path)),
-  ]
+/** The fields that the operators name. */
+export function touchedBy({ replace, ...others }: Fields): { path: string }[] {
+  const mirrors = [mapFields([replace], () => null), ...Object.values(others)]
+  return mirrors.flatMap((one) => leavesOf(one)).map(([names]) => ({ path: `.${names.join('.')}` }))
 }
 
-function arrayPaths(mirror: unknown, path: string[] = []): string[][] {
-  if (isFields(mirror))
-    return Object.keys(mirror).flatMap((name) => arrayPaths(mirror[name], [...path, name]))
-  return Array.isArray(mirror) ? [path] : []
+function leavesOf(mirror: unknown, path: string[] = []): [path: string[], leaf: unknown][] {
+  if (!isFields(mirror)) return [[path, mirror]]
+  return Object.keys(mirror).flatMap((name) => leavesOf(mirror[name], [...path, name]))
 }
 
-function arrayAt(value: unknown, path: readonly string[]): unknown[] | undefined {
+function arrayAt(value: unknown, path: readonly string[]): unknown[] {
   const found = path.reduce(fieldOf, value)
-  return Array.isArray(found) ? found : undefined
+  return Array.isArray(found) ? found : []
+}
+
+export function addsObjects({ add }: Fields): boolean {
+  return leavesOf(add).some(([path]) => arrayAt(add, path).some((one) => Object(one) === one))
+}
+
+/** True if each element to remove is stored as it is given. */
+export function holdsRemoved(stored: unknown, { remove }: Fields): boolean {
+  return leavesOf(remove).every(([path]) => {
+    const elements = new Set(arrayAt(stored, path).map(fingerprint))
+    return arrayAt(remove, path).every((one) => elements.has(fingerprint(one)))
+  })
 }
 
 function withArray(value: unknown, path: readonly string[], array: unknown): unknown {
-  return overlaid(
-    value,
-    path.reduceRight((inner, name) => ({ [name]: inner }), array),
-  )
+  const mirror = path.reduceRight((inner, name) => ({ [name]: inner }), array)
+  return overlaid(value, mirror)
 }
 
-/** One element: as it is stored, as a backfill would store it, and the fingerprint of what a read shows. */
-function formsOf(stored: unknown, read: unknown = stored) {
-  const filled = mapGaps({ stored, read, views: [] }, (gap) =>
-    keepsValue(gap.stored, gap.read) ? gap.read : gap.stored,
+/** One element: as it is stored, as a read shows it, and as a backfill would store it. */
+function formsOf(stored: unknown, shown: unknown) {
+  const filled = mapGaps({ stored, read: shown, views: [] }, (gap) =>
+    keepsValue(gap.stored, gap.read) && isJson(gap.read) ? gap.read : gap.stored,
   )
-  return {
-    stored,
-    filled: fingerprint(filled),
-    shown: fingerprint(read),
-    names: isJson(filled) ? [stored, filled] : [stored],
-  }
+  return { stored, shown, filled }
+}
+
+type Forms = ReturnType<typeof formsOf>
+
+/** Finds the elements that have a value in this form. */
+function finder(elements: readonly Forms[], form: keyof Forms): (value: unknown) => Forms[] | undefined {
+  const found = new Map<string, Forms[]>()
+  for (const one of elements)
+    if (!found.get(fingerprint(one[form]))?.push(one)) found.set(fingerprint(one[form]), [one])
+  return (value) => found.get(fingerprint(value))
 }
 
 /**
- * The change with the stored elements that its `remove` and `add` mean. A member means the elements that reads show as it,
- * or else those that a backfill would make equal to it. `isCombined`: the order of its members is lost, so it is refused if that counts.
+ * The change with the stored elements that its `remove` and `add` mean. A member means the element that is stored as it, or
+ * else those that reads show as it, or else those that a backfill would make equal to it.
+ * `isCombined`: the order of its members is lost, so it is refused if two of them may mean one element.
  */
 export async function withStoredMembers(
   schema: Schema,
   stored: unknown,
   given: Fields,
   isCombined: boolean,
-): Promise<{ change: Fields } | Refusal> {
+): Promise<{ change: Fields; differing: Difference[] } | Refusal> {
   const document = withValues(stored, { ...given, add: undefined })
-  const read = await shownOf(schema, document)
+  const read = (await shownOf(schema, document)) ?? document
   const change = { ...given }
-  for (const path of arrayPaths(overlaid(given.remove, given.add))) {
-    const [elements = [], shown = [], removed = [], added = []] = [
-      document,
-      read,
-      given.remove,
-      given.add,
-    ].map((one) => arrayAt(one, path))
-    const shownWith = async (array: unknown[]) =>
-      arrayAt(await shownOf(schema, withArray(document, path, array)), path) ?? []
-    const paired = (array: unknown[], reads: unknown[]) =>
-      counterparts(reads, array).map((one, at) => formsOf(array[at], one))
-    const all = [...elements, ...removed, ...added]
-    const members = paired(all, await shownWith(all)).slice(elements.length)
+  for (const [path] of leavesOf(overlaid(given.remove, given.add))) {
+    const [removed, added] = [arrayAt(given.remove, path), arrayAt(given.add, path)]
+    const [array, shown] = [arrayAt(document, path), arrayAt(read, path)]
+    const shownWith = async (other: unknown[]) =>
+      arrayAt(await shownOf(schema, withArray(document, path, other)), path)
+    const paired = (some: unknown[], reads: unknown[]) =>
+      counterparts(reads, some).map((one, at) => formsOf(some[at], one))
+    const all = [...array, ...removed, ...added]
+    const allShown = await shownWith(all)
+    if (isSame(all, allShown) && isSame(array, shown)) continue
+    const [elements, members] = [paired(array, shown), paired(all, allShown).slice(array.length)]
     const [removals, additions] = [members.slice(0, removed.length), members.slice(removed.length)]
-    const meant = meanings(paired(elements, shown))
-    const refusal = {
-      reason: `it is unclear which stored element of ${path.join('.')} to remove, because the schema makes or moves it. Use update`,
-    }
-    const amongAdded = meanings(additions)
-    if (
-      isCombined &&
-      members.some((one) => amongAdded(one).some((other) => !isSame(one.stored, other.stored)))
-    )
-      return refusal
+    const [asStored, asShown] = [finder(elements, 'stored'), finder(elements, 'shown')]
+    const [asFilled, twins] = [finder(elements, 'filled'), finder(members, 'filled')]
+    const meant = (one: Forms) => asStored(one.stored) ?? asShown(one.stored) ?? asFilled(one.filled) ?? [one]
 
-    const gone = removals.flatMap((one) => (meant(one).length > 0 ? meant(one) : [one]))
-    if (removed.length > 0) {
-      const [unwanted, taken] = [removed, gone.map((one) => one.stored)].map(
-        (some) => new Set(some.map(fingerprint)),
+    const gone = new Set(removals.flatMap(meant))
+    // A schema that converts and sorts can pair the wrong two. The element is then still shown without its partner.
+    const matched = new Set(removed.filter((one) => !asStored(one) && asShown(one)).map(fingerprint))
+    const left = matched.size > 0 ? await shownWith(array.filter((_, at) => !gone.has(elements[at]!))) : []
+    const isTwin = (one: Forms) =>
+      [...twins(one.filled)!, ...meant(one).filter((old) => gone.has(old))].some(
+        (other) => !isSame(one.stored, other.stored),
       )
-      const left = arrayAt(document, path)
-        ? await shownWith(elements.filter((one) => !taken!.has(fingerprint(one))))
-        : shown
-      // With a random default, no two reads show the same element.
-      const isUnsteady =
-        gone.some((one) => removals.includes(one)) &&
-        !isSame(shown, arrayAt(await shownOf(schema, document), path) ?? [])
-      if (isUnsteady || left.some((one) => unwanted!.has(fingerprint(one)))) return refusal
-      // A backfill may come between this read and the change.
-      const names = new Map(gone.flatMap((one) => one.names).map((one) => [fingerprint(one), one]))
-      change.remove = withArray(change.remove, path, [...names.values()])
-    }
-    const firstAdded = new Map([...additions].reverse().map((one) => [one.filled, one]))
-    if (added.length > 0)
-      change.add = withArray(
-        change.add,
-        path,
-        additions.map((one) => (meant(one)[0] ?? firstAdded.get(one.filled)!).stored),
-      )
-    if (
-      isCombined &&
-      additions.some((one) => meant(one).some((old) => gone.includes(old) && !isSame(old.stored, one.stored)))
+    if (left.some((one) => matched.has(fingerprint(one))) || (isCombined && additions.some(isTwin)))
+      return {
+        reason: `it is unclear which stored element of ${path.join('.')} to remove, because the schema moves it. Use update`,
+      }
+    // A backfill may come between this read and the change.
+    const names = [...gone].flatMap((one) =>
+      asStored(one.filled) || isSame(one.stored, one.filled) ? [one.stored] : [one.stored, one.filled],
     )
-      return refusal
+    const firstAdded = finder(additions, 'filled')
+    const toAdd = (one: Forms) =>
+      (one.stored === one.shown ? one : meant(firstAdded(one.filled)![0]!)[0]!).stored
+    if (removed.length > 0) change.remove = withArray(change.remove, path, names)
+    if (added.length > 0) change.add = withArray(change.add, path, additions.map(toAdd))
   }
-  return { change }
+  return { change, differing: differingFields(document, read) }
 }
 
-type Forms = ReturnType<typeof formsOf>
-
-function meanings(elements: readonly Forms[]): (member: Forms) => Forms[] {
-  const found = new Map<string, Forms[]>()
-  for (const one of elements)
-    for (const name of [`shown ${one.shown}`, `filled ${one.filled}`, `stored ${fingerprint(one.stored)}`])
-      if (!found.get(name)?.push(one)) found.set(name, [one])
-  return ({ stored, filled }) =>
-    found.get(`shown ${fingerprint(stored)}`) ??
-    found.get(`filled ${filled}`) ??
-    found.get(`stored ${fingerprint(stored)}`) ??
-    []
-}
-
-/** A computed field may be a bigint or a Set. */
+/** A computed field may be a Map. */
 function isJson(value: unknown): boolean {
   try {
     return jsonText(value) !== ''

@@ -4,6 +4,7 @@
  */
 
 import type { Schema } from '../codecs.js'
+import { asFields } from './instances.js'
 import { fieldOf, fingerprint, isFields } from './trees.js'
 
 /** For each schema. */
@@ -66,12 +67,13 @@ export function convertedTwice(
   )
 }
 
-/** The parts that differ, except dates and other instances, which JSON refuses. Paths have no indexes, since elements move. */
+/** The parts that differ, except dates and wrappers, which JSON refuses. Paths have no indexes, since elements move. */
 export function conversions(
   input: unknown,
-  output: unknown,
+  shown: unknown,
   path = '',
 ): { path: string; input: unknown; output: unknown }[] {
+  const output = asFields(input, shown)
   if (input === output || input === undefined || output === undefined) return []
   if (Array.isArray(input) && Array.isArray(output))
     return output.flatMap((one, at) => conversions(input[at], one, path))

@@ -10,6 +10,7 @@ import { STRING_OR_NUMBER } from '../../common/encoding/json-scan.js'
 import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { jsonText } from '../codecs.js'
 import { sourcesOf, type View } from './elements.js'
+import { recordOf } from './instances.js'
 import { counterparts, fieldOf, isFields, isSame, mapFields } from './trees.js'
 
 export function viewsOfField(views: readonly View[], name: string): View[] {
@@ -36,13 +37,19 @@ export function untouched(views: readonly View[], returned: unknown): View | und
   return equal.find(({ stored }) => stored !== undefined) ?? equal[0]
 }
 
+/** `{ ...record }` leaves out getters and private fields. That is no removal, so they count as they were shown. */
+export function returnedField([view]: readonly View[], returned: unknown, name: string): unknown {
+  const record = isFields(returned) && !Object.hasOwn(returned, name) && recordOf.get(view?.shown as object)
+  return fieldOf(record && !Object.keys(record).includes(name) ? view!.shown : returned, name)
+}
+
 /** The stored value with the edits. `isSparse`: a default object gets only its edited fields, and elements that the schema filters out stay. */
 export function withEdits(views: readonly View[], returned: unknown, isSparse = false): unknown {
   if (views.length === 0) return returned
   const objects = views.filter(({ stored, shown }) => isFields(stored) && isFields(shown))
   const byField = (of: readonly View[]) =>
     mapFields([returned, ...of.map(({ stored }) => stored)], (name) =>
-      withEdits(viewsOfField(of, name), fieldOf(returned, name), isSparse),
+      withEdits(viewsOfField(of, name), returnedField(of, returned, name), isSparse),
     )
   if (isFields(returned) && objects.length > 0) return byField(objects)
   const view = untouched(views, returned)
@@ -64,6 +71,8 @@ export interface Deviation {
   /** Undefined for a default in an object that the function has made. */
   readonly returned: unknown
   readonly read: unknown
+  /** The function has returned a plain object where reads give a record, so its edits are the schema's input. */
+  readonly isOfInput?: boolean
 }
 
 /** The returned value, with each deviation replaced by what `settle` gives for it. */
@@ -72,8 +81,9 @@ export function mapDeviations(place: Deviation, settle: (deviation: Deviation) =
   if (untouched(views, returned) || (returned === undefined && views.length > 0)) return returned
   if (isFields(returned) && isFields(read)) {
     const objects = views.filter(({ shown }) => isFields(shown))
+    const isOfInput = recordOf.has(read) ? !recordOf.has(returned) : !!place.isOfInput
     return mapFields([returned, read], (name) => {
-      const field = { returned: fieldOf(returned, name), read: fieldOf(read, name) }
+      const field = { isOfInput, returned: fieldOf(returned, name), read: fieldOf(read, name) }
       return mapDeviations({ path: [...path, name], views: viewsOfField(objects, name), ...field }, settle)
     })
   }
@@ -82,7 +92,10 @@ export function mapDeviations(place: Deviation, settle: (deviation: Deviation) =
     return settle(place)
   const reads = counterparts(read, returned)
   return viewsOfElements(views, returned).map((of, at) =>
-    mapDeviations({ path: [...path, at], views: of, returned: returned[at], read: reads[at] }, settle),
+    mapDeviations(
+      { ...place, path: [...path, at], views: of, returned: returned[at], read: reads[at] },
+      settle,
+    ),
   )
 }
 

@@ -7,7 +7,17 @@
  * symbol, as it would copy the hidden fields themselves.
  */
 import { keepsValue } from '../../common/values/same-value.js'
-import { counterparts, fieldOf, fingerprint, identifierOf, isFields, isSame, origins } from './trees.js'
+import { asFields } from './instances.js'
+import {
+  counterparts,
+  fieldOf,
+  fingerprint,
+  identifierOf,
+  isFields,
+  isInstance,
+  isSame,
+  origins,
+} from './trees.js'
 
 const STORED = Symbol('rotunda')
 const storedForms = new WeakMap<object, unknown>()
@@ -21,15 +31,17 @@ export interface View {
 }
 
 function partsOf(value: unknown): [name: string, part: unknown][] {
-  return isFields(value) || Array.isArray(value) ? Object.entries(value) : []
+  return isFields(value) || isInstance(value) || Array.isArray(value) ? Object.entries(value) : []
 }
 
 /** Call before the function gets `shown`. Returns true if the schema hides a field. */
-export function markElements({ stored, shown }: View): boolean {
+export function markElements({ stored, shown: output }: View): boolean {
+  const shown = asFields(stored, output)
   if (isFields(stored) && isFields(shown))
     return Object.keys(stored)
       .map(
-        (name) => !Object.hasOwn(shown, name) || markElements({ stored: stored[name], shown: shown[name] }),
+        (name) =>
+          fieldOf(shown, name) === undefined || markElements({ stored: stored[name], shown: shown[name] }),
       )
       .includes(true)
   if (!Array.isArray(stored) || !Array.isArray(shown)) return false
@@ -38,7 +50,9 @@ export function markElements({ stored, shown }: View): boolean {
   for (const view of hiding) hidingForms.add(view.stored as object)
   const needsMarks = hiding.length > 0 || !keepsValue(stored, shown)
   // A fallback may be one object in several places.
-  const objects = views.filter((view) => isFields(view.shown) && !identifierOf(view.shown))
+  const objects = views.filter(
+    (view) => isFields(asFields(view.stored, view.shown)) && !identifierOf(view.shown),
+  )
   if (new Set(objects.map((view) => view.shown)).size === objects.length)
     for (const view of objects) {
       storedForms.set(view.shown, view.stored)

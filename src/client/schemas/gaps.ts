@@ -2,7 +2,7 @@
  * Where a read shows something else than is stored: a default, a computed field, a converted or a dropped one. Indexes
  * see only what is stored, so a write closes the gaps that it has caused.
  */
-import { untouched, viewsOfElements, viewsOfField } from './edits.js'
+import { returnedField, untouched, viewsOfElements, viewsOfField } from './edits.js'
 import type { View } from './elements.js'
 import { counterparts, type Fields, fieldOf, isFields, isSame, mapFields, restored } from './trees.js'
 
@@ -19,7 +19,7 @@ function placeOfField({ stored, read, views, returned }: Place, name: string): P
     stored: fieldOf(stored, name),
     read: fieldOf(read, name),
     views: viewsOfField(views, name),
-    returned: fieldOf(returned, name),
+    returned: returnedField(views, returned, name),
   }
 }
 

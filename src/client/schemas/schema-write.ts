@@ -10,7 +10,20 @@ import { conversions, convertedTwice, type EarlierRead } from './converted-reads
 import { type Deviation, mapDeviations, withEdits } from './edits.js'
 import { asCopyOf, type View } from './elements.js'
 import { followsEdit, gapPaths, mapGaps, type Place, watched, withoutPath } from './gaps.js'
-import { counterparts, fieldOf, isFields, isSame, jsonOf, mapFields, mapLeaves, restored } from './trees.js'
+import { asFields, type Classes, classesIn, opened, withInputs } from './instances.js'
+import {
+  counterparts,
+  fieldOf,
+  isFields,
+  isInstance,
+  isSame,
+  jsonForm,
+  jsonOf,
+  mapFields,
+  mapLeaves,
+  restored,
+  snapshotOf,
+} from './trees.js'
 
 /** Bytes to write, and what a read makes of them. */
 export interface Encoded<Value = unknown> {
@@ -27,7 +40,7 @@ export interface Refusal {
 
 /** Dates and the like as text; dates as milliseconds. */
 const FORMS: readonly ((leaf: unknown) => unknown)[] = [
-  (leaf) => (typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)),
+  jsonForm,
   (leaf) => (isDate(leaf) ? leaf.getTime() : leaf),
 ]
 
@@ -49,26 +62,35 @@ function* formsOf(value: unknown): Generator<unknown> {
 }
 
 /** The input with the defaults of the output. Unless `keepsAll`, without the fields that the schema has dropped. */
-function withDefaults(input: unknown, output: unknown, keepsAll = false): unknown {
+function withDefaults(input: unknown, shown: unknown, keepsAll = false): unknown {
+  const output = asFields(input, shown)
   if (Array.isArray(input) && Array.isArray(output))
     return counterparts(output, input).map((one, at) => withDefaults(input[at], one, keepsAll))
   if (!isFields(input) || !isFields(output)) return input === undefined ? output : input
-  return mapFields([output, keepsAll && input], (name) =>
+  return mapFields([output, (keepsAll || output !== shown) && input], (name) =>
     withDefaults(fieldOf(input, name), fieldOf(output, name), keepsAll),
   )
 }
 
 /** False if it holds a Date or the like. */
 function isPlain(value: unknown): boolean {
-  return isSame(mapLeaves(value, FORMS[0]!), value)
+  return isSame(mapLeaves(value, jsonForm), value)
 }
 
 /** True if the function has plainly returned the schema's input, such as a text for a Date. */
-function isInput({ returned, read }: Deviation): boolean {
+function isInput({ returned, read, isOfInput }: Deviation): boolean {
   const kindOf = (value: unknown) => (isFields(value) ? '' : Object.prototype.toString.call(value))
   return (
-    returned !== undefined && isPlain(returned) && read !== undefined && kindOf(returned) !== kindOf(read)
+    returned !== undefined &&
+    isPlain(returned) &&
+    read !== undefined &&
+    (isOfInput || kindOf(returned) !== kindOf(read))
   )
+}
+
+/** True if a read shows an instance for it, or a record that may hold it in private. */
+function keepsInput({ returned, read, isOfInput }: Deviation): boolean {
+  return read === undefined ? !!isOfInput : !isSame(withInputs(returned, read), read)
 }
 
 /** True if the edit has no effect, because the schema computes this field from others. */
@@ -86,11 +108,14 @@ const MAX_TRIALS = 64
 export class SchemaWrite {
   readonly #schema: Schema
   readonly #codec: Codec
+  /** Records of these classes are compared as plain objects. */
+  readonly #classes: Classes
   /** The first of each kind. What the schema says helps more than what the codec says. */
   #ofSchema: Refusal | undefined
   #ofCodec: Refusal | undefined
 
-  constructor(schema: Schema, codec: Codec) {
+  constructor(schema: Schema, codec: Codec, classes: Classes = new Map()) {
+    this.#classes = classes
     this.#schema = schema
     this.#codec = codec
   }
@@ -103,11 +128,13 @@ export class SchemaWrite {
     if ('reason' in checked) return (await this.#inverted([], given)) ?? checked
     const { input, output: wanted } = checked
     const isWanted = (read: unknown) => isSame(read, wanted)
-    const plain = await this.#firstForm(wanted, isWanted)
-    if (plain) return plain
+    const data = withInputs(input, wanted)
+    const plain = await this.#firstForm(data, isWanted)
+    if (plain && isSame(data, wanted)) return plain
     const readBefore = earlier && (await this.#writtenBack(earlier, given, wanted))
     if (readBefore) return readBefore
-    for (const stored of [withDefaults(input, wanted), input, withDefaults(input, wanted, true)]) {
+    if (plain) return plain
+    for (const stored of [withDefaults(input, data), input, withDefaults(input, data, true)]) {
       const found = await this.#firstForm(stored, isWanted)
       if (!found) continue
       const top = this.#placeOf(found)
@@ -132,8 +159,8 @@ export class SchemaWrite {
   ): Promise<Encoded | Refusal | undefined> {
     const stored = this.#codec.decode(new Uint8Array(bytes))
     const shown = (await this.#validated(copyOf(stored)))?.value
-    if (isItself) return this.edited([{ stored, shown }], given)
-    return convertedTwice(conversions(stored, shown), conversions(given, wanted))
+    if (!isItself) return convertedTwice(conversions(stored, shown), conversions(given, wanted))
+    return this.edited([{ stored, shown: opened(shown, classesIn(stored, shown, this.#classes)) }], given)
   }
 
   #unreadable(): Refusal {
@@ -143,9 +170,17 @@ export class SchemaWrite {
   }
 
   /** For an update: the stored value with the function's edits, and with what the schema makes of them. */
-  async edited(views: readonly View[], returned: unknown): Promise<Encoded | Refusal> {
-    const found = await this.#onlyEdits(views, returned)
-    if ('reason' in found) return found
+  async edited(views: readonly View[], result: unknown): Promise<Encoded | Refusal> {
+    const returned = this.#opened(result)
+    const found = await this.#onlyEdits(views, returned, result)
+    if ('reason' in found) {
+      // The `toJSON` of a record may give its input.
+      const toJson = (leaf: unknown) => (isFields(jsonOf(leaf)) ? jsonOf(leaf) : leaf)
+      const inverted = await this.#inverted(views, result, (output) =>
+        this.#opened(mapLeaves(output, toJson)),
+      )
+      return inverted && isSame(inverted.value, result) ? inverted : found
+    }
     const top = this.#placeOf(found, views, returned)
     if (gapPaths(top, followsEdit).length === 0) return found
     // A random default, or the present time, differs without any edit.
@@ -194,8 +229,12 @@ export class SchemaWrite {
     return { ...(await this.#closed(found, top, isDue, unsteady)), kept }
   }
 
+  #opened(value: unknown): unknown {
+    return this.#classes.size > 0 ? asCopyOf(value, opened(value, this.#classes)) : value
+  }
+
   #placeOf({ bytes, value }: Encoded, views: readonly View[] = [], returned?: unknown): Place {
-    return { stored: this.#codec.decode(new Uint8Array(bytes)), read: value, views, returned }
+    return { stored: this.#codec.decode(new Uint8Array(bytes)), read: this.#opened(value), views, returned }
   }
 
   /** The paths at which the old versions, after this change, read otherwise than they did. */
@@ -214,7 +253,8 @@ export class SchemaWrite {
     unsteady: readonly string[] = [],
   ): Promise<Encoded> {
     const isOpen = (gap: Place, path: string) =>
-      isDue(gap, path) && ![...formsOf(gap.read)].some((form) => isSame(form, gap.stored))
+      isDue(gap, path) &&
+      ![...formsOf(withInputs(gap.stored, gap.read))].some((form) => isSame(form, gap.stored))
     let [best, closed, trials] = [found, new Set<string>(), 0]
     const close = async (paths: string[]): Promise<void> => {
       if (paths.length === 0 || ++trials > MAX_TRIALS) return
@@ -232,10 +272,10 @@ export class SchemaWrite {
     return best
   }
 
-  async #onlyEdits(views: readonly View[], returned: unknown): Promise<Encoded | Refusal> {
+  async #onlyEdits(views: readonly View[], returned: unknown, result: unknown): Promise<Encoded | Refusal> {
     const exact = await this.#firstForm(withEdits(views, returned, true), (read) => isSame(read, returned))
     if (exact) return exact
-    const inverted = await this.#inverted(views, returned)
+    const inverted = await this.#inverted(views, result)
     if (inverted) return inverted
     const checked = await this.#asInput(returned, views)
     if ('reason' in checked) return checked
@@ -249,7 +289,7 @@ export class SchemaWrite {
   ): Promise<{ input: unknown; output: unknown } | Refusal> {
     const refusals: Refusal[] = []
     const stored = withEdits(views, returned)
-    for (const input of formsOf(stored)) {
+    for (const input of await this.#formsOf(stored)) {
       this.#ofSchema = undefined
       const output = await this.#validated(copyOf(input))
       const isLost = (one: Deviation) => one.read !== undefined && !isPlain(one.returned)
@@ -284,7 +324,7 @@ export class SchemaWrite {
     }
     if (!wrong)
       for (const edit of [
-        wanted,
+        tidied(keepsInput),
         tidied(isInput),
         tidied((one) => isInput(one) || one.returned === undefined),
       ]) {
@@ -298,29 +338,51 @@ export class SchemaWrite {
     }
   }
 
-  /** Zod can run a schema backwards, unless it has a one-way transform. */
-  async #inverted(views: readonly View[], returned: unknown): Promise<Encoded | undefined> {
-    const schema = this.#schema as Schema & { encodeAsync?(output: unknown): Promise<unknown> }
-    if (!schema.encodeAsync) return undefined
+  /** Runs the schema backwards. Zod can, unless it has a one-way transform. */
+  async #inverted(
+    views: readonly View[],
+    result: unknown,
+    inputOf = (this.#schema as { encodeAsync?(output: unknown): unknown }).encodeAsync?.bind(this.#schema),
+  ): Promise<Encoded | undefined> {
+    if (!inputOf) return undefined
+    const returned = this.#opened(result)
     try {
-      const inputs = views.map(async ({ stored, shown }) => ({
-        stored,
-        shown: await schema.encodeAsync!(restored(shown)),
-      }))
-      const stored = withEdits(
-        await Promise.all(inputs),
-        asCopyOf(returned, await schema.encodeAsync(returned)),
-      )
+      const inputs = views.map(async ({ stored, shown }) => {
+        // The function may have changed the records that it got.
+        const again = this.#classes.size > 0 && (await this.#validated(copyOf(stored)))
+        return { stored, shown: snapshotOf(await inputOf(again ? again.output : restored(shown))) }
+      })
+      const stored = withEdits(await Promise.all(inputs), asCopyOf(returned, await inputOf(result)))
       return await this.#firstForm(stored, (read) => !deviationsIn({ path: [], views, returned, read })[0])
     } catch {
       return undefined
     }
   }
 
+  /** The text of a wrapper cannot stand for it if another text reads alike, as with a secret that prints as stars. */
+  async #formsOf(value: unknown): Promise<Iterable<unknown>> {
+    const wrappers = new Set<unknown>()
+    mapLeaves(
+      value,
+      (leaf) => isInstance(leaf) && typeof jsonOf(leaf) === 'string' && wrappers.add(leaf.constructor),
+    )
+    for (const wrapper of wrappers) {
+      const readWith = (mark: string) =>
+        this.#validated(
+          mapLeaves(value, (leaf) =>
+            Object(leaf).constructor === wrapper ? mark + jsonOf(leaf) : jsonForm(leaf),
+          ),
+        )
+      const [one, other] = [await readWith(''), await readWith('1')]
+      if (one && isSame(one.value, other?.value)) return [value]
+    }
+    return formsOf(value)
+  }
+
   async #firstForm(stored: unknown, isRight: (read: unknown) => boolean): Promise<Encoded | undefined> {
-    for (const form of formsOf(stored)) {
+    for (const form of await this.#formsOf(stored)) {
       const trial = await this.#readBack(form)
-      if (trial && isRight(trial.value)) return trial
+      if (trial && isRight(this.#opened(trial.value))) return trial
     }
     return undefined
   }
@@ -329,17 +391,18 @@ export class SchemaWrite {
     try {
       const bytes = this.#codec.encode(stored)
       const read = await this.#validated(this.#codec.decode(new Uint8Array(bytes)))
-      return read && { bytes, value: read.value }
+      return read && { bytes, value: read.output }
     } catch (cause) {
       this.#ofCodec ??= { reason: (cause as Error)?.message, cause }
       return undefined
     }
   }
 
-  async #validated(input: unknown): Promise<{ readonly value: unknown } | undefined> {
+  /** `value` is the `output` with its records opened. */
+  async #validated(input: unknown): Promise<{ value: unknown; output: unknown } | undefined> {
     try {
       const result = await this.#schema['~standard'].validate(input)
-      if (result.issues === undefined) return result
+      if (result.issues === undefined) return { value: this.#opened(result.value), output: result.value }
       this.#ofSchema ??= { reason: issueText(result), issues: result.issues }
     } catch (cause) {
       this.#ofSchema ??= { reason: `the schema threw ${cause}`, cause }

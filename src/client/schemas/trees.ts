@@ -7,6 +7,11 @@ export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && isPlainObject(value)
 }
 
+/** True for an instance of a program's or a library's class. Built-in ones, such as a Map, have other tags. */
+export function isInstance(value: unknown): value is Fields {
+  return typeof value === 'object' && !isFields(value) && {}.toString.call(value) === '[object Object]'
+}
+
 /** Inherited names, such as `constructor`, are no fields. */
 export function fieldOf(value: unknown, name: string): unknown {
   return isFields(value) && Object.hasOwn(value, name) ? value[name] : undefined
@@ -50,9 +55,6 @@ export function restored(snapshot: unknown): unknown {
   return mapLeaves(snapshot, (leaf) => (leaf instanceof Snapshot ? leaf.instance : leaf))
 }
 
-/** The fingerprint of an instance whose state is all private. */
-const OPAQUE = '<[object Object]{}>'
-
 /** Equal values have equal fingerprints. The order of fields does not count, nor do undefined fields. */
 export function fingerprint(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value)
@@ -73,8 +75,24 @@ export function jsonOf(value: unknown): unknown {
   return (value as { toJSON?(): unknown } | undefined)?.toJSON?.()
 }
 
+/** A leaf as JSON can hold it. */
+export function jsonForm(leaf: unknown): unknown {
+  return typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)
+}
+
+/** The value and all its parts. The elements of an array share a `path`. */
+export function allParts(input: unknown, path = ''): { path: string; input: unknown }[] {
+  const inner = isFields(input) || Array.isArray(input) ? Object.entries(input) : []
+  return [
+    { path, input },
+    ...inner.flatMap(([name, part]) => allParts(part, isFields(input) ? `${path}.${name}` : path)),
+  ]
+}
+
 export function isSame(one: unknown, other: unknown): boolean {
-  if (one instanceof Snapshot && one.text === OPAQUE) return one.instance === other
+  // Two instances whose state is all private may look alike, and differ.
+  if (one instanceof Snapshot && isInstance(other) && !Object.keys(other)[0] && one.instance !== other)
+    return false
   if (one === other || Object.is(one, other)) return true
   if (Array.isArray(one) && Array.isArray(other))
     return one.length === other.length && one.every((element, at) => isSame(element, other[at]))

@@ -12,7 +12,7 @@ function numberIn(value: unknown): number {
 }
 
 /** NaN unless it is a time that a Date holds whole. A time of day without a zone means another time on each machine. */
-function timeIn(value: unknown): number {
+export function timeIn(value: unknown): number {
   if (typeof value === 'number' || isDate(value)) return +value
   const isWhole = typeof value === 'string' && !/[.,]\d{3}0*[1-9]/.test(value)
   return (isWhole ? parseTime(value) : undefined) ?? Number.NaN

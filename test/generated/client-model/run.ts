@@ -3,6 +3,7 @@ import { connect, SKIP } from '../../../src/client/node.js'
 import { startNode } from '../../../src/index.js'
 import { BucketPlay } from './bucket-play.js'
 import { Dice } from './dice.js'
+import { LoudPlay } from './loud-play.js'
 import { print } from './model.js'
 import { SchemaPlay } from './schema-play.js'
 
@@ -10,7 +11,7 @@ import { SchemaPlay } from './schema-play.js'
 const SEEDS_AT_ONCE = 8
 const PATIENT = { timeoutMs: 100_000 }
 
-/** Each difference has its seed and the calls that led to it. Odd seeds have a generated schema. */
+/** Each difference has its seed and the calls that led to it. Odd seeds have a generated schema, and negative ones check its warnings. */
 export async function playSeeds(seeds: readonly number[]) {
   const node = await startNode({
     name: 'a',
@@ -29,13 +30,20 @@ export async function playSeeds(seeds: readonly number[]) {
     rival,
     skip: SKIP,
     calls: new Map<string, number>(),
+    warnings: new Map<string, string[]>(),
   }
+  for (const client of [socket, rival, http])
+    client.warnings.warn = (text) => {
+      const bucket = `${/seed-?\d+-/.exec(text)}`
+      table.warnings.set(bucket, [...(table.warnings.get(bucket) ?? []), text])
+    }
   const differences: string[] = []
   const left = seeds.values()
   const playOn = async () => {
     for (const seed of left) {
       const story: unknown[] = []
-      await new (seed % 2 === 1 ? SchemaPlay : BucketPlay)(table, new Dice(seed), `seed${seed}-`, story)
+      const Play = seed < 0 ? LoudPlay : seed % 2 === 1 ? SchemaPlay : BucketPlay
+      await new Play(table, new Dice(seed), `seed${seed}-`, story)
         .play()
         .catch((error) =>
           differences.push(

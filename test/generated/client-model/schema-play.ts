@@ -27,6 +27,7 @@ function editedAt(value: Any, [name, ...rest]: Path, edit: (part: Any) => unknow
 /** A write, and the stored value after it. An update awaits `meanwhile` in its function. */
 interface Write {
   readonly stored: unknown
+  readonly afterBackfill?: unknown
   readonly isUpdate?: boolean
   /** The manual lets it fail with CODEC. */
   readonly mayBeRefused?: boolean
@@ -120,7 +121,8 @@ export class SchemaPlay {
         order === 'around' && hasStaleTotal && 'DOCUMENT_CHANGED',
       ]
       if (error && !allowed.includes(error.code ?? '')) throw error
-      const [{ value }, wanted] = [await this.#raw.get('k'), error ? sample.stored : write.stored]
+      const written = (order === 'after' && write.afterBackfill) || write.stored
+      const [{ value }, wanted] = [await this.#raw.get('k'), error ? sample.stored : written]
       same('read', this.#readOf(value), this.#readOf(wanted))
       if (order === 'alone' && (error || !write.overwrites)) same('stored', value, asJson(wanted))
     }
@@ -158,8 +160,20 @@ export class SchemaPlay {
       isUnique && !/total:1\b/.test(print(stored)) && dice.oneIn(3) ? partAt(stored, path)[at] : elements[at]
     const change = { [operator]: mirrorOf(path, [asJson(member)]) }
     this.#story.push(change)
+    // The outcome of an operator follows the stored forms, which a backfill may have changed.
+    const storedAfter = (before: unknown) =>
+      editedAt(before, path, (array: unknown[]) => {
+        const others = array.filter((one) => print(one) !== print(asJson(member)))
+        const isStored = others.length < array.length
+        if (operator === 'remove') return isStored ? others : without(array)
+        // An add reads nothing for a text or number. loud-play.ts checks that a second form of one gets a warning.
+        const longer = [...array, asJson(member)]
+        const read = partAt(this.#readOf(editedAt(before, path, () => longer)), path)?.at(-1)
+        return !isStored && asJson(read) === asJson(member) ? longer : array
+      })
     return {
-      stored: operator === 'add' ? stored : editedAt(stored, path, without),
+      stored: storedAfter(stored),
+      afterBackfill: storedAfter(sample.filled),
       send: (bucket, key) => bucket.change(key, change),
     }
   }

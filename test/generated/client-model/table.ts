@@ -9,6 +9,8 @@ export interface Table {
   readonly skip: symbol
   /** The calls made, by kind of bucket and method. */
   readonly calls: Map<string, number>
+  /** By bucket. A repeated one is here again. */
+  readonly warnings: Map<string, string[]>
 }
 
 /** A bucket whose calls are counted. */

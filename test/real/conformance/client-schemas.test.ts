@@ -2,7 +2,7 @@
 
 import { mock } from 'node:test'
 import { type } from 'arktype'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { Client } from '../../../src/client/client.js'
@@ -450,19 +450,74 @@ test('parallel adds and removes of one element in its two forms keep their order
       }
 })
 
-test('remove is refused if no stored element is certainly the one that was read', async (t) => {
-  const cases: [z.ZodType<unknown[]>, unknown][] = [
-    [z.array(z.string()).default(['new']), undefined],
-    [z.array(z.object({ id: z.string().default(() => crypto.randomUUID()) })), [{}]],
-    [z.array(z.string().toLowerCase()).transform((all) => all.toSorted()), ['B', 'A']],
-  ]
-  for (const [list, first] of cases) {
-    const { name, stored } = await opened('documents', z.any(), { list: first })
-    const lists = db.documents(name, { schema: z.object({ list }) })
-    const remove = { list: (await lists.get('k')).value!.list.slice(0, 1) }
-    t.regex((await rejection(lists.change('k', { remove }))).message, /unclear which stored element of list/)
-    t.deepEqual(await stored(), first ? { list: first } : {})
+/** The warnings of a serial test. */
+function warningsOf(t: ExecutionContext): () => string[] {
+  const warn = mock.method(console, 'warn', () => {})
+  t.teardown(() => warn.mock.restore())
+  return () => warn.mock.calls.map((call) => call.arguments[0])
+}
+
+test.serial(
+  'remove warns if it finds no element, and is refused if it would take the wrong one',
+  async (t) => {
+    const warnings = warningsOf(t)
+    const cases: [z.ZodType<unknown[]>, unknown, RegExp?][] = [
+      [z.array(z.string()).default(['new']), undefined],
+      [z.array(z.object({ id: z.string().default(() => crypto.randomUUID()) })), [{}]],
+      [
+        z.array(z.string().toLowerCase()).transform((all) => all.toSorted()),
+        ['B', 'A'],
+        /unclear which stored element of list/,
+      ],
+    ]
+    for (const [list, first, message] of cases) {
+      const { name, stored } = await opened('documents', z.any(), { list: first })
+      const remove = { list: list.parse(first).slice(0, 1) }
+      const removal = db.documents(name, { schema: z.object({ list }) }).change('k', { remove })
+      if (message) await t.throwsAsync(removal, { message })
+      else t.true((await removal.then(warnings)).at(-1)?.includes(`of list in ${name},`))
+      t.deepEqual(await stored(), first ? { list: first } : {})
+    }
+  },
+)
+
+test.serial(
+  'an operator warns once of a field that reads otherwise, in either order, and not after a backfill',
+  async (t) => {
+    const warnings = warningsOf(t)
+    const schema = z.object({
+      at: z.coerce.date(),
+      own: z.object({ n: z.number(), credits: z.number().default(100) }),
+    })
+    for (const order of ['get change change get', 'change get get', 'backfill get change']) {
+      const name = await newBucket()
+      const users = db.documents(name, { schema })
+      for (const key of ['a', 'b']) await db.documents(name).set(key, { at: 5, own: { n: 1 } })
+      for (const step of order.split(' '))
+        if (step === 'get') await users.get('a')
+        else if (step === 'backfill') await users.update('a', (old) => old!, { normalize: true })
+        else await users.change('b', { set: { at: MAY }, increment: { own: { n: 1, credits: -1 } } })
+      const fields = warnings()
+        .filter((text) => text.includes(`${name},`))
+        .map((text) => /of (\S+)/.exec(text)![1])
+      t.deepEqual(fields, order.startsWith('backfill') ? [] : ['own.credits'])
+    }
+  },
+)
+
+test('an update of a class converts back by its toJSON, and keeps unknown fields', async (t) => {
+  class Wallet {
+    balance = 0
+    toJSON() {
+      return { balance: this.balance * 100 }
+    }
   }
+  const schema = z
+    .object({ balance: z.number() })
+    .transform(({ balance }) => Object.assign(new Wallet(), { balance: balance / 100 }))
+  const { typed, stored } = await opened('documents', schema, { balance: 2_500, site: 'Bonn' })
+  const { value } = await typed.update('k', (old) => Object.assign(old!, { balance: 26 }))
+  t.deepEqual([value instanceof Wallet, await stored()], [true, { balance: 2_600, site: 'Bonn' }])
 })
 
 test('an update without the schema removes its element after a backfill of random ids and another removal', async (t) => {

@@ -3,7 +3,9 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import test, { type ExecutionContext } from 'ava'
+import { z } from 'zod'
 import { connect } from '../../../src/client/node.js'
 import { limits } from '../../../src/common/limits.js'
 import { startNode } from '../../../src/index.js'
@@ -375,7 +377,7 @@ test('an allowed page can read the answers to a narrow token, and cannot make on
 })
 
 /** A real node, which knows the token of the shop. */
-async function realNode(t: ExecutionContext): Promise<string> {
+async function realNode(t: ExecutionContext, scopes = ['read=carts', 'write=carts']): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'rotunda-narrow-'))
   const [secretFile, secret] = [join(folder, 'secret'), 's'.repeat(64)]
   writeFileSync(secretFile, secret, { mode: 0o600 })
@@ -384,7 +386,7 @@ async function realNode(t: ExecutionContext): Promise<string> {
   t.teardown(() => node.stop().then(() => rmSync(folder, { recursive: true })))
   const body = JSON.stringify({
     name: 'shop',
-    scopes: ['read=carts', 'write=carts'],
+    scopes,
     hash: hashOf(tokenOf('shop')),
   })
   const proof = proofOf(Buffer.from(secret), 'POST', '/v1/tokens', Buffer.from(body)).toString('base64url')
@@ -435,3 +437,15 @@ for (const transport of ['websocket', 'http'] as const)
     await carts.set('alice/3', 3)
     t.is(await carts.clear({ prefix: 'alice/' }), 3)
   })
+
+test('a token that may only write is not fetched again for the read before a change', async (t) => {
+  const token = mock.fn(() => tokenOf('shop'))
+  const db = await connect(await realNode(t, ['write=carts']), { token, direct: false, timeoutMs: 60_000 })
+  t.teardown(() => db.close())
+  const carts = db.documents('carts', { schema: z.object({ rows: z.array(z.object({ id: z.number() })) }) })
+  for (let id = 0; id < 10; id++)
+    await carts.change('k', { add: { rows: [{ id }] }, remove: { rows: [{ id: 0 }] } })
+  // Each connection asks once.
+  t.true(token.mock.callCount() <= 3, `${token.mock.callCount()}`)
+  await t.throwsAsync(carts.get('k'), { code: 'FORBIDDEN' })
+})

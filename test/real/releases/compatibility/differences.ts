@@ -19,6 +19,18 @@ export type Difference = {
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.8.0': [
     {
+      file: 'manual/client-model',
+      title: 'the client does what the manual says, also with generated schemas',
+      corrected:
+        'A remove also took other elements that read alike, and an add of a text or number was dropped for them.',
+    },
+    {
+      file: 'conformance/client-schemas',
+      title: 'remove is refused if no stored element is certainly the one that was read',
+      corrected:
+        'The refusal depended on timing, and broke programs of 0.7.0. A removal that finds nothing warns.',
+    },
+    {
       file: 'unit/cli/cli',
       title: 'put sends the argument, a file, or standard input, byte for byte',
       internal: 'It counts requests. A put without a context is now followed by a HEAD, to warn of siblings.',

@@ -1,0 +1,279 @@
+/**
+ * One seed with a generated schema that converts, fills, moves or wraps values. Each step reads a value, and writes:
+ *
+ * 1. The next read shows what the caller expects, or the call warns of that field, or it is refused.
+ * 2. Other stored fields stay, whatever it warns of, and a refused call changes nothing.
+ * 3. Where everything is stored as it reads, it does not warn, and refuses no plain data.
+ */
+import assert from 'node:assert/strict'
+import type { Any, Dice } from './dice.js'
+import { FIELDS, OBJECTS, privateState } from './field-kinds.js'
+import { LIBRARIES, type Library } from './libraries.js'
+import { isObject, print, same } from './model.js'
+import { opened, outcomeOf, type Table } from './table.js'
+
+const STEPS = 24
+
+const mapped = (fields: Any, map: (field: Any, name: string) => unknown): Any =>
+  Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, map(field, name)]))
+const asJson = (value: unknown): Any =>
+  JSON.parse(JSON.stringify(value, (_, part) => (part instanceof Set ? [...part] : part)))
+
+/** All that a value holds, as plain data. Times have one form, and so have the defaults of the slow clock. */
+function content(value: Any, name = ''): Any {
+  if (name === 'now' && value >= 1_000) return 'default'
+  if (value instanceof Date || (typeof value === 'string' && value.startsWith('2026')))
+    return new Date(value).toJSON()
+  if (typeof value !== 'object' || value instanceof URL) return value?.href ?? value
+  if (Symbol.iterator in value) return Array.from(value, (one) => content(one))
+  const state = privateState.get(value) ?? value
+  return typeof state === 'object' ? mapped(state, content) : { wrapped: state }
+}
+
+interface Part {
+  readonly title: string
+  readonly schema: Any
+  input(): Any
+}
+
+interface Write {
+  send(bucket: Any): Promise<unknown>
+  /** The field that it writes. Default: all. */
+  readonly field?: string
+  /** What its caller expects of the next read. */
+  readonly shown: Any
+  /** What must be stored afterwards, even with a warning. Such a call must not be refused. */
+  readonly stored?: Any
+  /** It gives inputs. Where reads show something else than is then stored, it must warn. */
+  readonly input?: Any
+  readonly givesInstances?: boolean
+}
+
+export class LoudPlay {
+  readonly #table: Table
+  readonly #dice: Dice
+  readonly #name: string
+  readonly #story: unknown[]
+  readonly #kind: string
+  readonly #library: Library
+  readonly #top: Part
+  readonly #schema: Any
+
+  constructor(table: Table, dice: Dice, name: string, story: unknown[]) {
+    const [title, library] = dice.pick(Object.entries(LIBRARIES))
+    this.#table = table
+    this.#dice = dice
+    this.#name = name
+    this.#story = story
+    this.#kind = dice.pick(['bucket', 'documents', 'documents', 'documents', 'atomic'])
+    this.#library = library
+    this.#top = this.#object(true)
+    this.#schema = library.standard?.(this.#top.schema) ?? this.#top.schema
+    story.push([this.#kind, title, this.#top.title])
+  }
+
+  #field(title: string): Part {
+    const { schema, inputs } = FIELDS[title]!
+    return { title, schema: schema(this.#library), input: () => this.#dice.pick(inputs) }
+  }
+
+  #list({ title, schema, input }: Part): Part {
+    const distinct = () => new Map(this.#dice.some(0, 3, input).map((one) => [print(one), one]))
+    return { title: `${title}[]`, schema: this.#library.array(schema), input: () => [...distinct().values()] }
+  }
+
+  #object(isTop = false): Part {
+    const dice = this.#dice
+    const kind = dice.oneIn(3) ? 'plain' : dice.pick(Object.keys(OBJECTS))
+    const names = dice.some(0, 2, () => dice.pick(Object.keys(FIELDS)))
+    const parts: Record<string, Part> = Object.fromEntries(names.map((name) => [name, this.#field(name)]))
+    if (isTop && dice.oneIn(3)) parts.inner = this.#object()
+    if (isTop)
+      parts.list = this.#list(
+        dice.oneIn(2)
+          ? this.#object()
+          : this.#field(dice.pick(['text', 'lower', 'fallback', 'cents', 'hash'])),
+      )
+    const { text, number } = this.#library
+    return {
+      title: `${kind} {${Object.values(parts).map(({ title }) => title)}}`,
+      schema: OBJECTS[kind]!(this.#library, {
+        name: text,
+        low: number,
+        high: number,
+        ...mapped(parts, (one) => one.schema),
+      }),
+      input: () =>
+        asJson({
+          name: `n${dice.below(1e6)}`,
+          low: dice.pick([1, 2, 4, 9]),
+          high: dice.pick([4, 5]),
+          ...mapped(parts, (one) => one.input()),
+          ...dice.options(5, { hidden: ['p', 'q'] }),
+        }),
+    }
+  }
+
+  #readOf(stored: unknown): Any {
+    return this.#schema['~standard'].validate(asJson(stored)).value
+  }
+
+  #readsAsStored(stored: unknown): boolean {
+    return print(content(stored)) === print(content(this.#readOf(stored)))
+  }
+
+  async play(): Promise<void> {
+    const client = this.#dice.pick(this.#table.clients)
+    const raw = client[this.#kind](this.#name)
+    const { '~standard': standard, encodeAsync } = this.#schema
+    for (let step = 0; step < STEPS; step++) {
+      // The client remembers nothing of a new schema object, so no earlier warning excuses this step.
+      const schema = { '~standard': standard, encodeAsync: encodeAsync?.bind(this.#schema) }
+      const typed = opened(this.#table, client, this.#kind, this.#name, { schema })
+      const before = this.#top.input()
+      this.#story.splice(1, Number.POSITIVE_INFINITY, before)
+      this.#table.warnings.delete(this.#name)
+      await raw.set('k', before)
+      const write = this.#writeOf(before, (await typed.get('k')).value)
+      const { error } = await outcomeOf(write.send(typed))
+      await outcomeOf(typed.get('k'))
+      this.#judge(write, before, (await raw.get('k')).value, error)
+    }
+    await raw.delete('k')
+  }
+
+  #judge({ field, shown, stored, input, givesInstances }: Write, before: Any, after: Any, error: Any): void {
+    const warnings = this.#table.warnings.get(this.#name) ?? []
+    this.#story.push(after, ...warnings)
+    const isPlain = [before, input ?? before, error ? shown : after].every((one) => this.#readsAsStored(one))
+    if (isPlain) same('warnings', warnings, [])
+    if (error) {
+      if (error.code !== 'CODEC' || (isPlain && !givesInstances) || stored) throw error
+      same('stored after a refusal', after, before)
+      return
+    }
+    if (stored) same('stored', after, stored, true)
+    const read = content(this.#readOf(after))
+    const moves = /^(swapped|renamed)/.test(this.#top.title)
+    // Values that the schema moves count as one field.
+    const groupOf = (name: string) => (moves && /^(low|high|top)$/.test(name) ? '(low|high|top)' : name)
+    for (const name of Object.keys({ ...before, ...after, ...shown })) {
+      if (field && groupOf(name) !== groupOf(field)) same(`stored ${name}`, after[name], before[name])
+      if (warnings.some((text) => new RegExp(`(^|of )${groupOf(read ? name : `${field}`)}\\b`).test(text)))
+        continue
+      same(`${name} without a warning`, read?.[name], shown[name], true)
+      if (input && !field) same(`stored ${name} without a warning`, content(after[name], name), read[name])
+    }
+    if (input || !field) assert.ok(!print(after).includes('***'), 'the text of a secret is stored')
+  }
+
+  #writeOf(before: Any, output: Any): Write {
+    const dice = this.#dice
+    const [shown, input] = [content(output), this.#top.input()]
+    const other = this.#readOf(input)
+    const field = dice.pick(Object.keys(shown).filter((name) => name in input))
+    const way = dice.pick(['copy', 'new instance', 'in place'])
+    const edited = (old: Any, name: string, value: unknown) => {
+      const state = privateState.get(old) ?? old
+      if (way === 'in place') return Object.assign(state, { [name]: value }) && old
+      return way === 'copy' || isObject(old)
+        ? { ...old, [name]: value }
+        : new old.constructor({ ...state, [name]: value }, { disableChecks: true })
+    }
+    const update = (
+      name: string,
+      edit: (part: Any) => unknown,
+      editData = edit,
+      isCertain = true,
+    ): Write => ({
+      field: name,
+      send: (bucket) => bucket.update('k', (old: Any) => edited(old, name, edit(old[name]))),
+      shown: content(this.#readOf({ ...before, [name]: editData(before[name]) })),
+      stored: isCertain && { ...before, [name]: editData(before[name]) },
+    })
+    const named = (one: Any) => ({ ...one, name: 'new' })
+    const hasRows = isObject(before.list[0])
+    const writes: Record<string, false | (() => Write)> = {
+      'set an input': () => ({ send: (bucket) => bucket.set('k', input), shown: content(other), input }),
+      'set what was read': () => ({
+        send: (bucket) => bucket.set('k', output),
+        shown,
+        givesInstances: this.#top.title.includes('class'),
+      }),
+      backfill: () => ({
+        send: (bucket) => bucket.update('k', (old: Any) => old, { normalize: true }),
+        shown,
+      }),
+      'update the name': () => update('name', () => 'new'),
+      'update an inner name':
+        !!before.inner && (() => update('inner', (one) => edited(one, 'name', 'new'), named)),
+      'update the name of an element':
+        hasRows &&
+        way !== 'new instance' &&
+        (() =>
+          update(
+            'list',
+            ([one, ...rest]) => [...rest, edited(one, 'name', 'new')],
+            ([one, ...rest]) => [...rest, named(one)],
+          )),
+      'drop an element': hasRows && (() => update('list', (all) => all.slice(1))),
+      'update to an output':
+        !/low|high/.test(field) &&
+        (() => ({
+          ...update(
+            field,
+            () => other[field],
+            () => input[field],
+            false,
+          ),
+          input,
+          givesInstances: field === 'list' && /class.*\[\]/.test(this.#top.title),
+        })),
+      ...(this.#kind === 'documents' && this.#changesOf(before, output, input, field)),
+    }
+    const [title, make] = dice.pick(Object.entries(writes).filter(([, one]) => one))
+    this.#story.push([title, way, field], input)
+    return (make as () => Write)()
+  }
+
+  #changesOf(before: Any, output: Any, input: Any, field: string): Record<string, false | (() => Write)> {
+    const [dice, shown] = [this.#dice, content(output)]
+    const change = (operator: string, name: string, argument: unknown, expected: unknown): Write => {
+      this.#story.push({ [operator]: asJson({ [name]: argument }) })
+      const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
+      return { field: name, send, shown: { ...shown, [name]: expected } }
+    }
+    const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
+    const at = dice.below(shown[list].length || 1)
+    const without = (all: unknown[], gone: unknown) => all.filter((one) => print(one) !== print(gone))
+    const sent = (element: Any) => privateState.get(element) ?? element
+    const add = (element: unknown, seen: unknown) =>
+      change(
+        'add',
+        list,
+        [element],
+        without(shown[list], seen).length < shown[list].length ? shown[list] : [...shown[list], seen],
+      )
+    const counter = dice.pick(
+      Object.keys(before)
+        .concat('credits')
+        .filter((name) => typeof shown[name] === 'number'),
+    )
+    return {
+      increment: () => change('increment', counter, 1, shown[counter] + 1),
+      replace: () => ({ ...change('replace', field, input[field], content(input[field])), input }),
+      'add an input':
+        input[list]?.length > 0 && (() => ({ ...add(input[list][0], content(input[list][0])), input })),
+      'add what was read': at in shown[list] && (() => add(sent(output[list][at]), shown[list][at])),
+      'remove what was read':
+        at in shown[list] &&
+        (() => change('remove', list, [sent(output[list][at])], without(shown[list], shown[list][at]))),
+      'remove what is stored':
+        before[list]?.length > 0 &&
+        (() => ({
+          ...change('remove', list, [before[list][at]], shown[list].toSpliced(at, 1)),
+          stored: { ...before, [list]: before[list].toSpliced(at, 1) },
+        })),
+    }
+  }
+}

@@ -1,0 +1,139 @@
+/** The requests and bytes of each call, without a schema and with one that only validates. */
+import test from 'ava'
+import { z } from 'zod'
+import { connect, RotundaError } from '../../../src/client/node.js'
+import type { Any } from '../../generated/client-model/dice.js'
+import { all } from '../manual/recipes.js'
+import { db, newBucket, node } from './expiry-world.js'
+
+const schema = z.object({
+  n: z.number(),
+  tags: z.array(z.string()),
+  rows: z.array(z.object({ id: z.number() })),
+})
+/** 1,000 bytes of JSON. */
+const VALUE = { n: 1, rows: [{ id: 1 }], tags: ['a', 'x'.repeat(959)] }
+const edit = (old: object) => ({ ...old, n: 2 })
+const change = (operators: object, options?: object) => (bucket: Any) =>
+  bucket.change('k', operators, options)
+
+/** Each request has its op, and the bytes of values that it sends and gets. The second list is with the schema, if it is another. */
+const COSTS: [kinds: string, call: string, (bucket: Any, read: Any) => unknown, string, string?][] = [
+  ['bucket documents atomic', 'get', (it) => it.get('k'), 'get 0/1000'],
+  ['bucket documents atomic', 'getMany', (it) => it.getMany(['k', 'x']), 'get 0/1000, get 0/0'],
+  ['bucket documents', 'versions', (it) => it.versions('k'), 'get 0/1000'],
+  ['bucket documents atomic', 'keys', (it) => all(it.keys()), 'list 0/0'],
+  ['bucket documents atomic', 'count', (it) => it.count(), 'list 0/0'],
+  ['bucket documents atomic', 'entries', (it) => all(it.entries()), 'list 0/1000'],
+  ['bucket documents atomic', 'page', (it) => it.page(), 'list 0/1000'],
+  ['bucket documents', 'put', (it, { context }) => it.put('k', VALUE, { context }), 'put 1000/0'],
+  ['bucket documents', 'touch', (it) => it.touch('k', { ttlMs: 1e6 }), 'touch 0/0'],
+  ['bucket documents', 'delete', (it) => it.delete('k'), 'delete 0/0'],
+  ['bucket documents', 'deleteMany', (it) => it.deleteMany(['k']), 'delete 0/0'],
+  ['bucket documents', 'clear', (it) => it.clear(), 'clear 0/0'],
+  ['bucket', 'set', (it) => it.set('k', VALUE), 'put 1000/0'],
+  ['bucket', 'setMany', (it) => it.setMany([['k', VALUE]]), 'put 1000/0'],
+  ['bucket', 'update', (it) => it.update('k', edit), 'get 0/1000, put 1000/0'],
+  ['documents', 'set', (it) => it.set('k', VALUE), 'change 1015/0'],
+  ['documents', 'setMany', (it) => it.setMany([['k', VALUE]]), 'change 1015/0'],
+  ['documents', 'update', (it) => it.update('k', edit), 'get 0/1000, change 40/0'],
+  ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0'],
+  ['documents', 'change replace', change({ replace: { n: 2 } }), 'change 19/0'],
+  ['documents', 'change increment', change({ increment: { n: 2 } }), 'change 21/0'],
+  ['documents', 'change return', change({ set: { n: 2 } }, { return: true }), 'change 15/1000'],
+  ['documents', 'change add text', change({ add: { tags: ['b'] } }), 'change 22/0'],
+  [
+    'documents',
+    'change add object',
+    change({ add: { rows: [{ id: 2 }] } }),
+    'change 27/0',
+    'get r=1 0/1000, change 27/0',
+  ],
+  [
+    'documents',
+    'change remove',
+    change({ remove: { tags: ['a'] } }),
+    'change 25/0',
+    'get 0/1000, change 25/0',
+  ],
+  [
+    'documents',
+    'change remove w=1',
+    change({ remove: { tags: ['a'] } }, { w: 1 }),
+    'change 25/0',
+    'get r=1 0/1000, change 25/0',
+  ],
+  ['atomic', 'create', (it) => it.create('x', VALUE), 'create 1000/0'],
+  ['atomic', 'replace', (it, { version }) => it.replace('k', VALUE, { version }), 'replace 1000/0'],
+  ['atomic', 'set', (it) => it.set('k', VALUE), 'get 0/1000, replace 1000/0'],
+  ['atomic', 'update', (it) => it.update('k', edit), 'get 0/1000, replace 1000/0'],
+  ['atomic', 'delete', (it) => it.delete('k'), 'get 0/1000, delete 0/0'],
+  ['atomic', 'take', (it) => it.take('k'), 'get 0/1000, delete 0/0'],
+  ['atomic', 'clear', (it) => it.clear(), 'list 0/0, get 0/1000, delete 0/0'],
+  ['atomic', 'increment', (it) => it.increment('x'), 'increment 0/0'],
+  ['atomic', 'holder', (it) => it.holder('x'), 'get 0/0'],
+  ['atomic', 'lock', async (it) => (await it.lock('x')).release(), 'lock.acquire 0/0, lock.release 0/0'],
+  [
+    'atomic',
+    'tryLock',
+    async (it) => (await it.tryLock('x')).release(),
+    'lock.acquire 0/0, lock.release 0/0',
+  ],
+]
+
+/** The length of an update's clocks depends on earlier writes, so they do not count. */
+function valueBytes(part: unknown, name = ''): number {
+  if (part instanceof Uint8Array)
+    return name === 'value' ? `${Buffer.from(part)}`.replace(/,"(seen|context)":"[^"]*"/g, '').length : 0
+  if (typeof part !== 'object' || !part) return 0
+  return Object.entries(part).reduce((sum, [inner, one]) => sum + valueBytes(one, inner), 0)
+}
+
+test('each call makes the requests of the table, with and without a schema', async (t) => {
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const [call, requests] = [client.call.bind(client), [] as string[]]
+  client.call = async (fields, ...rest) => {
+    const at = requests.push(`${fields.op}${fields.r ? ` r=${fields.r}` : ''}`.replace('atomic.', '')) - 1
+    const reply = await call(fields, ...rest)
+    requests[at] += ` ${valueBytes(fields)}/${valueBytes(reply)}`
+    return reply
+  }
+  const wrong: string[] = []
+  for (const [kinds, title, run, plain, checked = plain] of COSTS)
+    for (const kind of kinds.split(' ') as 'bucket'[])
+      for (const [options, wanted] of [
+        [{}, plain],
+        [{ schema }, checked],
+      ] as const) {
+        const bucket: Any = client[kind](await newBucket(), options)
+        await bucket.set('k', VALUE)
+        const read = await bucket.get('k')
+        requests.length = 0
+        await run(bucket, read)
+        if (requests.join(', ') !== wanted)
+          wrong.push(`${kind}.${title} ${Object.keys(options)}: ${requests.join(', ')}`)
+      }
+  t.deepEqual(wrong, [])
+})
+
+test('without a read quorum, remove takes only elements that are stored as given, or is loud', async (t) => {
+  const [name, warnings] = [await newBucket(), [] as string[]]
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const call = client.call.bind(client)
+  const unmet = new RotundaError({ code: 'QUORUM_UNMET', message: 'two are down', isRetryable: true })
+  client.call = (fields, ...rest) =>
+    fields.op === 'get' && fields.r !== 1 ? Promise.reject(unmet) : call(fields, ...rest)
+  client.warnings.warn = (text) => warnings.push(text)
+  const lower = z.object({ tags: z.array(z.string().toLowerCase()) })
+  const remove = (tag: string, quorums: object) =>
+    client.documents(name, { schema: lower, ...quorums }).change('k', { remove: { tags: [tag] } })
+  await db.documents(name).set('k', { tags: ['a', 'B', 'C'] })
+  await t.throwsAsync(remove('b', {}), { code: 'QUORUM_UNMET' })
+  await remove('b', { w: 1 })
+  t.regex(`${warnings}`, /^too few nodes answered a read of tags/)
+  await remove('a', {})
+  await remove('c', { r: 1 })
+  t.deepEqual((await db.documents(name).get('k')).value, { tags: ['B'] })
+})
