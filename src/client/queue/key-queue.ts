@@ -438,6 +438,11 @@ export class KeyQueue {
       this.#readMs = this.#platform.monotonicMs()
       read = await first.work.read()
       if (first.life && versionsOf(read).length === 0) {
+        if (read.sloppy) {
+          const message =
+            'too few owners answered to tell whether the document still exists; nothing was written'
+          throw new RotundaError({ code: 'QUORUM_UNMET', message, isRetryable: true })
+        }
         const message =
           'the document was deleted or has expired since this update read it; nothing was written'
         throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })

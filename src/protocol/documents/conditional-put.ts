@@ -9,10 +9,11 @@
  */
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { coveredBy, decodeObject, objectClock, type Sibling } from '../../kernel/index.js'
+import { coveredBy, coversContext, decodeObject, objectClock, type Sibling } from '../../kernel/index.js'
 import { creatorsOf, hasMissedDelete, isConditionalPut, isLive, joinCreators } from './deletes/deletes.js'
 import { isTouch } from './deletes/tombstone.js'
 import { type Creator, EMPTY_DOCUMENT, hashOf, NEVER_MS } from './document.js'
+import { MAYBE_ELSEWHERE } from './document-write.js'
 import { encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { storedLife } from './lives.js'
@@ -50,7 +51,11 @@ export function conditionalContent(
   const siblings = visible?.length ? decodeObject(visible).siblings : []
   const live = siblings.filter(({ tombstone }) => !tombstone)
   // A value that has expired brings nothing back.
-  if (live.length === 0) return (put.expiryMs || NEVER_MS) <= put.wallMs ? put : GONE_SINCE_READ
+  if (live.length === 0 && (put.expiryMs || NEVER_MS) <= put.wallMs) return put
+  if (live.length === 0) {
+    const hasAllRead = siblings.length > 0 && coversContext(visible!, put.context) === 1
+    return isSloppy && !hasAllRead ? MAYBE_ELSEWHERE : GONE_SINCE_READ
+  }
   // Equal updates of one read are one put. An empty context names no read.
   const past = put.context.length > 0 ? put.context : (put.operation ?? Buffer.from(`${put.wallMs}`))
   const id = hashOf(Buffer.concat([past, put.value]))

@@ -1,5 +1,6 @@
 /** The put of an update, beside deletes and other writes. */
 import test from 'ava'
+import { conditionalContent } from '../../../../src/protocol/documents/conditional-put.js'
 import { isDeleted } from '../../../../src/protocol/documents/versions.js'
 import { DocumentReplica, exchange } from '../../../support/model/document-replica.js'
 
@@ -118,4 +119,15 @@ test('a rewrite of an array after the put keeps a removal since its read', (t) =
   a.change({ remove: { list: [2] } })
   a.change({ update: { from: { list: [1, 2, 3] }, to: { list: [3, 2, 1] }, seen } })
   t.deepEqual(a.json, { list: [3, 1] })
+})
+
+test('a sloppy read proves a delete only if it shows one that has seen the document', (t) => {
+  const { a } = pair([create])
+  const put = { ...a.read, wallMs: 1 } as never
+  const codeAfter = (visible: Uint8Array | undefined, isSloppy: boolean) =>
+    Object(conditionalContent(put, visible, { hasLives: true, isSloppy })).code
+  play(a, [remove])
+  t.is(codeAfter(undefined, true), 'QUORUM_UNMET')
+  t.is(codeAfter(undefined, false), 'DOCUMENT_CHANGED')
+  t.is(codeAfter(a.object, true), 'DOCUMENT_CHANGED')
 })
