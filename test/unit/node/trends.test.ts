@@ -6,7 +6,7 @@ function world() {
   const tombstones = { count: 0 }
   const counts = { collected: 0 }
   const peers = { ids: ['n2', 'n3'], suspected: 0 }
-  const requests = { replica: { hints: { count }, tombstones } }
+  const requests = { replica: { hints: { count, held: count }, tombstones } }
   const running = { peers, requests, tombstoneGc: { counts } } as never
   const trends = new Trends(running)
   let nowMs = 0
