@@ -449,7 +449,7 @@ export const limits = {
   fewRequests: 2,
   /** Keys queued for a lookup. Further ones are reported as temporarily unreadable. */
   storageQueueReads: 262_144,
-  /** If a batch takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */
+  /** If a batch or a lookup takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */
   storageStallMs: 2_000,
   /** Rows of a full engine lookup, and the fewest that are worth waking another thread. */
   storageLookupRows: 512,

@@ -42,7 +42,7 @@ export function measurements(
   out.set('clones_refused', running.identity.conflicts.filter(({ why }) => why === 'clone').length)
   out.set('peers_in_the_clear', network.inTheClear?.().length ?? 0)
   out.set('peers_suspected', running.peers.suspected)
-  out.set('members_late', running.peers.late.size)
+  out.set('members_late', running.peers.health.avoided)
   out.set('control_round_trip_seconds', running.peers.longestRoundTripMs / 1_000)
   out.set('suspicions_total', counts.suspicions)
   out.set('probes_sent_total', counts.probes)

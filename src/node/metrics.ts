@@ -65,8 +65,7 @@ export const METRICS = {
   peers_in_the_clear: 'Members with unencrypted connections although this node encrypts',
   peers_suspected: 'Failure detection: members that are connected but do not answer',
   control_round_trip_seconds: 'The slowest round trip to another member',
-  members_late:
-    'Members that requests avoid because one was late there, as with a slow disk; this node counts too',
+  members_late: 'Members that requests avoid because they are sick or were late; this node counts too',
   suspicions_total: 'Failure detection: how often a member was suspected',
   probes_sent_total: 'Failure detection: probes sent to silent members',
   hints_held: 'Hinted handoff: hints held for owners that are down',

@@ -396,6 +396,10 @@ export class RotundaNode implements Database {
     return this.#hello.nodeId
   }
 
+  get isSick(): boolean {
+    return this.#running?.parts.healthProbes.isSick === true
+  }
+
   get zone(): string | undefined {
     const membership = this.#running?.parts.membership
     if (membership === undefined) return this.#lastKnown?.zone
@@ -517,7 +521,7 @@ export class RotundaNode implements Database {
     const seconds = Math.round(this.#guard.stalledMs / 1_000)
     if (outcome.status === 'ok' || seconds === 0 || !/^(TIMEOUT|NOT_READY)$/.test(outcome.code))
       return outcome
-    const disk = `The disk of ${this.#options.name} has not finished a write for ${seconds} s.`
+    const disk = `The disk of ${this.#options.name} has not finished a ${this.#guard.stalledIn} for ${seconds} s.`
     return { ...outcome, message: `${outcome.message} ${disk}` }
   }
 

@@ -247,6 +247,8 @@ export interface DataRequests {
   readonly clusterId: string
   /** 32 hex digits, or '' before the node has an id. */
   readonly nodeId: string
+  /** True while clients should prefer other nodes. */
+  readonly isSick?: boolean
   /** This node's zone, if the cluster has several. */
   readonly zone?: string | undefined
   /** The current concurrency limit for client requests. */

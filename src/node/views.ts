@@ -180,7 +180,7 @@ export function reasonsNotReady(
 ): string[] {
   const storage = guard.state === 'open' ? [] : [`the storage is ${guard.state}`]
   const seconds = Math.round(guard.stalledMs / 1000)
-  if (seconds > 0) storage.push(`the disk has not finished a write for ${seconds} s`)
+  if (seconds > 0) storage.push(`the disk has not finished a ${guard.stalledIn} for ${seconds} s`)
   const joining = membershipService.holdsWrites ? ['a node is joining'] : []
   const small = startupMembers.isTooSmall
     ? [`writes wait until ${startupMembers.awaitedMembers} members are there`]

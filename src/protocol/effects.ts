@@ -175,7 +175,7 @@ export interface StateMachine<Outcome = unknown> {
   readonly isPatient?: boolean
   /** It makes no new state of the key. A read repair only passes on what replicas hold. */
   readonly onlyReads?: boolean
-  /** The members that it has chosen and that are late by now. Later requests avoid them (liveness/late-members.ts). */
+  /** The members that it has chosen and that are late by now. Later requests avoid them (liveness/member-health.ts). */
   overdue?(nowMs: number): readonly string[]
   start(nowMs: number, out: Effect<Outcome>[]): void
   step(input: Input, nowMs: number, out: Effect<Outcome>[]): void

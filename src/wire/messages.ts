@@ -30,6 +30,7 @@ import {
   writeFailure,
   writeShortBytes,
 } from './bytes.js'
+import { HEALTH_CODEC, type HealthMessage } from './health.js'
 import type { FamilyCodec } from './layout.js'
 import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
@@ -167,6 +168,7 @@ const CODECS: readonly Codec[] = [
   }),
   family(PART_CODEC, { messagePart: 211 }),
   family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
+  family(HEALTH_CODEC, { healthAsk: 230, healthAnswer: 231 }),
 ].flat()
 
 interface Codec {
@@ -375,6 +377,7 @@ export type Message =
   | StandingMessage
   | MessagePart
   | TimeMessage
+  | HealthMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {

@@ -67,10 +67,13 @@ export interface SupportedVersions {
  *   Changes of documents can be conditional, and concurrent replaces stay whole. Cluster-wide.
  * - 16: that of release 0.6.0. The constants below name its features.
  * - 17: that of release 0.7.0. Reads and listings may carry `leaves`, which later releases ignore.
+ * - 18: that of release 0.9.0. Members probe each other's health (messages 230 and 231). Pairwise.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 17 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 18 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
+
+export const WIRE_OF_HEALTH_PROBES = 18
 
 /** From this wire version on members can place keys by their group (messages 226 to 228). */
 export const WIRE_OF_GROUPS = 16

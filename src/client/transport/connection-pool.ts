@@ -10,6 +10,7 @@ import type { ClientEvent } from '../client.js'
 import type { Platform, Timer } from '../platform.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
+import { NodeHealth, NodeStanding } from './node-health.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 import { groupOfListing, type Member, Topology, type TopologyMessage } from './topology.js'
@@ -30,6 +31,7 @@ interface Endpoint {
   readonly member: string | undefined
   /** There are several while attempts to connect race each other. */
   connections: Connection[]
+  readonly standing: NodeStanding
   failures: number
   notBeforeMs: number
   lastError: string
@@ -67,6 +69,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   #topologySource: Connection | undefined
   #awaitsTopology = false
   readonly #home: HomeZone
+  readonly #health: NodeHealth
   #homeDueMs: number | undefined
   #turn = 0
   /** The last call of the `token` function for requests that were FORBIDDEN. */
@@ -79,6 +82,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   constructor(platform: Platform, options: PoolOptions) {
     this.#platform = platform
     this.#options = options
+    this.#health = new NodeHealth(platform)
     this.#home = new HomeZone(options.zone)
     this.#endpoints = options.urls.map((address) => newEndpoint(address, undefined))
     options.token?.listen((event) => this.#tokenChanged(event))
@@ -158,10 +162,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return CALLS_PER_CONNECTION * Math.max(1, this.#home.among(this.open, this.#home.hasLocalCalls).length)
   }
 
-  /** The connections in the client's zones. Calls wait for them while they are busy: another zone may lack its latest writes. */
-  #preferred(isLocal: boolean): readonly Connection[] {
-    const home = this.#home.among(this.open, isLocal)
-    return this.#awaitsHome(home) ? [] : home
+  /** The healthy connections in the client's zones. Calls wait for them while they are busy: another zone may lack its latest writes. */
+  #preferred(isLocal: boolean, open = this.open, isWatch = false): readonly Connection[] {
+    const home = this.#home.among(open, isLocal)
+    return this.#awaitsHome(home) ? [] : this.#health.withoutSick(home, open, isLocal && !isWatch)
   }
 
   /** True shortly after the start, while calls still wait for a connection in the configured zone. */
@@ -196,7 +200,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       else connections.push(connection)
     }
     if (connections.length < this.#endpoints.length) this.#dialDue()
-    const home = this.#preferred(this.#home.isLocal(fields))
+    const { open } = this
+    this.#health.probe(open, nowMs)
+    const home = this.#preferred(this.#home.isLocal(fields), open, fields.op === 'watch')
     const hasFailed = (one: Connection) =>
       areBusy ? !isWrite && one.isStalled : one.isStalled || tried.includes(one)
     // A read that is not `local` leaves the zone as soon as all its nodes there are silent.
@@ -214,7 +220,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       owners.length > 0
         ? owners
         : fresh.length > 0
-          ? this.#preferNear(inZoneOfKey(fresh, fields), isWrite)
+          ? this.#health.nearest(inZoneOfKey(fresh, fields), isWrite)
           : allowed,
     )
   }
@@ -254,6 +260,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   opened(connection: Connection): void {
     const endpoint = this.#endpointOf(connection)
     if (endpoint !== undefined) Object.assign(endpoint, { failures: 0, lastError: '' })
+    connection.standing.isDown = false
     this.#options.emit({ type: 'connected', address: connection.address, node: connection.hello!.name })
     for (const other of endpoint?.connections ?? []) if (other !== connection) other.retire()
     this.#homeDueMs ??= this.#platform.monotonicMs() + this.#options.timeoutMs * HOME_WAIT_SHARE
@@ -313,6 +320,15 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     for (const connection of this.open) if (connection.inFlight === 0) connection.probe()
   }
 
+  answered(connection: Connection, fields: Fields, reply: Reply, ms: number): void {
+    this.#health.learn(connection, fields, reply, ms, connection.lastHeardMs)
+  }
+
+  shouldLeave(connection: Connection): boolean {
+    if (connection.standing.saysSick) this.#dialDue()
+    return this.#health.shouldLeave(connection, this.open)
+  }
+
   notified(_link: Connection, message: Reply & { readonly op: string }): void {
     if (message.op === 'topology') this.#updateTopology(message as unknown as TopologyMessage)
   }
@@ -329,7 +345,13 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   #updateTopology(message: TopologyMessage): void {
     const before = this.#topology
     this.#topology = new Topology(message)
-    for (const connection of this.open) connection.locate(this.#topology.zoneOf(connection.hello!.node))
+    for (const connection of this.open) {
+      const { node } = connection.hello!
+      connection.locate(this.#topology.zoneOf(node))
+      // That is one node's view, and it may be the one that is cut off.
+      if (message.members.some((member) => member.id === node && !isUp(member)))
+        connection.standing.doubt(this.#platform.monotonicMs())
+    }
     if (before?.ringDigest !== message.ringDigest)
       this.#options.emit({ type: 'topology', members: message.members.map(({ name }) => name) })
     if (!this.#options.direct) return
@@ -382,6 +404,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 
   #dial(endpoint: Endpoint): Connection {
     const connection = new Connection(this.#platform, endpoint.address, this.#options.timeoutMs, this)
+    connection.standing = endpoint.standing
     endpoint.connections.push(connection)
     this.#connections.add(connection)
     return connection
@@ -391,39 +414,22 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#endpoints.find((endpoint) => endpoint.connections.includes(connection))
   }
 
-  /** The connections to the key's owners, in preference order. Owners that are down count only if none is up. */
+  /** The connections to the key's owners, in preference order. */
   #ownersAmong(connections: readonly Connection[], fields: Fields): readonly Connection[] {
     const { bucket, key = groupOfListing(fields) } = fields as Record<string, string | Uint8Array>
     if (key === undefined || this.#topology === undefined) return []
-    const up: Connection[] = []
-    const down: Connection[] = []
+    const owners: Connection[] = []
     for (const owner of this.#topology.ownersOf(bucket!, key, isAtomicRequest(fields))) {
       const connection = connections.find(({ hello }) => hello?.node === owner.id)
-      if (connection !== undefined) (isUp(owner) ? up : down).push(connection)
+      if (connection !== undefined) owners.push(connection)
     }
-    return up.length > 0 ? up : down
+    return owners
   }
 
   /** The fast owners in the first owner's zone. If that zone has only one owner, and it is slow, the next zone is used. */
   #inOneZone(owners: readonly Connection[], isWrite: boolean): readonly Connection[] {
     const first = inZoneOf(owners)
-    return inZoneOf(this.#preferNear(first.length > 1 ? first : owners, isWrite))
-  }
-
-  /**
-   * Drops connections that are much slower than the fastest. Now and then it returns just a slow one, to measure it
-   * again.
-   */
-  #preferNear(connections: readonly Connection[], isWrite: boolean): readonly Connection[] {
-    const nearestMs = connections.reduce(
-      (least, connection) => Math.min(least, connection.latencyOf(isWrite).minMs),
-      Number.POSITIVE_INFINITY,
-    )
-    const far = connections.filter((connection) => connection.latencyOf(isWrite).isFar(nearestMs))
-    if (far.length === 0) return connections
-    const nowMs = this.#platform.monotonicMs()
-    const tried = far.find((connection) => connection.latencyOf(isWrite).mayTry(nowMs))
-    return tried === undefined ? connections.filter((connection) => !far.includes(connection)) : [tried]
+    return inZoneOf(this.#health.nearest(first.length > 1 ? first : owners, isWrite))
   }
 
   #leastBusy(connections: readonly Connection[]): Connection {
@@ -448,7 +454,16 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 }
 
 function newEndpoint(address: string, member: string | undefined): Endpoint {
-  return { address, member, connections: [], failures: 0, notBeforeMs: 0, lastError: '', nextLookMs: 0 }
+  return {
+    address,
+    member,
+    standing: new NodeStanding(),
+    connections: [],
+    failures: 0,
+    notBeforeMs: 0,
+    lastError: '',
+    nextLookMs: 0,
+  }
 }
 
 function isUp({ liveness }: Member): boolean {

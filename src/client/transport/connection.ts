@@ -7,6 +7,7 @@ import { concatBytes } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import type { Platform, PlatformSocket, Timer } from '../platform.js'
 import { DISTANCE_PINGS } from './home-zone.js'
+import { LEAVES_SICK_NODE, NodeStanding } from './node-health.js'
 import type { Fields, Lost, Reply, Stream, Target } from './target.js'
 import { noTokenText } from './token-source.js'
 
@@ -36,6 +37,10 @@ export interface ConnectionEvents {
   capacityChanged(): void
   /** A probe's answer is late. */
   stalled(): void
+  /** A request has been answered after `ms`. */
+  answered?(connection: Connection, fields: Fields, reply: Reply, ms: number): void
+  /** True if the connection's watches should move to another. */
+  shouldLeave?(connection: Connection): boolean
   /** The server has pushed a message. */
   notified(connection: Connection, message: Reply & { readonly op: string }): void
 }
@@ -111,8 +116,8 @@ export class Connection implements Target {
   #zone: string | undefined
   #quickestMs = Number.POSITIVE_INFINITY
   #pingsLeft = DISTANCE_PINGS
-  readonly #reads = new LatencyTracker()
-  readonly #writes = new LatencyTracker()
+  /** The pool sets that of the address. */
+  standing = new NodeStanding()
   /** Set while a probe is unanswered. */
   #probeTimer: Timer | undefined
   #probedMs = Number.NEGATIVE_INFINITY
@@ -188,10 +193,6 @@ export class Connection implements Target {
     this.#zone = zone
   }
 
-  latencyOf(isWrite: boolean): LatencyTracker {
-    return isWrite ? this.#writes : this.#reads
-  }
-
   ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
     const id = this.#ids++
     const request: Pending = {
@@ -238,6 +239,7 @@ export class Connection implements Target {
       if (this.lastHeardMs === heardBeforeMs) this.probe()
       else this.ask({ op: 'ping' }, () => {})
       this.#pingLater(this.lastHeardMs)
+      if (this.#events.shouldLeave?.(this)) for (const send of this.#watches.values()) send(LEAVES_SICK_NODE)
     })
   }
 
@@ -401,7 +403,9 @@ export class Connection implements Target {
     if (request !== undefined) {
       this.#pending.delete(request.id)
       this.#waits.delete(request.id)
-      this.#recordLatency(request, message)
+      const ms = this.lastHeardMs - request.sinceMs
+      this.#quickestMs = Math.min(this.#quickestMs, ms)
+      this.#events.answered?.(this, request.fields, message, ms)
     }
     if (done !== undefined) {
       if (message.code === 'UNAUTHENTICATED' && this.state === 'open' && this.#events.token !== undefined)
@@ -412,13 +416,6 @@ export class Connection implements Target {
     else if (message.op === 'part') this.#takePart(message)
     else if (typeof message.op === 'string')
       this.#events.notified(this, message as Reply & { readonly op: string })
-  }
-
-  /** Skips errors, which come quickly and would make the node look fast. */
-  #recordLatency({ fields: { op }, sinceMs }: Pending, { status }: Reply): void {
-    this.#quickestMs = Math.min(this.#quickestMs, this.lastHeardMs - sinceMs)
-    if (status === 'error' || (op !== 'get' && op !== 'put')) return
-    this.latencyOf(op === 'put').record(this.lastHeardMs - sinceMs, this.lastHeardMs)
   }
 
   #greeted(hello: Hello): void {
@@ -485,9 +482,11 @@ export class Connection implements Target {
     const waiting = [...this.#pending.values()]
     this.#pending.clear()
     this.#queue = []
-    this.#events.closed(this, reason)
     // A stopping node answers every request that it has begun.
     const isNodeStopping = code === GOING_AWAY && said === NODE_STOPS
+    if (this.wasOpen && !isNodeStopping && !this.#isRetired)
+      this.standing.fellSilent(this.#platform.monotonicMs())
+    this.#events.closed(this, reason)
     for (const { done, isSent } of waiting)
       done({ status: 'lost', reason, mayHaveBegun: isSent && !isNodeStopping })
     for (const send of this.#watches.values()) send({ status: 'lost', reason, mayHaveBegun: true })
@@ -496,55 +495,4 @@ export class Connection implements Target {
 
 function sizeOf({ value }: Fields): number {
   return ((value as Uint8Array | undefined)?.length ?? 0) + REQUEST_OVERHEAD_BYTES
-}
-
-const WINDOW_MS = 500
-/** A slow node gets single calls, to see if it has recovered. The pause between them doubles: most slowness is brief. */
-const FIRST_TRIAL_MS = 250
-const TRIAL_MS = 5_000
-/** A node is far if it is slower than the nearest both by this factor and by FAR_MS. */
-const FAR_TIMES = 2
-const FAR_MS = 10
-
-/**
- * A node's recent latency for reads or for writes. It takes the minimum, so that occasional pauses and queues do not
- * count.
- */
-export class LatencyTracker {
-  /** The minimum of the current window. */
-  #minMs = Number.POSITIVE_INFINITY
-  #previousMinMs = Number.POSITIVE_INFINITY
-  #windowEndsMs = 0
-  #nextTrialMs = 0
-  #pauseMs = FIRST_TRIAL_MS
-
-  /** Infinity if there are no samples. */
-  get minMs(): number {
-    return Math.min(this.#minMs, this.#previousMinMs)
-  }
-
-  record(ms: number, nowMs: number): void {
-    if (nowMs < this.#windowEndsMs) {
-      this.#minMs = Math.min(this.#minMs, ms)
-      return
-    }
-    // Samples older than two windows are dropped.
-    this.#previousMinMs = nowMs < this.#windowEndsMs + WINDOW_MS ? this.#minMs : Number.POSITIVE_INFINITY
-    this.#minMs = ms
-    this.#windowEndsMs = nowMs + WINDOW_MS
-  }
-
-  isFar(nearestMs: number): boolean {
-    const { minMs } = this
-    return minMs !== Number.POSITIVE_INFINITY && minMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
-  }
-
-  /** True if the next trial is due. */
-  mayTry(nowMs: number): boolean {
-    if (nowMs < this.#nextTrialMs) return false
-    if (nowMs > this.#nextTrialMs + TRIAL_MS) this.#pauseMs = FIRST_TRIAL_MS
-    this.#nextTrialMs = nowMs + this.#pauseMs
-    this.#pauseMs = Math.min(2 * this.#pauseMs, TRIAL_MS)
-    return true
-  }
 }

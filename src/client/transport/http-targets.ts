@@ -12,6 +12,7 @@ import { concatBytes } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import { LONG_BODY_BYTES, type Platform, type Timer } from '../platform.js'
 import { DISTANCE_PINGS, HomeZone, inZoneOfKey } from './home-zone.js'
+import { LEAVES_SICK_NODE, NodeHealth, NodeStanding } from './node-health.js'
 import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
 import {
   creditFor,
@@ -342,17 +343,21 @@ class HttpTarget implements Target {
   /** The zone and the round trip are learned from the node's answers. */
   zone: string | undefined
   roundTripMs = Number.POSITIVE_INFINITY
-  /** True if the node has missed a ping of `check`, and answered nothing since. */
-  isDown = false
-  #hasFailed = false
-  #nextCheckMs = 0
+  readonly standing = new NodeStanding()
+  readonly #all: HttpTargets
   #pingsLeft = DISTANCE_PINGS
   #isMeasuring = false
   #knowsCacheOption = true
   readonly #platform: Platform
   readonly #token: (() => Promise<string>) | undefined
 
-  constructor(platform: Platform, address: string, token: (() => Promise<string>) | undefined) {
+  constructor(
+    platform: Platform,
+    address: string,
+    token: (() => Promise<string>) | undefined,
+    all: HttpTargets,
+  ) {
+    this.#all = all
     this.#platform = platform
     this.address = address
     this.#token = token
@@ -405,6 +410,7 @@ class HttpTarget implements Target {
       fields.wait
         ? answerTimer(this.#platform, PING_MS, ping)
         : answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, giveUp)
+    const sinceMs = this.#platform.monotonicMs()
     let isOver = false
     let late = startTimer()
     let isForgotten = false
@@ -417,26 +423,16 @@ class HttpTarget implements Target {
       .then((reply) => {
         isOver = true
         late.cancel()
-        if (isForgotten) return
-        this.#hasFailed = reply.status === 'lost'
-        this.isDown &&= this.#hasFailed
+        const nowMs = this.#platform.monotonicMs()
+        // A hedge may have overtaken it.
+        if (isForgotten) return void (fields.op !== 'ping' && this.standing.examine(nowMs))
+        this.#all.health.learn(this, fields, reply, nowMs - sinceMs, nowMs)
         done(reply)
       })
     return () => {
       isForgotten = true
       aborter.abort()
     }
-  }
-
-  /** Pings the node now and then after a lost request. Otherwise every call would begin in a zone that is gone. */
-  check(): void {
-    if (!this.#hasFailed || this.zone === undefined) return
-    const nowMs = this.#platform.monotonicMs()
-    if (nowMs < this.#nextCheckMs) return
-    this.#nextCheckMs = nowMs + PING_MS
-    this.ask({ op: 'ping' }, () => {
-      this.isDown = this.#hasFailed
-    })
   }
 
   /** Sends the next of a few pings. Its first request included a new connection and a quorum, and may remain the only one. */
@@ -459,6 +455,7 @@ class HttpTarget implements Target {
     let isAnswered = true
     let forgetPing: (() => void) | undefined
     const ping = (): void => {
+      if (this.#all.shouldLeave(this)) return send(LEAVES_SICK_NODE)
       if (windowBytes > 0 && ++silentPings > (isAnswered ? MAX_SILENT_PINGS : 1)) {
         send(lostBy(new Error('it has stopped answering')))
         return
@@ -568,11 +565,16 @@ class HttpTarget implements Target {
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
       return this.#send({ ...fields, ttl: undefined }, signal, arriving)
     const has = (mark: string) => response.headers.has(`Rotunda-${mark}`)
-    return markedAs({ status: '', sloppy: has('Sloppy'), unordered: has('Unordered') }, reply)
+    return markedAs(
+      { status: '', sloppy: has('Sloppy'), unordered: has('Unordered') },
+      has('Sick') ? { ...reply, sick: true } : reply,
+    )
   }
 }
 
 export class HttpTargets implements Targets {
+  readonly health: NodeHealth
+  readonly #platform: Platform
   readonly #targets: readonly HttpTarget[]
   readonly #home: HomeZone
   #turn = 0
@@ -585,23 +587,40 @@ export class HttpTargets implements Targets {
     token: (() => Promise<string>) | undefined,
     zone?: string,
   ) {
+    this.health = new NodeHealth(platform)
+    this.#platform = platform
     this.#home = new HomeZone(zone)
-    this.#targets = urls.map((url) => new HttpTarget(platform, url, token))
+    this.#targets = urls.map((url) => new HttpTarget(platform, url, token, this))
   }
 
-  choose({ fields, tried, areBusy }: TargetQuery): Target {
+  choose({ fields, isWrite, tried, areBusy }: TargetQuery): Target {
     // Watches of the same keys share their work on one node.
     const first = fields.op === 'watch' ? md5Top32(bytesOf(pathOf(fields))) : this.#turn++
-    for (const target of this.#targets) {
-      target.check()
-      if (this.#home.given === undefined && this.#targets.length > 1) target.measure()
-    }
-    const up = this.#targets.filter(({ isDown }) => !isDown)
-    const home = this.#home.among(up.length > 0 ? up : this.#targets, this.#home.isLocal(fields))
-    const ofKey = inZoneOfKey(home, fields)
+    const { health } = this
+    health.probe(this.#targets, this.#platform.monotonicMs())
+    if (this.#home.given === undefined && this.#targets.length > 1)
+      for (const target of this.#targets) target.measure()
+    const up = this.#targets.filter(({ standing }) => !standing.isDown)
+    const isLocal = this.#home.isLocal(fields)
+    const zone = this.#home.among(up.length > 0 ? up : this.#targets, isLocal)
+    const isWatch = fields.op === 'watch'
+    const home = health.withoutSick(zone, this.#targets, isLocal && !isWatch)
+    // A key keeps its zone for as long as that has a healthy node.
+    const kept = inZoneOfKey(zone, fields).filter((target) => home.includes(target))
+    const able = kept.length > 0 ? kept : inZoneOfKey(home, fields)
+    const ofKey = isWatch ? able : health.nearest(able, isWrite)
     const inTurn = ofKey.map((_, index) => ofKey[(first + index) % ofKey.length]!)
-    const others = areBusy ? [] : [...up, ...this.#targets]
+    const others = areBusy ? [] : [...health.withoutSick(this.#targets), ...up, ...this.#targets]
     return [...inTurn, ...home, ...others].find((target) => !tried.includes(target)) ?? inTurn[0]!
+  }
+
+  shouldLeave(target: HttpTarget): boolean {
+    return this.health.shouldLeave(target, this.#targets)
+  }
+
+  async close(): Promise<void> {
+    if (this.#platform.isolatesRequests) return
+    for (const { standing } of this.#targets) standing.forgetProbe?.()
   }
 
   wait(): () => void {

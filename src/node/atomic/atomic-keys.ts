@@ -35,7 +35,7 @@ import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
-import { SlowOwners } from './slow-owners.js'
+import { OverdueForwards } from './overdue-forwards.js'
 import { Tickets } from './tickets.js'
 import { Voter, type VoterDeps } from './voter.js'
 
@@ -107,7 +107,7 @@ export class AtomicKeys implements Service {
   /** Unanswered increments by key, also those that this node has forwarded. */
   readonly #increments = new Map<string, number>()
   readonly #streaks = new Streaks()
-  readonly #slowOwners = new SlowOwners()
+  readonly #overdue = new OverdueForwards()
   readonly #tickets: Tickets
   /** Writes that wait for the cluster's members, or for the record of the first use. */
   #held: Waiting[] = []
@@ -180,7 +180,7 @@ export class AtomicKeys implements Service {
   /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
     this.#streaks.tick(nowMs)
-    if (Number.isFinite(nowMs)) this.#slowOwners.tick(nowMs, this.#deps.guard.batchMs)
+    if (Number.isFinite(nowMs)) this.#overdue.tick(nowMs, this.#deps.guard.batchMs)
     if (this.#unanswered === 0) return
     const expire = (requests: readonly Waiting[]) => {
       for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
@@ -261,19 +261,15 @@ export class AtomicKeys implements Service {
     return wireInUse() >= WIRE_OF_STREAKS && !electorates.of(rowKey).holders.some(isOlder)
   }
 
-  /** The owners before this node in the preference list that are reachable, neither stopping nor slow, and know the operation. */
+  /** The owners before this node in the preference list that are reachable, neither stopping nor sick, and know the operation. A sick node comes last. */
   #ownersAhead({ rowKey, operation }: Waiting): readonly string[] {
-    const { membership, peers, clock, wireWith } = this.#deps
+    const { membership, peers, wireWith } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
-    const place = owners.indexOf(membership.self)
+    const place = peers.health.isSick(membership.self) ? -1 : owners.indexOf(membership.self)
     if (place === 0) return NONE
-    const nowMs = clock.monotonicMs()
     const wire = needsWireOfLocks(operation) ? WIRE_OF_LOCKS : 0
     const isAble = (owner: string) =>
-      peers.isUp(owner) &&
-      peers.isWilling(owner, nowMs) &&
-      wireWith(owner) >= wire &&
-      !this.#slowOwners.isAvoided(owner)
+      peers.isUp(owner) && !peers.isStopping(owner) && wireWith(owner) >= wire && peers.health.mayLead(owner)
     return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
   }
 
@@ -301,11 +297,11 @@ export class AtomicKeys implements Service {
       request.mayPropose = true
       this.#enqueue(request)
     }
-    const watched = this.#slowOwners.watch(nowMs, deadlineMs, () => {
+    const watched = this.#overdue.watch(nowMs, deadlineMs, () => {
       const lateMs = clock.monotonicMs()
       if (lateMs >= deadlineMs) return
       const { awaited, mayBeApplied } = machine
-      for (const owner of awaited) this.#slowOwners.avoid(owner, lateMs)
+      for (const owner of awaited) peers.health.choked(owner, lateMs)
       // A lock's step may be made twice, so its first answer is not needed.
       if (!mayBeApplied || (issued !== undefined && operation.kind === 'lock'))
         for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)
@@ -528,7 +524,7 @@ export class AtomicKeys implements Service {
       electorate,
       voters,
       starting,
-      late: peers.late.size === 0 ? NONE : able.filter(peers.late.has),
+      late: peers.health.avoided === 0 ? NONE : able.filter(peers.health.isAvoided),
       floor: electorates.floor,
       lateAfterMs,
       hasStreaks: this.#hasStreaks(rowKey),

@@ -36,7 +36,7 @@ export interface ChangeWriterDeps {
 interface Coordination {
   readonly replicaSelector: {
     readonly lateAfterMs: number
-    of(id: number, placement: Placement, needed: number, nowMs: number): readonly string[]
+    of(placement: Placement, needed: number, nowMs: number): readonly string[]
   }
   canRelay(owner: string): boolean
   durableBy(): DurableBy
@@ -80,7 +80,7 @@ export class ChangeWriter extends ChangeQueue {
             r: majority,
             readChoice: 'quorum',
             zone,
-            skipped: replicaSelector.of(id, read, majority, nowMs),
+            skipped: replicaSelector.of(read, majority, nowMs),
             lateAfterMs: replicaSelector.lateAfterMs,
           } as const)
         : { r: needed }

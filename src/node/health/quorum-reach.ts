@@ -9,13 +9,26 @@ import type { Peers } from '../peers/peers.js'
 
 /** Why requests would find no quorum; empty if they would. */
 export function reasonsForNoQuorum(membership: Membership, peers: Peers): string[] {
-  const { ring, self, buckets } = membership
+  const { ring } = membership
   const reasons = shortOf(quorum(ring.n), ring.members, membership, peers)
-  if (reasons.length === 0 || ![...buckets.values()].some(({ w }) => w === 'local')) return reasons
-  // A site that is cut off still serves buckets with `local`, so its balancer must keep sending.
-  const site = ring.zones.within(ring.members, ring.zones.of(self))
+  const site = reasons.length === 0 ? undefined : servingSite(membership)
+  if (site === undefined) return reasons
   const needed = quorum(membersOf(site, membership).size)
   return shortOf(needed, site, membership, peers).length === 0 ? [] : reasons
+}
+
+/** This node's site, if it has buckets with `local`. It serves those while it is cut off, so its clients must stay. */
+function servingSite({ ring, self, buckets }: Membership): readonly string[] | undefined {
+  const hasLocal = [...buckets.values()].some(({ w }) => w === 'local')
+  return hasLocal ? ring.zones.within(ring.members, ring.zones.of(self)) : undefined
+}
+
+/** True if the members with a process that `counts` are fewer than half. */
+export function isInMinority(membership: Membership, counts: (id: string) => boolean): boolean {
+  const { members } = membership.ring
+  const areFew = (ids: readonly string[]) =>
+    2 * membersOf(ids.filter(counts), membership).size < membersOf(ids, membership).size
+  return !members.every(counts) && areFew(members) && areFew(servingSite(membership) ?? members)
 }
 
 /** The partitions that lack a majority of reachable, complete owners. One is enough to fail a listing. */

@@ -14,6 +14,7 @@ import { hostOf } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_INDEXES, WIRE_OF_REGISTER, WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
+import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -38,7 +39,7 @@ interface SecondCopyDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly guard: Pick<StorageGuard, 'write'>
   readonly membership: Membership
-  readonly peers: { isUp(id: string): boolean }
+  readonly peers: Pick<Peers, 'isUp' | 'health'>
   /** The gossiped records outside the membership. */
   readonly registers: Readonly<
     Record<
@@ -87,7 +88,8 @@ export class SecondCopy implements Service {
           isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
         )
       const wire = WIRE_OF_RECORD[record] ?? WIRE_OF_SECOND_COPIES
-      const asked = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire).slice(0, ASKED)
+      const able = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire)
+      const asked = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
       if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)
       const id = ++this.#id
       const untilMs = Math.min(deadlineMs - MARGIN_MS, clock.monotonicMs() + limits.secondCopyMs)

@@ -47,7 +47,7 @@ import type { SpareMembers } from './spare-members.js'
 export interface ListingDeps {
   readonly clock: Clock
   readonly membership: Membership
-  readonly peers: Pick<Peers, 'isUp' | 'late' | 'lateAfterMs'>
+  readonly peers: Pick<Peers, 'isUp' | 'health' | 'lateAfterMs'>
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
@@ -230,8 +230,8 @@ export class Listing implements Service {
       ...awaited.map((id) => peers.lateAfterMs(id)),
     )
     if (nowMs - pausedMs < begunMs + usualMs) return
-    for (const member of awaited) peers.late.overdue(member, machine.id, nowMs)
-    if (!awaited.every(peers.late.has)) return
+    for (const member of awaited) peers.health.overdue(member, machine.id, nowMs)
+    if (!awaited.every(peers.health.isAvoided)) return
     if (spareMembers.leaveOut(asked, nowMs).some((member) => awaited.includes(member))) return
     page.mayHedge = false
     this.#forget(round)

@@ -15,7 +15,7 @@ import type { Peers } from '../peers/peers.js'
 
 export interface SpareMembersDeps {
   readonly membership: Membership
-  readonly peers: Pick<Peers, 'upForMs' | 'near' | 'late'>
+  readonly peers: Pick<Peers, 'upForMs' | 'near' | 'health'>
   /** A member that has been up this long is no more likely to be behind than others. */
   readonly steadyMs: number
   holdsHintsFor(member: string): boolean
@@ -39,7 +39,7 @@ export class SpareMembers {
     const { self, own, state } = membership
     const others = members.filter((member) => member !== self)
     if (others.length === 0 || isMoving(scope) || own.incomplete) return members
-    const late = members.filter(peers.late.has)
+    const late = members.filter(peers.health.isAvoided)
     const isAble = (member: string) =>
       member === self ||
       (peers.upForMs(member, nowMs) > 0 &&

@@ -8,15 +8,12 @@ import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { FailureDetector } from '../../protocol/liveness/failure-detector.js'
-import { LateMembers } from '../../protocol/liveness/late-members.js'
+import { MemberHealth, unless } from '../../protocol/liveness/member-health.js'
 import type { Message } from '../../wire/messages.js'
 import type { MessageHandlers, Service } from '../service.js'
 
 /** A write is forwarded without a ping first if the peer was heard within this time. */
 const FRESH_MS = 1000
-
-/** A peer that refused a forwarded write is avoided this long. */
-const UNWILLING_MS = 1000
 
 /** A peer is far if its round trip exceeds the nearest one's both by this factor and by this time. */
 const FAR_TIMES = 2
@@ -36,14 +33,13 @@ interface Peer {
    * answered, the peer's messages may be older than that event.
    */
   owedRoundTrips: number
-  /** When it last refused a forwarded write. */
-  unwillingMs?: number
+  isStopping?: true
   /** The highest challenge that it has answered. */
   challenge?: number
 }
 
 export class Peers {
-  readonly late = new LateMembers()
+  readonly health = new MemberHealth()
   readonly #connected = new Map<string, Peer>()
   /** When each disconnected member was last heard, and how it went. */
   readonly #gone = new Map<string, { readonly heardMs: number; readonly absence: Absence }>()
@@ -69,7 +65,6 @@ export class Peers {
       this.#gone.set(id, { heardMs: peer.lastHeardMs, absence })
     }
     this.#connected.delete(id)
-    this.late.forget(id)
     this.#listed = undefined
   }
 
@@ -156,31 +151,22 @@ export class Peers {
     )
   }
 
-  /** Notes that the peer refused a forwarded write, because it is stopping or was paused. Infinity: until it is gone. */
-  turnedAway(id: string, atMs: number): void {
+  noteStopping(id: string): void {
     const peer = this.#connected.get(id)
-    if (peer !== undefined) peer.unwillingMs = Math.max(atMs, peer.unwillingMs ?? atMs)
-  }
-
-  /** The peers that have not refused a forwarded write lately, or all if each has. */
-  willing(ids: readonly string[], nowMs: number): readonly string[] {
-    const willing = ids.filter((id) => this.isWilling(id, nowMs))
-    return willing.length === 0 ? ids : willing
+    if (peer !== undefined) peer.isStopping = true
   }
 
   /** True if the peer has said that it refuses all forwarded writes until it is gone. */
   isStopping(id: string): boolean {
-    return this.#connected.get(id)?.unwillingMs === Number.POSITIVE_INFINITY
+    return this.#connected.get(id)?.isStopping === true
   }
 
-  isWilling(id: string, nowMs: number): boolean {
-    const { unwillingMs = Number.NEGATIVE_INFINITY } = this.#connected.get(id) ?? {}
-    return nowMs - unwillingMs > UNWILLING_MS
-  }
-
-  /** The peers about as close as the nearest, and of those the ones that are not late. Others cost more than they gain. */
+  /**
+   * The peers about as close as the nearest one that is not sick, and of those the ones that are not avoided. Others cost
+   * more than they gain.
+   */
   near(ids: readonly string[]): readonly string[] {
-    return this.late.without(this.#closest(ids))
+    return this.health.best(this.#closest(unless(this.health.isSick, ids)))
   }
 
   #closest(ids: readonly string[]): readonly string[] {
@@ -305,7 +291,6 @@ export class PeerMonitor implements Service {
 
   tick(nowMs: number): void {
     const { peers, counts, log } = this.#deps
-    peers.late.tick(nowMs)
     const idleMs = Math.max(IDLE_PROBE_MS, peers.ids.length * IDLE_PROBE_MS_PER_PEER)
     peers.watch((peer, detector) => {
       if (detector.check(nowMs)) {

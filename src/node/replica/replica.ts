@@ -148,7 +148,10 @@ export class Replica {
 
   /** Reads the durable row, merged with any hinted data. `done` runs at once if the row is in memory. */
   read(rowKey: Uint8Array, done: (row: LocalRow) => void, isWanted?: IsWanted): void {
-    if (!this.hints.mayHold(rowKey)) this.readOwn(rowKey, done, isWanted)
+    const mayHaveHint = this.hints.mayHold(rowKey)
+    // A quick refusal lets a fallback stand in.
+    if (this.#guard.areReadsStalled) done((mayHaveHint ? undefined : this.readCached(rowKey)) ?? UNKNOWN)
+    else if (!mayHaveHint) this.readOwn(rowKey, done, isWanted)
     else
       this.hints.readObject(rowKey, (kept) => {
         this.readOwn(rowKey, (row) => done(merged(row, kept)), isWanted)

@@ -86,6 +86,7 @@ export class Coordinator {
     this.#replicaSelector = new ReadReplicaSelector({
       peers,
       self: membership.self,
+      random: deps.random,
       steadyMs,
       counts,
       holdsHintsFor,
@@ -259,7 +260,7 @@ export class Coordinator {
     const nowMs = clock.monotonicMs()
     const { rowKey, zone, sloppy, deadlineMs } = order
     const selector = this.#replicaSelector
-    const skipped = selector.of(id, withinZone(placement, zone), needed, nowMs)
+    const skipped = selector.of(withinZone(placement, zone), needed, nowMs)
     const machine = new ReadMachine({
       id,
       self: membership.self,

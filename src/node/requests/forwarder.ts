@@ -17,6 +17,7 @@ import {
 import { withinZone } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { Placement } from '../../protocol/effects.js'
+import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
@@ -40,6 +41,12 @@ export interface ForwarderDeps {
 type Fallback = (() => void) | undefined
 
 const NOTHING = new Uint8Array(0)
+/** An owner that has refused a forwarded write is avoided at least this long. */
+const REFUSED_MS = 1_000
+/** About what a client gives its first attempt by default. A write with less time is tried, however hopeless. */
+const FAIR_TIME_MS = 2_000
+/** An ordered write is forwarded, and its owner then reads and writes. */
+const ORDERED_TRIPS = 3
 const OPERATION_BYTES = 8
 /** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
 const UNNAMED = Uint8Array.of(0)
@@ -76,8 +83,10 @@ export class Forwarder {
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
   writeDone(from: string, { id, outcome }: ForwardWriteDone | ForwardAtomicDone): void {
-    if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
-      this.#deps.peers.turnedAway(from, id === 0 ? Number.POSITIVE_INFINITY : this.#deps.clock.monotonicMs())
+    if (outcome.status !== 'error' || outcome.code !== 'NOT_READY' || outcome.begun) return
+    const { peers, clock } = this.#deps
+    if (id === 0) peers.noteStopping(from)
+    else peers.health.doubt(from, clock.monotonicMs(), REFUSED_MS)
   }
 
   /** True if each of the nodes that is up speaks this wire version. */
@@ -106,6 +115,18 @@ export class Forwarder {
     return { ...write, operation, operationIsClients: true }
   }
 
+  /**
+   * Each change of the owner may merge updates. So a sick one keeps the ordered writes for as long as they work, and gets
+   * them back only when it is well. One that stops could close its connection on a write, and leave it in doubt.
+   */
+  #mayOrder(owner: string, leftMs: number): boolean {
+    const { peers, clock } = this.#deps
+    const { health } = peers
+    const isHopeless = health.expectedMs(owner, ORDERED_TRIPS, true) > leftMs
+    if (isHopeless && leftMs >= FAIR_TIME_MS) health.failed(owner, clock.monotonicMs())
+    return !peers.isStopping(owner) && !health.isFailing(owner)
+  }
+
   #forward<Body extends ForwardBody>(
     body: Body,
     placement: Pick<Placement, 'owners'>,
@@ -114,18 +135,17 @@ export class Forwarder {
     done: (outcome: ForwardAnswer<Body>) => void,
     fallback: Fallback,
   ): void {
-    const { conversations, peers, clock } = this.#deps
+    const { conversations, peers, clock, random } = this.#deps
     const nowMs = clock.monotonicMs()
     const id = conversations.nextId()
     const up = placement.owners.filter((owner) => peers.isUp(owner))
-    const willing = peers.willing(up, nowMs)
+    const willing = unless((owner) => peers.isStopping(owner), up)
     const near = peers.near(willing)
     // The changes of a document still meet at one owner if the preferred one is passed over.
-    const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : id % near.length
+    const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]
-    const order = first === undefined ? [] : [...new Set([first, ...willing, ...up])]
-    // An owner that stops could close its connection on an ordered write, and leave it in doubt.
-    const owners = isOrdered(body) ? up.filter((owner) => !peers.isStopping(owner)) : order
+    const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
+    const owners = isOrdered(body) ? up.filter((owner) => this.#mayOrder(owner, deadlineMs - nowMs)) : order
     const targets = owners.map((owner) => ({
       id: owner,
       fresh: peers.isFresh(owner, nowMs),
@@ -133,6 +153,12 @@ export class Forwarder {
     }))
     const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
     conversations.begin(machine, nowMs, (outcome) => {
+      if (
+        outcome.status === 'error' &&
+        isOrdered(body) &&
+        /^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(outcome.code)
+      )
+        for (const owner of machine.awaited) peers.health.failed(owner, clock.monotonicMs())
       if (outcome.status !== 'unreached') done(outcome)
       else if (fallback === undefined) done(outcome.failure)
       else {

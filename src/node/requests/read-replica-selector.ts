@@ -8,18 +8,21 @@
  * this node has). One read in sixteen asks all owners, which repairs hot keys. Anti-entropy repairs the rest.
  */
 
+import type { Random } from '../../ports/random.js'
 import type { Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Peers } from '../peers/peers.js'
 
-const ASKS_ALL_MASK = 15
+const ASKS_ALL_ONE_IN = 16
 const NO_NODES: readonly string[] = []
 /** Conversations are checked for lateness no more often than this. */
 const LEAST_LATE_MS = 25
 
 export interface ReadReplicaSelectorDeps {
-  readonly peers: Pick<Peers, 'upForMs' | 'near' | 'late'>
+  readonly peers: Pick<Peers, 'upForMs' | 'near' | 'health'>
   readonly self: string
+  /** Turns would fall into step with the clients' calls, and some reads would never meet an outdated copy. */
+  readonly random: Pick<Random, 'below'>
   /** An owner that has been up this long is no more likely to be behind than others. */
   readonly steadyMs: number
   /** Counts reads that skipped an owner. */
@@ -50,15 +53,15 @@ export class ReadReplicaSelector {
   /** For a read that asks all owners. */
   ofAll({ owners }: Pick<Placement, 'owners'>): readonly string[] {
     const { self, peers } = this.#deps
-    return peers.late.has(self) && !owners.every(peers.late.has) ? [self] : NO_NODES
+    return peers.health.isAvoided(self) && !owners.every(peers.health.isAvoided) ? [self] : NO_NODES
   }
 
-  /** The owners to skip for read `id`, which needs `needed` replies. */
-  of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
-    const { self, peers, steadyMs, counts } = this.#deps
+  /** The owners to skip for a read that needs `needed` replies. */
+  of({ owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
+    const { self, peers, steadyMs, counts, random } = this.#deps
     const skippable = owners.length - needed
-    if (skippable > 0 && peers.late.has(self)) return this.ofAll({ owners })
-    if (skippable <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
+    if (skippable > 0 && peers.health.isAvoided(self)) return this.ofAll({ owners })
+    if (skippable <= 0 || random.below(ASKS_ALL_ONE_IN) === 0 || (others?.length ?? 0) > 0) return NO_NODES
     const steady: string[] = []
     const behind: string[] = []
     for (const owner of owners) {
@@ -74,16 +77,18 @@ export class ReadReplicaSelector {
     counts.readsSkipping++
     const near = peers.near(steady)
     const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
-    return [...behind, ...far, ...this.#inTurn(near, id)].slice(0, skippable)
+    const sick = far.filter(peers.health.isSick)
+    if (sick.length > 0) return sick.slice(0, skippable)
+    return [...behind, ...far, ...this.#inTurn(near)].slice(0, skippable)
   }
 
   /**
-   * Reads skip the near owners in turn, but last those that get a frame anyway. A frame costs more than a read in it, and
+   * Reads skip the near owners at random, but last those that get a frame anyway. A frame costs more than a read in it, and
    * in a large cluster few reads would share one by chance.
    */
-  #inTurn(owners: readonly string[], id: number): string[] {
-    const { hasFrameFor } = this.#deps
-    const from = id % owners.length
+  #inTurn(owners: readonly string[]): string[] {
+    const { hasFrameFor, random } = this.#deps
+    const from = random.below(owners.length)
     const rotated = [...owners.slice(from), ...owners.slice(0, from)]
     return [...rotated.filter((owner) => !hasFrameFor(owner)), ...rotated.filter(hasFrameFor)]
   }

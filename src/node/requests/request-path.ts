@@ -74,6 +74,9 @@ const FIRST_IDS = 3 * 2 ** 28
 /** How often requests are checked for lateness. The node's own tick is ten times slower when it was idle. */
 const LATE_CHECK_MS = 25
 
+/** A member that has recovered answers within this time. */
+const RECOVERED_MS = 100
+
 const NOTHING = new Uint8Array(0)
 
 /** Of an operation whose result goes nowhere. */
@@ -261,8 +264,8 @@ export class RequestPath {
 
   /** Marks the members whose answers are overdue. Time in which this process was paused does not count against them. */
   #checkLate(nowMs: number, pausedMs: number): void {
-    const { late } = this.#node.peers
-    this.conversations.findOverdue(nowMs - pausedMs, (member, id) => late.overdue(member, id, nowMs))
+    const { health } = this.#node.peers
+    this.conversations.findOverdue(nowMs - pausedMs, (member, id) => health.overdue(member, id, nowMs))
     this.conversations.expire(nowMs, pausedMs)
   }
 
@@ -502,9 +505,26 @@ export class RequestPath {
   #sendToPeer(to: string, message: Message, conversation: number): void {
     if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
     else {
-      if (conversation !== 0 && isForReplica(message)) this.#node.replicaAnswers.sent(to)
+      if (conversation !== 0 && isForReplica(message)) {
+        this.#node.replicaAnswers.sent(to)
+        if (this.#node.peers.health.isSick(to)) this.#suspectIfHopeless(to, conversation, message)
+      }
       this.post(to, message, conversation)
     }
+  }
+
+  /**
+   * A sick replica that cannot answer before the deadline is down for this request, so that a fallback stands in. It
+   * still gets the message, and has a moment to show that it has recovered.
+   */
+  #suspectIfHopeless(to: string, conversation: number, { type }: Message): void {
+    const { clock, scheduler } = this.#ports
+    const expectedMs = this.#node.peers.health.expectedMs(to, 1, type !== 'replicaRead')
+    const untilMs = () => this.conversations.awaitedUntilMs(conversation) ?? Number.POSITIVE_INFINITY
+    if (clock.monotonicMs() + expectedMs < untilMs()) return
+    scheduler.after(RECOVERED_MS, () => {
+      if (!this.#stopped && Number.isFinite(untilMs())) this.#route(conversation, { kind: 'suspected', to })
+    })
   }
 
   /** A read that is put off keeps its ticket, since its conversation keeps its owners. */
@@ -661,10 +681,9 @@ export class RequestPath {
     if (id === 0) return
     const nowMs = this.#ports.clock.monotonicMs()
     const { peers, membership } = this.#node
-    if (peers.late.size > 0) {
-      if (input.kind === 'answer') peers.late.answered(input.from, id, nowMs)
-      else if (input.kind === 'row' || input.kind === 'committed')
-        peers.late.answered(membership.self, id, nowMs)
+    if (peers.health.avoided > 0) {
+      if (input.kind === 'answer') peers.health.answered(input.from, id)
+      else if (input.kind === 'row' || input.kind === 'committed') peers.health.answered(membership.self, id)
     }
     const isTaken = this.conversations.step(id, input, nowMs)
     if (!isTaken) this.#node.services.step(id, input)

@@ -27,7 +27,7 @@ interface SpareOwnersDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly self: string
-  readonly peers: Pick<Peers, 'isUp' | 'near' | 'late'>
+  readonly peers: Pick<Peers, 'isUp' | 'near' | 'health'>
   readonly guard: { readonly stats: { readonly commits: number } }
   readonly counts: { writesSparing: number; writesHurried: number }
   wireWith(peer: string): number
@@ -97,7 +97,7 @@ export class SpareOwners {
     if (!isFrequent || nowMs < this.#pausedUntilMs || this.#usual.lateAfterMs >= limits.gatherMs)
       return NO_NODES
     if (!rest.every((owner) => peers.isUp(owner) && wireWith(owner) >= WIRE_OF_SPARE_OWNERS)) return NO_NODES
-    if (owners.some(peers.late.has)) return NO_NODES
+    if (owners.some(peers.health.isAvoided)) return NO_NODES
     const near = peers.near(rest)
     const from = this.#turn++ % near.length
     const far = rest.filter((owner) => !near.includes(owner))

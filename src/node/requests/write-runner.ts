@@ -59,7 +59,7 @@ export class WriteRunner {
   constructor(deps: WriteRunnerDeps, replicaSelector: ReadReplicaSelector) {
     this.#deps = deps
     this.#replicaSelector = replicaSelector
-    this.#disks = { lateAfterMs: this.#usual.lateAfterMs, isLate: deps.peers.late.has }
+    this.#disks = { lateAfterMs: this.#usual.lateAfterMs, isLate: deps.peers.health.isAvoided }
     const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
     this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
@@ -134,6 +134,7 @@ export class WriteRunner {
 
   readonly #canRelay = (owner: string): boolean =>
     this.#deps.peers.isUp(owner) &&
+    !this.#deps.peers.health.isSick(owner) &&
     this.#deps.node.membershipService.versions.wireWith(owner) >= WIRE_OF_SITES
 
   /**
@@ -189,7 +190,7 @@ export class WriteRunner {
   /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
   #firstRead(
     { rowKey, zone, kind }: CoordinatedWrite,
-    { id, needed, placement }: WritePlan,
+    { needed, placement }: WritePlan,
     findsContext: boolean,
   ): FirstRead {
     const read = withinZone(placement, zone)
@@ -201,7 +202,7 @@ export class WriteRunner {
     // A replacing put goes to all owners next, so none of them needs the read's repair.
     const skipped =
       kind === 'replace'
-        ? this.#replicaSelector.of(id, read, r, this.#deps.clock.monotonicMs())
+        ? this.#replicaSelector.of(read, r, this.#deps.clock.monotonicMs())
         : this.#replicaSelector.ofAll(read)
     const { lateAfterMs } = this.#replicaSelector
     return {

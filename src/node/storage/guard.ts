@@ -31,7 +31,7 @@ import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
 import { CommitQueue, type InFlightBatch, type RecordedPosition, WatermarkWriter } from './commit-queue.js'
 import { DatabaseSize } from './database-size.js'
-import { holdsData, recordKey, systemKey } from './format.js'
+import { holdsData, recordKey, rowKeyToEngine, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
@@ -120,7 +120,7 @@ export class StorageGuard {
     const turn = new TurnQueue(scheduler)
     const slices = new Slices(clock, scheduler)
     const stuck = () => reportStuck(ports.engine, log, listener)
-    const engine = new OwnedEngine({ engine: ports.engine, turn, scheduler, stuck })
+    const engine = new OwnedEngine({ engine: ports.engine, clock, turn, scheduler, stuck })
     this.#isUnsynced = options.durability === 'os'
     const cache = new RowCache(options.cacheBytes)
     const ranges = new RangeCache(options.cacheBytes * RANGE_CACHE_SHARE)
@@ -353,7 +353,31 @@ export class StorageGuard {
 
   /** How long the disk has been stalled, or 0. */
   get stalledMs(): number {
-    return this.#commits.stalledMs
+    return this.#commits.stalledMs || this.#engine.readsStalledMs
+  }
+
+  /** What a stalled disk has not finished. */
+  get stalledIn(): 'read' | 'write' {
+    return this.#commits.stalledMs > 0 ? 'write' : 'read'
+  }
+
+  get areReadsStalled(): boolean {
+    return this.#engine.readsStalledMs > 0
+  }
+
+  get isWriting(): boolean {
+    return this.#commits.busy
+  }
+
+  /** About how long a read of the disk takes now; 0 if unknown. */
+  get readMs(): number {
+    return this.#engine.readMs
+  }
+
+  /** Gives `readMs` a sample, unless other reads do. A scan would pass Bloom filters, but can take seconds among deleted rows. */
+  probeRead(): void {
+    if (this.#state === 'open' && !this.#engine.isReading)
+      this.#engine.getMany([rowKeyToEngine(this.#ports.random.bytes(8))], () => {})
   }
 
   /** The number of the last batch that is durable. */
@@ -472,7 +496,7 @@ export class StorageGuard {
   #refusal(holdsRow: boolean): StorageFaultKind | undefined {
     const gate = this.#writeGate()
     if (gate !== undefined) return gate
-    if (holdsRow && this.#commits.stalledMs > 0) return 'stalled'
+    if (holdsRow && this.stalledMs > 0) return 'stalled'
     if (!this.#commits.hasCapacity) return 'overloaded'
     // Writes that wait for their row, or behind others of their key, are not queued yet.
     if (holdsRow && this.reservedBytes >= limits.storageQueueBytes) return 'overloaded'
@@ -653,7 +677,7 @@ class TurnQueue implements Turn {
 const MESSAGES: Readonly<Record<StorageFaultKind, string>> = {
   overloaded: 'too many writes wait for the disk',
   full: 'free disk space is below --free-space-floor',
-  stalled: 'the disk does not complete writes',
+  stalled: 'the disk does not complete reads or writes',
   fenced: 'the storage is fenced after a failed write',
   closed: 'the storage is closed',
   failed: 'the write failed on the disk',

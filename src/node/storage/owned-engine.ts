@@ -1,4 +1,5 @@
 import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
 import {
   type BatchOperation,
   type Completion,
@@ -15,9 +16,13 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { Turn } from './types.js'
 
 const GRACE_MS = 1_000
+/** Each key of a lookup may need a seek of a busy disk. */
+const SEEK_MS = 20
+const SLOWEST_KEPT_MS = 400
 
 interface OwnedEngineDeps {
   readonly engine: Engine
+  readonly clock: Clock
   readonly turn: Turn
   readonly scheduler: Scheduler
   /** Called when a close has taken `limits.storageCloseMs`. */
@@ -35,6 +40,9 @@ export class OwnedEngine {
   readonly #turn: Turn
   #mode: 'closed' | 'reading' | 'writing' = 'closed'
   #inFlight = 0
+  /** The lookups in flight, oldest first. */
+  readonly #lookups: { readonly sinceMs: number; readonly keys: number }[] = []
+  #slowest = { ms: 0, untilMs: 0 }
   #whenIdle: (() => void) | undefined
 
   constructor(deps: OwnedEngineDeps) {
@@ -132,7 +140,37 @@ export class OwnedEngine {
     done: Completion<readonly (Uint8Array | undefined)[]>,
     once = false,
   ): void {
-    this.#use(this.readable, done, (completion) => this.#engine.getMany(keys, completion, once))
+    const { clock } = this.#deps
+    const lookup = { sinceMs: clock.monotonicMs(), keys: keys.length }
+    this.#lookups.push(lookup)
+    const ended: typeof done = (error, values) => {
+      this.#lookups.splice(this.#lookups.indexOf(lookup), 1)
+      const nowMs = clock.monotonicMs()
+      const ms = (nowMs - lookup.sinceMs) / (keys.length || 1)
+      if (ms > this.#slowest.ms || nowMs > this.#slowest.untilMs)
+        this.#slowest = { ms, untilMs: nowMs + SLOWEST_KEPT_MS }
+      done(error, values)
+    }
+    this.#use(this.readable, ended, (completion) => this.#engine.getMany(keys, completion, once))
+  }
+
+  get isReading(): boolean {
+    return this.#lookups.length > 0
+  }
+
+  /** What a key has taken in the slowest of the last lookups, or in the oldest one in flight. Most end in a cache. */
+  get readMs(): number {
+    const [nowMs, oldest] = [this.#deps.clock.monotonicMs(), this.#lookups[0]]
+    const lastMs = nowMs - this.#slowest.untilMs < limits.defaultTimeoutMs ? this.#slowest.ms : 0
+    return Math.max(lastMs, oldest === undefined ? 0 : (nowMs - oldest.sinceMs) / (oldest.keys || 1))
+  }
+
+  /** The age of the oldest lookup once it exceeds `limits.storageStallMs`, else 0. Scans may take long on a good disk. */
+  get readsStalledMs(): number {
+    const oldest = this.#lookups[0]
+    if (oldest === undefined) return 0
+    const forMs = this.#deps.clock.monotonicMs() - oldest.sinceMs
+    return forMs > limits.storageStallMs + SEEK_MS * oldest.keys ? forMs : 0
   }
 
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {

@@ -19,7 +19,7 @@ const FEW_PEERS = 32
 export interface ClockComparisonDeps {
   readonly clock: ClusterClock
   readonly membership: Pick<Membership, 'self' | 'state'>
-  readonly peers: Pick<Peers, 'ids' | 'isUp'>
+  readonly peers: Pick<Peers, 'ids' | 'isUp' | 'health'>
   readonly poorLinks: { roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void }
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
@@ -149,6 +149,7 @@ export class ClockComparison implements Service {
     question.isOpen = false
     const nowMs = clock.monotonicMs()
     poorLinks.roundTrip(from, question.askedMs, nowMs, answer.hostMs)
+    peers.health.judge.took(peers.health.of(from), nowMs - question.askedMs, nowMs)
     const isAhead = answer.basis !== 'unknown' && answer.clusterMs > clusterMs + limits.clockSkewMs
     const isNews = clock.time.isNews(from, answer, nowMs)
     const isMeasured = clock.time.measured(from, this.#memberOf.get(from)!, answer, question.askedMs, nowMs)

@@ -32,6 +32,7 @@ export class PrefixWatcher extends Watcher {
   #progress: Progress | undefined
   /** The first progress as a cursor, to go back to while the client has no later one. */
   #origin: Uint8Array | undefined
+  readonly #isNew: boolean
   #showsAll = false
   #intake: Intake = 'live'
   /** By member with a live feed: the position after which its changes come through the topic. */
@@ -50,6 +51,7 @@ export class PrefixWatcher extends Watcher {
   constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
     super(host, topic, request, wake)
     this.#liveAfter = topic.positions()
+    this.#isNew = request.cursor === undefined
     if (request.cursor === undefined) return
     topic.resumed()
     this.#origin = new Uint8Array(request.cursor)
@@ -202,7 +204,9 @@ export class PrefixWatcher extends Watcher {
       const mark = marks.get(member) ?? BEGINNING
       const closesGap = this.#intake === 'live' && this.#gaps?.waitFor(member, mark, this.host.tickedMs)
       if (this.#follows(member, mark) && !closesGap) continue
-      if (this.topic.isUp(member)) behind.set(member, mark)
+      // A new watch has all acknowledged writes from a majority, so a sick member's log can follow after `ready`.
+      const mayFollow = this.#isNew && !this.isReady && this.topic.isSick(member)
+      if (this.topic.isUp(member) && !mayFollow) behind.set(member, mark)
       else this.#awaitsMember = true
     }
     return behind

@@ -32,6 +32,7 @@ import {
 import { WIRE_OF_LOG_GAPS, WIRE_OF_SCANS_IN_MOVES, WIRE_OF_WATCHES } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../peers/conversations.js'
+import type { Peers } from '../peers/peers.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 
@@ -46,7 +47,7 @@ export interface QuorumReadsDeps {
   /** True if the member is connected and supports this wire version. */
   speaks(member: string, wire: number): boolean
   wireInUse(): number
-  readonly peers: { isUp(peer: string): boolean }
+  readonly peers: Pick<Peers, 'isUp' | 'health'>
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
   perform(effect: Effect & { kind: 'send' | 'learn' }): void
@@ -342,7 +343,9 @@ export class QuorumReads implements Service {
     const { clock, membership, peers } = this.#deps
     const { awaited, answers, isEnough, patientUntilMs } = question
     const isWorthWaiting = (member: string) =>
-      clock.monotonicMs() < patientUntilMs && (member === membership.self || peers.isUp(member))
+      clock.monotonicMs() < patientUntilMs &&
+      !peers.health.isSick(member) &&
+      (member === membership.self || peers.isUp(member))
     if (awaited.size > 0 && ([...awaited].some(isWorthWaiting) || !isEnough?.(answers))) return
     this.#questions.delete(id)
     question.done(question.answers)

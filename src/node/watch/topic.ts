@@ -59,12 +59,15 @@ export interface TopicDeps {
   readonly keptPages: { bytes: number }
   /** Connected and not suspected. */
   isUp(member: string): boolean
+  isSick(member: string): boolean
   /** Ticks the topic for as long as it `needsTicks`. */
   startTicks(topic: Topic): void
   /** Calls `expire` when the topic's `nextExpiryMs` has come. */
   startTimer(topic: Topic): void
 }
 
+/** How long a watch waits for the feed of a sick member. One that begins later costs a replay of that member's log. */
+export const SICK_FEED_MS = 100
 const RESUBSCRIBE_MS = 100
 /** Cursors follow changes soon. Positions that moved for other keys only keep cursors young, which has time. */
 const CHECKPOINT_MS = 200
@@ -161,11 +164,12 @@ export class Topic {
 
   /** True once the members that are up have answered, and they are a majority of the owners of every key. */
   get isSubscribed(): boolean {
-    const { clock, membership, isUp } = this.#deps
+    const { clock, membership, isUp, isSick } = this.#deps
     const isLive = (member: string) => this.feeds.get(member)?.position !== undefined
-    const isPatient = clock.monotonicMs() < this.#patientUntilMs
+    const leftMs = this.#patientUntilMs - clock.monotonicMs()
+    const isPatient = (member: string) => leftMs > (isSick(member) ? ANSWER_MS - SICK_FEED_MS : 0)
     for (const { member } of this.feeds.values())
-      if (isPatient && !isLive(member) && isUp(member)) return false
+      if (!isLive(member) && isUp(member) && isPatient(member)) return false
     if (this.#rowKey === undefined) return hasMajorities(this.scope, isLive)
     const owners = membership.ring.ownersOf(this.#rowKey)
     return owners.filter(isLive).length >= quorum(owners.length)
@@ -173,6 +177,10 @@ export class Topic {
 
   isUp(member: string): boolean {
     return this.#deps.isUp(member)
+  }
+
+  isSick(member: string): boolean {
+    return this.#deps.isSick(member)
   }
 
   remembers(rowKey: Uint8Array): boolean {

@@ -19,7 +19,7 @@ import { KeyWatcher } from './key-watcher.js'
 import { Pacer } from './pacer.js'
 import { PrefixWatcher } from './prefix-watcher.js'
 import type { QuorumReads } from './quorum-reads.js'
-import { Topic, type TopicDeps } from './topic.js'
+import { SICK_FEED_MS, Topic, type TopicDeps } from './topic.js'
 import type { Watcher, WatcherHost } from './watcher.js'
 
 export interface WatchesDeps extends FeedsDeps, GapReportsDeps {
@@ -100,6 +100,7 @@ export class Watches implements Service, WatcherHost {
       membership,
       reads,
       isUp: (member) => this.#isUp(member),
+      isSick: deps.peers.health.isSick,
       feeds: this.#feeds,
       keptPages: { bytes: 0 },
       startTicks: (topic) => this.#tickedTopics.add(topic),
@@ -137,6 +138,9 @@ export class Watches implements Service, WatcherHost {
     topic.listeners.add(watcher)
     this.#watchers.add(watcher)
     this.#count(watcher, bytesOf(WATCHER_BYTES, topic))
+    const { peers, scheduler, clock } = this.#deps
+    // The next tick of an idle node is too far off.
+    if (peers.health.avoided > 0) scheduler.after(SICK_FEED_MS + 1, () => watcher.tick(clock.monotonicMs()))
     return watcher
   }
 

@@ -3,6 +3,7 @@
 import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
+import { HealthProbes } from '../health/health-probes.js'
 import { PoorLinks } from '../health/poor-links.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
@@ -57,6 +58,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const registers = { tokens, losses, register, indexes: indexRegister }
   const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
   return {
+    healthProbes: new HealthProbes({ clock, guard, membership, peers, wireWith, reply: base.requests.reply }),
     diskStalls,
     slowDisk: new SlowDisk(guard),
     poorLinks,

@@ -92,6 +92,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
   return [
     // First, so that the others know whether to keep waiting for a peer.
     parts.peerMonitor,
+    parts.healthProbes,
     parts.clocks,
     parts.diskStalls,
     parts.slowDisk,

@@ -317,7 +317,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     if (this.#isSloppy) headers.push('Rotunda-Sloppy', 'true')
     if (this.#isUnordered) headers.push('Rotunda-Unordered', 'true')
     const { access, database } = this.server
-    const { zone } = database
+    const { zone, isSick } = database
+    if (isSick) headers.push('Rotunda-Sick', 'true')
     // Zones that were set through the API may hold what no header can.
     if (zone !== undefined && (this.caller === undefined ? access.isOpen : access.showsStatus(this.caller)))
       headers.push('Rotunda-Zone', encodeURIComponent(zone))

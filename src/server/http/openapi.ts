@@ -76,6 +76,7 @@ function operationOf(route: RouteAt): Json {
 }
 
 const MARK: Json = { description: 'A node has answered, not a gateway.', schema: { const: '1' } }
+const SICK: Json = { description: 'This node is sick: prefer another.', schema: { const: 'true' } }
 const ZONE: Json = {
   description: "The node's zone, percent-encoded, if it has one and the caller may see its status.",
   schema: { type: 'string' },
@@ -95,7 +96,7 @@ const UNORDERED: Json = {
 
 /** Adds the headers that any answer can have. `isOfKey`: the route reads or writes one plain key. */
 function marked(responses: Record<string, Json>, isOfKey: boolean, mayBeOrdered: boolean): Json {
-  const common = { 'Rotunda-Api': MARK, 'Rotunda-Zone': ZONE }
+  const common = { 'Rotunda-Api': MARK, 'Rotunda-Zone': ZONE, 'Rotunda-Sick': SICK }
   return Object.fromEntries(
     Object.entries(responses).map(([status, answer]) => {
       const hasQuorum = isOfKey && (Number(status) < 400 || status === '404')

@@ -150,7 +150,7 @@ export function perform(
     server.socketMetrics.record(served.operation, status, nowMs - startMs)
     // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
     if (isAudited && !isNarrow) audit(server, caller, link.from, fields, given)
-    answer(given)
+    answer(server.database.isSick && given !== NO_ANSWER ? { ...given, sick: true } : given)
   }
   try {
     const op = opOf(fields)

@@ -32,7 +32,7 @@ export interface Feature {
 }
 
 /** The wire versions of the releases before this one (docs/upgrading.md). */
-export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16] as const
+export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16, 17] as const
 
 const OF_CLIENTS = {
   deletes: { effect: ['deletes'], weight: 1.6, draw: (prng) => ({ deletes: prng.pick([0.1, 0.3, 0.6]) }) },

@@ -478,6 +478,14 @@ export const message = fc.oneof(
       hasStepped: fc.boolean(),
     }),
   ),
+  of('healthAsk', { isSick: fc.boolean(), findsYouSick: fc.boolean() }),
+  of('healthAnswer', {
+    isSick: fc.boolean(),
+    findsYouSick: fc.boolean(),
+    readMs: fc.nat(),
+    writeMs: fc.nat(),
+    refuses: fc.boolean(),
+  }),
   of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
   of('watchGapAnswer', {

@@ -19,7 +19,7 @@ import { StreamThrottle } from '../../../src/node/streaming/stream-throttle.js'
 import { Trees } from '../../../src/protocol/anti-entropy/trees.js'
 import { withFloor } from '../../../src/protocol/atomic/floor.js'
 import type { Effect, LocalFault, StateMachine } from '../../../src/protocol/effects.js'
-import { LateMembers } from '../../../src/protocol/liveness/late-members.js'
+import { MemberHealth } from '../../../src/protocol/liveness/member-health.js'
 import {
   type ChangeKind,
   type ClusterState,
@@ -195,15 +195,14 @@ export class FakeNode {
     isUp: (id: string) => id !== A && !this.down.has(id),
     isConnected: (id: string) => id !== A && !this.down.has(id),
     isFresh: () => true,
-    isWilling: (_: string) => true,
+    isStopping: (_: string) => false,
     owesRoundTrip: () => false,
     isStranger: () => false,
     near: (ids: string[]) => ids,
-    willing: (ids: string[]) => ids,
     upForMs: () => 0,
     oneWayMs: () => 1,
     lateAfterMs: () => 50,
-    late: new LateMembers(),
+    health: new MemberHealth(),
   }
 
   readonly governor = {

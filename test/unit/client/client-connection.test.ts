@@ -1,6 +1,7 @@
 /** One WebSocket of the client: what it sends, when it gives up, and what it then says of each request. */
 import test from 'ava'
 import { Connection } from '../../../src/client/transport/connection.js'
+import { NodeHealth } from '../../../src/client/transport/node-health.js'
 import type { Fields, Lost, Reply } from '../../../src/client/transport/target.js'
 import { frameOf, playedPlatform } from './played-sockets.js'
 
@@ -11,6 +12,7 @@ function opening(timeoutMs = 5_000) {
   const events: string[] = []
   const connection = new Connection(platform, 'http://a:1', timeoutMs, {
     ...{ token: undefined, checkHello: () => undefined, capacityChanged() {}, notified() {} },
+    answered: (...answer) => new NodeHealth(platform).learn(...answer, platform.monotonicMs()),
     opened: () => events.push('opened'),
     closed: (_, reason) => events.push(reason),
     stalled: () => events.push('stalled'),
@@ -250,7 +252,7 @@ test('gets and puts are timed apart, errors and other requests not at all', (t) 
     time.advance(ms)
     socket.answer(op, { status })
   }
-  t.deepEqual([connection.latencyOf(false).minMs, connection.latencyOf(true).minMs], [20, 30])
+  t.deepEqual([connection.standing.reads.minMs, connection.standing.writes.minMs], [20, 30])
 })
 
 test('the distance to a zone is the quickest of three pings', (t) => {

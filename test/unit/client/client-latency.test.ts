@@ -1,5 +1,5 @@
 import test from 'ava'
-import { LatencyTracker } from '../../../src/client/transport/connection.js'
+import { LatencyTracker } from '../../../src/client/transport/node-health.js'
 
 function timesOf(...answers: readonly (readonly [ms: number, nowMs: number])[]): LatencyTracker {
   const times = new LatencyTracker()

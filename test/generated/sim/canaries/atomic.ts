@@ -207,7 +207,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'choked-owner-leads',
     'A forwarded request waits until its deadline for an owner that answers only pings.',
     'an increment at a node that is no owner goes around a choked owner',
-    patch(KEYS, 'this.#slowOwners.tick(nowMs, this.#deps.guard.batchMs);', ';'),
+    patch(KEYS, 'this.#overdue.tick(nowMs, this.#deps.guard.batchMs);', ';'),
   ),
   scripted(
     'no-fence',

@@ -41,49 +41,4 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       corrected: 'Two stray quotes give the same bytes, and then a row was lost without a note.',
     },
   ],
-  '0.7.0': [
-    ...Object.entries({ ist: 2, CET: 3, EST: 4, CEST: 5, PDT: 6, SST: 7, AET: 8, 'Etc/GMT+1': 9 }).map(
-      ([zone, nth]) => ({
-        file: 'unit/cli/import-flags',
-        title: `import --types t:time --time-zone=${zone} is taken in one way, or refused (${nth})`,
-        corrected:
-          'All abbreviations were refused as ambiguous, also unknown ones and those that 0.6.0 read rightly.',
-      }),
-    ),
-    ...Object.entries({ 'NULL,NA': 32, '""': 33 }).map(([text, nth]) => ({
-      file: 'unit/cli/import-flags',
-      title: `import --null ${text} is taken in one way, or refused (${nth})`,
-      corrected:
-        'A file may write null so. It is refused only if the file shows that another text was meant.',
-    })),
-    ...[
-      'quotes in a text do not hide that --batch has no mark for NULL',
-      'quotes that a dump would keep get a note',
-      'one note advises a type for each column that needs one',
-      'times that are none are reported',
-      'the output of COPY … (HEADER) gives the table, or names the flag for it',
-      'the output of COPY … CSV HEADER gives the table, or names the flag for it',
-    ].map((title) => ({
-      file: 'unit/cli/import-dumps',
-      title,
-      corrected:
-        'Notes left out the column, or advised flags that did not help. All types are now in one line.',
-    })),
-    ...['bucket', 'documents', 'atomic'].map((kind) => ({
-      file: 'conformance/client-schemas',
-      title: `${kind}: normalize replaces other spellings and stale computed fields, and no value with a fallback`,
-      corrected:
-        'A computed field whose stored value the schema reads looks like a fallback, and the guess destroyed originals.',
-    })),
-    {
-      file: 'unit/cli/cli',
-      title: 'a plan in words, and the request that it is; changes of the cluster',
-      corrected: 'The plan showed two sizes for one move. A further line says how they differ.',
-    },
-    {
-      file: 'cluster/doctor',
-      title: 'one member is gone; then one has no room, and one a wrong clock',
-      corrected: 'A stop, a kill and a freeze all read alike. The sentence now goes on to say which it was.',
-    },
-  ],
 }

@@ -1,7 +1,7 @@
 /** An atomic key passes from one coordinator to another: the end of streaks, and forwarded writes that lose their owner. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { SlowOwners } from '../../../../src/node/atomic/slow-owners.js'
+import { OverdueForwards } from '../../../../src/node/atomic/overdue-forwards.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { AtomicDone, Failure } from '../../../../src/node/requests.js'
@@ -432,7 +432,7 @@ test('an overdue write takes the answer of its owner while the inquiry has none,
 
 test('a node whose own ticks are late does not take an owner for choked', (t) => {
   const isOverdueWithin5s = (tickMs: number) => {
-    const owners = new SlowOwners()
+    const owners = new OverdueForwards()
     let isOverdue = false
     owners.watch(0, 5_000, () => {
       isOverdue = true

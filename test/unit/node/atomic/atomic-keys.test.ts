@@ -67,7 +67,7 @@ test('AtomicKeys forwards to the first able owner ahead of it, with a ticket if 
     [[B, A, C], GET, AS_IS, 'round'],
     [[B, A, C], INCREMENT, ({ down }) => down.add(B), 'round'],
     [[B, C, D], GET, ({ down }) => down.add(B).add(C), 'd:get'],
-    [[B, C, D], GET, ({ peers }) => Object.assign(peers, { isWilling: (id: string) => id !== B }), 'c:get'],
+    [[B, C, D], GET, ({ peers }) => Object.assign(peers, { isStopping: (id: string) => id === B }), 'c:get'],
     [[B, C, D], RENEW, ({ wires }) => wires.set(B, WIRE_OF_LOCKS - 1), 'c:lock'],
     [[B, C, D], RENEW, ({ wires }) => wires.set(A, WIRE_OF_STREAKS).set(B, WIRE_OF_LOCKS), 'b:lock+ticket'],
     [[B, C, D], INCREMENT, ({ wires }) => wires.set(A, WIRE_OF_ATOMIC_KEYS), 'b:increment'],

@@ -1,7 +1,7 @@
 /** Which members a listing may leave out. */
 import test from 'ava'
 import { SpareMembers, type SpareMembersDeps } from '../../../../src/node/listing/spare-members.js'
-import { LateMembers } from '../../../../src/protocol/liveness/late-members.js'
+import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { Scope } from '../../../../src/protocol/membership/scope.js'
 
 interface Situation {
@@ -30,7 +30,7 @@ function asked({
   const spare = new SpareMembers({
     membership: { self: 'a', own: facts[0], state: { facts } },
     peers: {
-      late: new LateMembers(),
+      health: new MemberHealth(),
       upForMs: (member: string) => (member === justBack ? 1_000 : 1_001),
       near: (others: string[]) => others.filter((member) => near?.includes(member) ?? true),
     },

@@ -16,13 +16,3 @@ test('a peer counts as near if its round trip is not much longer than the shorte
   t.deepEqual(peers.near(['c', 'd']), ['c', 'd'], 'all of them are far away')
   t.deepEqual(peers.near(['c']), ['c'])
 })
-
-test('a peer that has refused a write is avoided for a moment, unless all peers have refused', (t) => {
-  const peers = new Peers()
-  for (const nodeId of ['a', 'b']) peers.connected({ nodeId, clusterId: 'one' } as Hello, 0)
-  t.deepEqual(peers.willing(['a', 'b'], 0), ['a', 'b'])
-  peers.turnedAway('a', 10)
-  t.deepEqual(peers.willing(['a', 'b'], 20), ['b'])
-  t.deepEqual(peers.willing(['a'], 20), ['a'])
-  t.deepEqual(peers.willing(['a', 'b'], 5_000), ['a', 'b'])
-})

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { ReadReplicaSelector } from '../../../../src/node/requests/read-replica-selector.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
-import { LateMembers } from '../../../../src/protocol/liveness/late-members.js'
+import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 
 const RING = { high: 1, low: 2 }
 const PLACEMENT: Placement = { ring: RING, owners: ['a', 'b', 'c'], beyond: ['d'] }
@@ -17,16 +17,17 @@ interface World {
 function setUp({ up = {}, far = '', hintsFor, frameFor = '', self = 'a' }: World = {}) {
   const counts = { readsSkipping: 0 }
   const near = (ids: readonly string[]) => ids.filter((id) => id !== far)
-  const peers = { upForMs: (id: string) => up[id] ?? 60_000, near, late: new LateMembers() }
+  const peers = { upForMs: (id: string) => up[id] ?? 60_000, near, health: new MemberHealth() }
   const holdsHintsFor = (id: string) => id === hintsFor
   const hasFrameFor = (id: string) => frameFor.includes(id)
-  return {
-    counts,
-    selector: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor, hasFrameFor }),
-  }
+  const deps = { peers, self, steadyMs: 10_000, counts, holdsHintsFor, hasFrameFor }
+  /** `draw` stands for the random numbers. */
+  const of = (draw: number, ...read: Parameters<ReadReplicaSelector['of']>) =>
+    new ReadReplicaSelector({ ...deps, random: { below: (bound) => draw % bound } }).of(...read)
+  return { counts, selector: { of } }
 }
 
-test('a read skips the owners beyond R, and they take turns', (t) => {
+test('a read skips the owners beyond R, each of them at times', (t) => {
   const { selector: made, counts } = setUp()
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['c'], ['b']])
   t.deepEqual([...made.of(1, PLACEMENT, 1, 0)].sort(), ['b', 'c'])

@@ -4,7 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { GatheredWrites } from '../../../../src/node/requests/gathered-writes.js'
 import { SpareOwners } from '../../../../src/node/requests/spare-owners.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
-import { LateMembers } from '../../../../src/protocol/liveness/late-members.js'
+import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { ReplicaWrite } from '../../../../src/wire/messages.js'
 import { WIRE_OF_SPARE_OWNERS } from '../../../../src/wire/versions.js'
 
@@ -41,7 +41,7 @@ function coordinator() {
     guard: { stats: world.stats },
     counts: { writesSparing: 0, writesHurried: 0 },
     peers: {
-      late: new LateMembers(),
+      health: new MemberHealth(),
       isUp: (id) => id !== world.down,
       near: (ids) => ids.filter((id) => id !== world.far),
     },

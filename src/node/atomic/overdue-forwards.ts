@@ -6,7 +6,6 @@
 /** A forward is overdue after half of its time, within these bounds. Sooner, rounds would collide for a slow disk. */
 const LEAST_PATIENCE_MS = 500
 const MOST_PATIENCE_MS = 2_000
-const AVOIDED_MS = 10_000
 /**
  * Time beyond this between two ticks does not count. This node is then overloaded itself, and so are its peers as a
  * rule. A second leader would only make their rounds collide.
@@ -24,10 +23,9 @@ interface Watched {
   onOverdue: (() => void) | undefined
 }
 
-export class SlowOwners {
+export class OverdueForwards {
   /** Each tick drops those that were answered. */
   #watched: Watched[] = []
-  readonly #avoidedUntilMs = new Map<string, number>()
 
   watch(nowMs: number, deadlineMs: number, onOverdue: () => void): Watched {
     const patienceMs = Math.min(MOST_PATIENCE_MS, Math.max(LEAST_PATIENCE_MS, (deadlineMs - nowMs) / 2))
@@ -36,17 +34,7 @@ export class SlowOwners {
     return watched
   }
 
-  avoid(owner: string, nowMs: number): void {
-    this.#avoidedUntilMs.set(owner, nowMs + AVOIDED_MS)
-  }
-
-  isAvoided(owner: string): boolean {
-    return this.#avoidedUntilMs.has(owner)
-  }
-
   tick(nowMs: number, diskWriteMs: number): void {
-    for (const [owner, untilMs] of this.#avoidedUntilMs)
-      if (nowMs >= untilMs) this.#avoidedUntilMs.delete(owner)
     if (this.#watched.length === 0) return
     const open = this.#watched.filter(({ onOverdue }) => onOverdue !== undefined)
     for (const watched of open) {

@@ -1,0 +1,169 @@
+/**
+ * A client's judgement of its nodes, for both transports. Every answer and every loss teaches it.
+ *
+ * Its probes are pings. They time the way to a node, and bring the node's opinion of itself, which rests on probes of
+ * its disk and of its links to the others. They are sent beside calls and watches, so an idle client sends none.
+ */
+import { HealthJudge, onProbation, PROBATION_MS, Standing } from '../../common/health-judge.js'
+import type { Platform } from '../platform.js'
+import type { Fields, Lost, Reply, Target } from './target.js'
+
+/** Another node might have served the call. Overload is not among them, so that it does not spread. */
+const NODE_ERRORS = /^(TIMEOUT|QUORUM_UNMET|NOT_READY|STORAGE_FULL)$/
+/** A node that has been silent this long is avoided like a sick one. */
+const SILENT_MS = 700
+/** A shorter timeout says more about the caller than about the node. */
+const FAIR_TIMEOUT_MS = 1_000
+/** One good node is enough, so each is compared with the quickest. */
+const QUICKEST = 0
+
+export const LEAVES_SICK_NODE = { status: 'lost', reason: 'the node is sick', mayHaveBegun: true } as const
+
+/** It belongs to an address, and outlasts its connections. */
+export class NodeStanding extends Standing {
+  readonly reads = new LatencyTracker()
+  readonly writes = new LatencyTracker()
+  /** Its last probe was lost. */
+  isDown = false
+  forgetProbe: (() => void) | undefined
+}
+
+export interface Judged extends Target {
+  readonly standing: NodeStanding
+}
+
+export class NodeHealth {
+  readonly #platform: Platform
+  readonly #judge = new HealthJudge<NodeStanding>(QUICKEST)
+
+  constructor(platform: Platform) {
+    this.#platform = platform
+  }
+
+  /** Takes the end of any request. */
+  learn({ standing }: Judged, { op }: Fields, reply: Reply | Lost, ms: number, nowMs: number): void {
+    const { status, code, sick, sloppy } = reply as Reply
+    if (status === 'lost' && !standing.isDown) this.#judge.hurry()
+    if (status === 'lost') return standing.doubt(nowMs)
+    standing.saysSick = sick === true
+    this.#judge.took(standing, ms, nowMs)
+    if (sloppy) standing.examine(nowMs)
+    if (code === 'TIMEOUT' && ms >= FAIR_TIMEOUT_MS) standing.doubt(nowMs, PROBATION_MS)
+    // Errors come quickly, and would make the node look near.
+    else if (status === 'error') NODE_ERRORS.test(code as string) && standing.doubt(nowMs)
+    else if (op === 'get' || op === 'put') (op === 'put' ? standing.writes : standing.reads).record(ms, nowMs)
+  }
+
+  /** Sends the probes that are due. With one node there is nothing to choose. */
+  probe(nodes: readonly Judged[], nowMs: number): void {
+    if (nodes.length < 2) return
+    const standings = nodes.map(({ standing }) => standing)
+    for (const standing of this.#judge.due(nowMs, standings)) {
+      const node = nodes[standings.indexOf(standing)]!
+      standing.forgetProbe = node.ask({ op: 'ping' }, ({ status }) => {
+        if (standing.askedMs !== nowMs) return
+        standing.forgetProbe = undefined
+        standing.isDown = status === 'lost'
+        if (!standing.isDown) return this.#judge.probed(standing, this.#platform.monotonicMs())
+        standing.askedMs = undefined
+        standing.delayMs = Number.POSITIVE_INFINITY
+        standing.fellSilent(this.#platform.monotonicMs())
+      })
+    }
+  }
+
+  /**
+   * Leaves out the sick nodes of `home`. If it has no others, a call goes to the healthy ones among `all`, as if
+   * they were down. One that `staysHome` could miss its own writes there.
+   */
+  withoutSick<Node extends Judged>(home: readonly Node[], all = home, staysHome = false): readonly Node[] {
+    if (!home.some(({ standing }) => standing.isDoubted || standing.saysSick)) return home
+    const nowMs = this.#platform.monotonicMs()
+    const struck = onProbation(all.map(({ standing }) => standing))
+    // Disks tend to fill up together, and the last good node cannot do the work of all.
+    const areEnoughWell = 3 * all.filter(({ standing }) => !standing.saysSick).length >= all.length
+    const rankOf = ({ standing }: Node): number => {
+      if (standing.isDown || nowMs - standing.silentSinceMs! >= SILENT_MS) return 3
+      return standing.saysSick && areEnoughWell ? 2 : Number(struck.includes(standing))
+    }
+    const least = Math.min(...(staysHome ? home : all).map(rankOf))
+    const isBest = (node: Node) => rankOf(node) === least
+    return (home.some(isBest) ? home : all).filter(isBest)
+  }
+
+  /** For the pings of a watch: true if it should move from `node` to another. */
+  shouldLeave(node: Judged, all: readonly Judged[]): boolean {
+    this.probe(all, this.#platform.monotonicMs())
+    return all.includes(node) && !this.withoutSick(all).includes(node)
+  }
+
+  /**
+   * Leaves out doubted nodes, and those that are healthy but further than the nearest. Now and then it returns just a
+   * far one, to measure it again.
+   */
+  nearest<Node extends Judged>(nodes: readonly Node[], isWrite: boolean): readonly Node[] {
+    const timesOf = ({ standing }: Node) => (isWrite ? standing.writes : standing.reads)
+    const trusted = nodes.filter(({ standing }) => !standing.isDoubted)
+    if (trusted.length === 0) return nodes
+    const nearestMs = trusted.reduce(
+      (ms, node) => Math.min(ms, timesOf(node).minMs),
+      Number.POSITIVE_INFINITY,
+    )
+    const far = trusted.filter((node) => timesOf(node).isFar(nearestMs))
+    if (far.length === 0) return trusted
+    const nowMs = this.#platform.monotonicMs()
+    const tried = far.find((node) => timesOf(node).mayTry(nowMs))
+    return tried === undefined ? trusted.filter((node) => !far.includes(node)) : [tried]
+  }
+}
+
+const WINDOW_MS = 500
+/** A slow node gets single calls, to see if it has recovered. The pause between them doubles: most slowness is brief. */
+const FIRST_TRIAL_MS = 250
+const TRIAL_MS = 5_000
+/** A node is far if it is slower than the nearest both by this factor and by FAR_MS. */
+const FAR_TIMES = 2
+const FAR_MS = 10
+
+/**
+ * A node's recent latency for reads or for writes. It takes the minimum, so that occasional pauses and queues do not
+ * count.
+ */
+export class LatencyTracker {
+  /** The minimum of the current window. */
+  #minMs = Number.POSITIVE_INFINITY
+  #previousMinMs = Number.POSITIVE_INFINITY
+  #windowEndsMs = 0
+  #nextTrialMs = 0
+  #pauseMs = FIRST_TRIAL_MS
+
+  /** Infinity if there are no samples. */
+  get minMs(): number {
+    return Math.min(this.#minMs, this.#previousMinMs)
+  }
+
+  record(ms: number, nowMs: number): void {
+    if (nowMs < this.#windowEndsMs) {
+      this.#minMs = Math.min(this.#minMs, ms)
+      return
+    }
+    // Samples older than two windows are dropped.
+    this.#previousMinMs = nowMs < this.#windowEndsMs + WINDOW_MS ? this.#minMs : Number.POSITIVE_INFINITY
+    this.#minMs = ms
+    this.#windowEndsMs = nowMs + WINDOW_MS
+  }
+
+  isFar(nearestMs: number): boolean {
+    const { minMs } = this
+    return minMs !== Number.POSITIVE_INFINITY && minMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
+  }
+
+  /** True if the next trial is due. */
+  mayTry(nowMs: number): boolean {
+    if (nowMs < this.#nextTrialMs) return false
+    if (nowMs > this.#nextTrialMs + TRIAL_MS) this.#pauseMs = FIRST_TRIAL_MS
+    this.#nextTrialMs = nowMs + this.#pauseMs
+    this.#pauseMs = Math.min(2 * this.#pauseMs, TRIAL_MS)
+    return true
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Sends and answers the probes of protocol/liveness/member-health.ts. A probe travels with the requests, and makes its
+ * receiver read and write its disk. It also decides whether this node is sick.
+ */
+import type { Clock } from '../../ports/clock.js'
+import type { MemberStanding } from '../../protocol/liveness/member-health.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { gone, presentMembers } from '../../protocol/membership/state.js'
+import { hostOf } from '../../protocol/membership/table.js'
+import type { HealthAnswer, HealthAsk, HealthMessage, Opinions } from '../../wire/health.js'
+import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import type { Peers } from '../peers/peers.js'
+import { RECORDS } from '../records.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { StorageGuard } from '../storage/index.js'
+import { isInMinority } from './quorum-reach.js'
+
+/** The probes of all peers share one read and one write in this time. */
+const DISK_PROBE_MS = 250
+
+interface HealthProbesDeps {
+  readonly clock: Clock
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly peers: Peers
+  wireWith(peer: string): number
+  /** Sends in order with requests. */
+  reply(to: string, message: HealthMessage): void
+}
+
+export class HealthProbes implements Service {
+  readonly handlers: MessageHandlers = {
+    healthAsk: (from, message) => this.#asked(from, message),
+    healthAnswer: (from, message) => this.#answered(from, message),
+  }
+  readonly #deps: HealthProbesDeps
+  /** What each peer was last told. */
+  readonly #told = new Map<string, Opinions>()
+  #diskProbe = { sinceMs: Number.NEGATIVE_INFINITY, commits: 0 }
+  /** True if this node's disk is bad, or if it has no good links to a majority. */
+  isSick = false
+
+  constructor(deps: HealthProbesDeps) {
+    this.#deps = deps
+    this.adopted()
+  }
+
+  peerUp(peer: string): void {
+    if (this.isSick || this.#deps.peers.health.of(peer).isDoubted)
+      this.#review(this.#deps.clock.monotonicMs())
+  }
+
+  away({ kind, to }: PeerUnavailable): void {
+    const { peers, clock } = this.#deps
+    const standing = peers.health.of(to)
+    const isPlanned = peers.absenceOf(to) === 'stopped' || peers.absenceOf(to) === undefined
+    if (kind === 'lost' && !standing.isOnProbation) standing.avoidedUntilMs = undefined
+    if (!isPlanned) standing.fellSilent(clock.monotonicMs())
+    standing.overdue = undefined
+    if (kind === 'suspected') return
+    Object.assign(standing, { askedMs: undefined, saysSick: false, findsUsSick: false })
+    this.#told.delete(to)
+  }
+
+  adopted(): void {
+    const { peers, membership } = this.#deps
+    peers.health.keepOnly((id) => !gone(membership.state).has(id))
+    const processes = new Map<string, string[]>()
+    for (const { id } of presentMembers(membership.state)) {
+      const host = hostOf(membership.state, id)
+      processes.set(host, [...(processes.get(host) ?? []), id])
+    }
+    for (const ids of processes.values()) for (const id of ids) peers.health.of(id).weight = 1 / ids.length
+  }
+
+  tick(nowMs: number): void {
+    const { peers, membership, guard, wireWith, reply } = this.#deps
+    const { health } = peers
+    const own = health.of(membership.self)
+    const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
+    const probed = up.filter(({ id }) => wireWith(id) >= WIRE_OF_HEALTH_PROBES)
+    // Earlier releases answer no probe, so they come back when their time is over.
+    for (const one of up) if (one.isDoubted && !probed.includes(one)) one.answered(nowMs, true)
+    if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
+    if (probed.length === 0) own.answered(nowMs, true)
+    else for (const one of health.judge.due(nowMs, [own, ...probed])) this.#probe(one)
+    this.#review(nowMs)
+    for (const one of probed) {
+      if (one.findsUsSick) one.examine(nowMs)
+      const { isSick = false, findsYouSick = false } = this.#told.get(one.id) ?? {}
+      if (isSick !== this.isSick || findsYouSick !== one.isOnProbation)
+        reply(one.id, { type: 'healthAsk', id: 0, ...this.#tell(one.id) })
+    }
+  }
+
+  /** A node with slow links finds all others equally slow. Only their opinions tell it that it is the sick one. */
+  #review(nowMs: number): void {
+    const { peers, membership } = this.#deps
+    const own = peers.health.of(membership.self)
+    const isWithUs = (id: string) => id === own.id || (peers.isUp(id) && !peers.health.of(id).findsUsSick)
+    own.saysSick = this.isSick = this.#refuses || own.isOnProbation || isInMinority(membership, isWithUs)
+    peers.health.review(nowMs, [own, ...peers.ids.map((id) => peers.health.of(id))])
+  }
+
+  get #refuses(): boolean {
+    return (this.#deps.guard.refusal(false) ?? 'overloaded') !== 'overloaded'
+  }
+
+  #tell(peer: string): Opinions {
+    const opinions = { isSick: this.isSick, findsYouSick: this.#deps.peers.health.of(peer).isOnProbation }
+    this.#told.set(peer, opinions)
+    return opinions
+  }
+
+  #probe(member: MemberStanding): void {
+    this.#deps.reply(member.id, { type: 'healthAsk', id: idOf(member), ...this.#tell(member.id) })
+  }
+
+  #heard(from: string, { isSick, findsYouSick }: Opinions): MemberStanding {
+    return Object.assign(this.#deps.peers.health.of(from), { saysSick: isSick, findsUsSick: findsYouSick })
+  }
+
+  #asked(from: string, ask: HealthAsk): void {
+    this.#heard(from, ask)
+    if (ask.id !== 0)
+      this.#deps.reply(from, { type: 'healthAnswer', id: ask.id, ...this.#tell(from), ...this.#probeDisk() })
+  }
+
+  #answered(from: string, answer: HealthAnswer): void {
+    const { peers, clock } = this.#deps
+    const member = this.#heard(from, answer)
+    if (member.askedMs === undefined || answer.id !== idOf(member)) return
+    member.disk = answer
+    peers.health.judge.probed(member, clock.monotonicMs(), answer.readMs + answer.writeMs, answer.refuses)
+  }
+
+  /**
+   * Tells the latest times, in which work under way counts with its age. So no answer waits for a hung disk. A disk that
+   * has other writes gets no further one.
+   */
+  #probeDisk(): Pick<HealthAnswer, 'readMs' | 'writeMs' | 'refuses'> {
+    const { guard, clock } = this.#deps
+    const [nowMs, last, refuses] = [clock.monotonicMs(), this.#diskProbe, this.#refuses]
+    const [readMs, writeMs] = [Math.round(guard.readMs), Math.round(guard.batchMs)]
+    if (nowMs - last.sinceMs >= DISK_PROBE_MS) {
+      const probe = { sinceMs: nowMs, commits: guard.stats.commits }
+      this.#diskProbe = probe
+      guard.probeRead()
+      if (!refuses && !guard.isWriting && probe.commits === last.commits)
+        guard.write([{ type: 'system', name: RECORDS.barrier, value: undefined }], () => probe.commits++)
+    }
+    return { readMs, writeMs, refuses }
+  }
+}
+
+/** A probe is named by its time. */
+function idOf({ askedMs }: MemberStanding): number {
+  return (Math.floor(askedMs!) % 2 ** 30) + 1
+}
