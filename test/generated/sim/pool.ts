@@ -1,5 +1,5 @@
 /** Seeds over several processes. */
-import { type ChildProcess, fork } from 'node:child_process'
+import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
@@ -19,6 +19,14 @@ export const YOUNG = [
   '--no-flush-bytecode',
   LESS_INLINING,
 ]
+
+/** Runs this program again with those flags and exits, unless it has them. */
+export function restartWithYoungFlags(): void {
+  if (process.execArgv.includes(YOUNG[0]!)) return
+  process.exit(
+    spawnSync(process.execPath, [...YOUNG, ...process.argv.slice(1)], { stdio: 'inherit' }).status ?? 2,
+  )
+}
 
 export interface PoolOptions {
   readonly processes: number

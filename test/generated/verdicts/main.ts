@@ -5,15 +5,11 @@
  *   npm run verdicts -- SEED…             these states again
  */
 
-import { spawnSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { YOUNG } from '../sim/pool.js'
+import { restartWithYoungFlags } from '../sim/pool.js'
 import { judge } from './judge.js'
 
-if (!process.execArgv.includes(YOUNG[0]!))
-  process.exit(
-    spawnSync(process.execPath, [...YOUNG, ...process.argv.slice(1)], { stdio: 'inherit' }).status ?? 2,
-  )
+restartWithYoungFlags()
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

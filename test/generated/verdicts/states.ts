@@ -18,7 +18,7 @@ interface Target {
 /** May return details for the report. */
 type Strike = (target: Target, fault: Fault) => unknown
 
-const FLOOR_BYTES = 1_000_000
+export const FLOOR_BYTES = 1_000_000
 /** How long the faults last before the question. Only repeated use shows that a disk is slow, or a link poor. */
 const LASTED_MS = { plain: 3_000, gradual: 10_000 }
 const GRADUAL = /flapping|reset|clog|frames|slow/
@@ -99,6 +99,11 @@ const LASTING: Readonly<Record<Fault, Strike | Fault>> = {
   revert: 'lost-tail',
 }
 
+export function lasting(fault: Fault): Strike {
+  const entry = LASTING[fault]
+  return typeof entry === 'string' ? lasting(entry) : entry
+}
+
 /** Settings and changes that decide who counts. */
 const OPERATIONS: Readonly<Record<string, (target: Target) => void>> = {
   'durability os': ({ cluster, host }) => {
@@ -176,9 +181,7 @@ export function drawState(prng: Prng): { cluster: ScriptedCluster; story: string
   const disaster = prng.pick(DISASTERS)
   const faults = prng.shuffled(FAULTS.filter((fault) => fault === disaster || !DISASTERS.includes(fault)))
   for (const fault of faults.slice(0, prng.pick([0, 1, 1, 1, 1, 2, 2, 3]))) {
-    const entry = LASTING[fault]
-    const strike = typeof entry === 'string' ? (LASTING[entry] as Strike) : entry
-    act(fault, (target) => strike(target, fault))
+    act(fault, (target) => lasting(fault)(target, fault))
   }
   for (let ms = LASTED_MS[GRADUAL.test(story.join()) ? 'gradual' : 'plain']; ms > 0; ms -= 1_000) {
     trickle(cluster, ms / 1_000)

@@ -27,6 +27,11 @@ function unavailable(name: string, description: string, title: string, patch: Pa
   return [{ name, description, test: { file: 'unit/node/atomic/availability', title }, patches: [patch] }]
 }
 
+function besideSick(name: string, description: string, state: string, patch: Patch): Canary {
+  const title = `no call keeps failing or waiting beside ${state}`
+  return { name, description, test: { file: 'generated/liveness/liveness', title }, patches: [patch] }
+}
+
 /** By the first cell of the row. */
 export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
   '`get`': unavailable('gets-are-strict', 'No fallback counts for a get.', 'gets work as the table says', {
@@ -118,6 +123,42 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       replace: 'membership.ring.members.every(isLive)',
     },
   ),
+  'a member is sick': [
+    besideSick('no-member-is-sick', 'A node never finds a member sick.', 'slow links', {
+      file: 'src/protocol/liveness/member-health.js',
+      find: 'this.#sick.includes(member)',
+      replace: 'false',
+    }),
+    besideSick(
+      'client-stays-with-a-minority',
+      'A client ignores that a node calls itself sick.',
+      'two members that are cut off',
+      {
+        file: 'src/client/transport/node-health.js',
+        find: 'standing.saysSick = sick === true;',
+        replace: '',
+      },
+    ),
+  ],
+  'two owners of a key are sick': [
+    besideSick(
+      'hopeless-owners-are-awaited',
+      'No fallback stands in for owners that answer after every deadline.',
+      'two members with slow links',
+      {
+        file: 'src/node/requests/request-path.js',
+        find: 'this.#suspectIfHopeless(to, conversation, message);',
+        replace: ';',
+      },
+    ),
+  ],
+  'the fault has ended': [
+    besideSick('probation-never-ends', 'A member that was sick is avoided for ever.', 'slow links', {
+      file: 'src/common/health-judge.js',
+      find: 'this.avoidedUntilMs = undefined;',
+      replace: 'if (this.isOnProbation) return; this.avoidedUntilMs = undefined;',
+    }),
+  ],
   '`fsync` (default)': [
     {
       name: 'default-write-is-not-synced',

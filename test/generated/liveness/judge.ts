@@ -1,0 +1,33 @@
+/** Holds played states to the promise for sick members (docs/guarantees.md). */
+import { type Call, ONSET_MS, type Played } from './play.js'
+
+const SLOW_MS = 300
+const LONGEST_AT_ONSET_MS = 2_500
+export const QUICK_SHARE = 0.999
+
+const told = ({ kind, way, atMs, ms, error = '' }: Call) =>
+  `${kind} by ${way} at ${Math.round(atMs)} ms took ${Math.round(ms)} ms ${error}`.trim()
+
+export function judge({ calls, backMs }: Played) {
+  const lasting = calls.filter(({ atMs }) => atMs >= ONSET_MS)
+  const timed = lasting.filter(({ mayWait, needsSickOwner }) => !mayWait && !needsSickOwner)
+  const atSickOwners = lasting.filter(({ mayWait, needsSickOwner }) => !mayWait && needsSickOwner)
+  const first = calls.filter(
+    ({ atMs, kind, needsSickOwner }) => atMs < ONSET_MS && !needsSickOwner && /^(get|put|change)$/.test(kind),
+  )
+  const isSlow = ({ ms }: Call) => ms > SLOW_MS
+  return {
+    broken: [
+      ...lasting.filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
+      ...first.filter(({ ms }) => ms > LONGEST_AT_ONSET_MS).map((call) => `long at the onset: ${told(call)}`),
+      ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
+    ],
+    slow: timed.filter(isSlow).map((call) => `slow: ${told(call)}`),
+    timed: timed.length,
+    atSickOwners: atSickOwners.length,
+    slowAtSickOwners: atSickOwners.filter(isSlow).length,
+    longestAtOnsetMs: Math.max(...first.map(({ ms }) => ms)),
+    marked: calls.filter(({ isMarked }) => isMarked).length,
+    backMs,
+  }
+}

@@ -1,0 +1,37 @@
+/** Calls beside sick members, in a few simulated states. `npm run liveness` draws fresh ones. */
+import test from 'ava'
+import { inFullRun, sized } from '../../support/full-run.js'
+import { judge } from './judge.js'
+import { drawState, play, stateNamed } from './play.js'
+
+const NAMED = {
+  'no call keeps failing or waiting beside a frozen member': 'aaa:long-pause',
+  'no call keeps failing or waiting beside slow links': 'aaa:peer-delay-1500',
+  'no call keeps failing or waiting beside a full disk and a cut link': 'aaa:nearly-full+partition-bridge',
+  'no call keeps failing or waiting beside two disks whose reads hang': 'aaaaa:hung-reads,hung-reads',
+  'no call keeps failing or waiting beside two members with slow links':
+    'aaaaa:peer-delay-1500,peer-delay-1500',
+  'no call keeps failing or waiting beside two members that are cut off':
+    'aaaaa:partition-halves,partition-halves',
+}
+
+for (const [title, name] of Object.entries(NAMED))
+  test.serial(title, async (t) => {
+    const { broken, slow } = judge(await play(stateNamed(name)))
+    t.deepEqual([...broken, ...slow], [])
+  })
+
+for (let seed = 1; seed <= sized(3, 30); seed++)
+  test.serial(`no call keeps failing in state ${seed}`, async (t) => {
+    const played = await play(drawState(seed))
+    t.deepEqual(judge(played).broken, [], played.story)
+  })
+
+for (const fault of ['disk-100', ...inFullRun('peer-delay-100', 'crowd')])
+  test.serial(`no result is sloppy or unordered if all members have ${fault}`, async (t) => {
+    const { calls } = await play(stateNamed(`aaaaa:${Array(5).fill(fault)}`))
+    t.deepEqual(
+      calls.filter(({ isMarked, error }) => isMarked || error),
+      [],
+    )
+  })
