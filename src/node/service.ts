@@ -29,7 +29,9 @@ export interface Service {
   readonly replyHandlers?: MessageHandlers
   /** True if it wants the next tick soon. */
   readonly isBusy?: boolean
-  /** True while it uses this id, which it got from `Conversations.nextId`. Meanwhile the id is not issued again. */
+  /** All that it holds from `Conversations.nextId`. They are not issued again when ids wrap. */
+  idsInUse?(): Iterable<number>
+  /** True if it runs the conversation with this id. */
   owns?(conversation: number): boolean
   /** An input for such a conversation. */
   step?(conversation: number, input: Input): void
@@ -52,14 +54,12 @@ export interface MessageRoute {
 export class Services {
   readonly #slices: Pick<Slices, 'run'>
   readonly #all: readonly Service[]
-  readonly #owners: readonly Service[]
   readonly #routes = new Map<MessageType, MessageRoute>()
 
   /** Events go to the services in the order of `all`. Throws if two handle the same message type. */
   constructor(slices: Pick<Slices, 'run'>, all: readonly Service[]) {
     this.#slices = slices
     this.#all = all
-    this.#owners = all.filter(({ owns }) => owns !== undefined)
     for (const service of all) {
       this.#register(service, service.handlers, false)
       this.#register(service, service.replyHandlers, true)
@@ -69,6 +69,8 @@ export class Services {
   routeOf(type: MessageType): MessageRoute | undefined {
     return this.#routes.get(type)
   }
+
+  readonly idsInUse = () => this.#all.flatMap((service) => [...(service.idsInUse?.() ?? [])])
 
   /** Asks each service, so that ids need not be registered and released. */
   owns(conversation: number): boolean {
@@ -106,7 +108,7 @@ export class Services {
   }
 
   #ownerOf(conversation: number): Service | undefined {
-    return this.#owners.find((service) => service.owns!(conversation))
+    return this.#all.find((service) => service.owns?.(conversation))
   }
 
   #runSlice({ task }: Service, slice: () => void): void {

@@ -216,6 +216,8 @@ export class AntiEntropy implements Service {
     return this.#running.size > 0 || this.#lister.isWaiting || this.treeStore.isBuilding
   }
 
+  readonly idsInUse = () => [...this.#running].flatMap(([id, { exchange }]) => [id, exchange.question ?? id])
+
   owns(id: number): boolean {
     return this.#exchangeOf(id) !== undefined
   }

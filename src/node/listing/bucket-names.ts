@@ -85,6 +85,8 @@ export class BucketNames implements Service {
     }
   }
 
+  readonly idsInUse = () => this.#questions.keys()
+
   owns(id: number): boolean {
     return this.#questions.has(id)
   }

@@ -145,6 +145,8 @@ export class Listing implements Service {
     return this.size > 0
   }
 
+  readonly idsInUse = () => this.#rounds.keys()
+
   owns(id: number): boolean {
     return this.#rounds.has(id)
   }

@@ -28,8 +28,8 @@ interface Entry {
 }
 
 export interface IdRules {
-  /** True while a service uses the id outside of the table. A subscription may do so for months. */
-  readonly isTaken?: (id: number) => boolean
+  /** The ids that services hold outside of the table. A subscription may keep one for months. */
+  readonly taken?: () => readonly number[]
   /** The next id to try, instead of the following number. With it, ids wrap within a simulated history. */
   readonly candidate?: ((isInUse: (id: number) => boolean) => number) | undefined
 }
@@ -279,8 +279,8 @@ export class ConversationTable<Entry> {
   #ids: Uint32Array
   #size = 0
   #lastId: number
-  /** Until then no service can have the next id, so none is asked. */
-  #hasWrapped = false
+  /** What services held at the last wrap. Ids that they got since are behind `#lastId`. */
+  #taken: ReadonlySet<number> | undefined
   readonly #rules: IdRules
 
   /** The first id issued follows `firstId`. */
@@ -300,13 +300,13 @@ export class ConversationTable<Entry> {
     do {
       const last = this.#lastId
       this.#lastId = this.#rules.candidate?.(this.#isInUse) ?? (last >= LAST_ID ? 1 : last + 1)
-      this.#hasWrapped ||= this.#lastId < last
-    } while (this.#isInUse(this.#lastId))
+      if (this.#lastId !== last + 1) this.#taken = new Set(this.#rules.taken?.())
+    } while (this.#slots[this.#slotOf(this.#lastId)] !== undefined || this.#taken?.has(this.#lastId))
     return this.#lastId
   }
 
   readonly #isInUse = (id: number): boolean =>
-    this.#slots[this.#slotOf(id)] !== undefined || (this.#hasWrapped && this.#rules.isTaken?.(id) === true)
+    this.#slots[this.#slotOf(id)] !== undefined || this.#rules.taken?.().includes(id) === true
 
   get(id: number): Entry | undefined {
     const place = this.#slotOf(id)

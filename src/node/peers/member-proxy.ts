@@ -99,6 +99,8 @@ export class MemberProxy implements Service {
     this.#sendWhenAllowed(id)
   }
 
+  readonly idsInUse = () => [...this.#asked.keys(), ...this.#answers.keys()]
+
   owns(id: number): boolean {
     return this.#asked.has(id) || this.#answers.has(id)
   }

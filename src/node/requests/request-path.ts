@@ -157,7 +157,7 @@ export class RequestPath {
     }
     const bug = (error: unknown) => this.#reportBug(error)
     const firstId = (random.below(0xffff_fff0) % FIRST_IDS) + 1
-    const ids = { isTaken: (id: number) => node.services.owns(id), candidate: options.idCandidate }
+    const ids = { taken: () => node.services.idsInUse(), candidate: options.idCandidate }
     this.conversations = new Conversations(firstId, perform, bug, begun, ids)
     const { outbox, replica, conversations } = this
     this.startingCores = new StartingCores({

@@ -135,6 +135,8 @@ export class PageReceiver implements Service {
     this.#copier.follow(this.#plan, ring)
   }
 
+  readonly idsInUse = () => this.#copier.idsInUse()
+
   owns(id: number): boolean {
     return this.#copier.owns(id)
   }

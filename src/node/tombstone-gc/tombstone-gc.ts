@@ -201,6 +201,8 @@ export class TombstoneGc implements Service {
     )
   }
 
+  readonly idsInUse = () => [this.#round?.task.id ?? [], this.#flush?.id ?? []].flat()
+
   owns(id: number): boolean {
     return this.#round?.task.id === id || this.#flush?.id === id
   }

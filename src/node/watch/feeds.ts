@@ -62,6 +62,8 @@ export class Feeds<Topic extends Subscriber> {
     this.#deps = deps
   }
 
+  readonly idsInUse = () => this.#asked.keys()
+
   get(id: number): Feed<Topic> | undefined {
     return this.#asked.get(id)
   }

@@ -160,6 +160,8 @@ export class QuorumReads implements Service {
     )
   }
 
+  readonly idsInUse = () => this.#questions.keys()
+
   owns(id: number): boolean {
     return this.#questions.has(id)
   }

@@ -151,9 +151,7 @@ export class Watches implements Service, WatcherHost {
     return topics.some((topic) => topic.remembers(rowKey))
   }
 
-  owns(id: number): boolean {
-    return this.#feeds.get(id) !== undefined
-  }
+  readonly idsInUse = () => this.#feeds.idsInUse()
 
   stop(): void {
     for (const watcher of this.#watchers) watcher.end(STOPPING)

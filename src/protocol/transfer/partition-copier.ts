@@ -124,6 +124,8 @@ export class PartitionCopier {
     return this.#lanes.length === 0
   }
 
+  readonly idsInUse = () => this.#lanes.map(({ id }) => id)
+
   owns(id: number): boolean {
     return this.#lanes.some((lane) => lane.id === id)
   }

@@ -713,7 +713,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'subscription-id-reissued',
     'After ids have wrapped, a new subscription silences the old one with its id.',
     ['node/watch/wrapped-ids', 'a watch goes on when the ids of its subscriptions come round again'],
-    { file: 'src/node/watch/watches.js', find: 'this.#feeds.get(id) !== undefined', replace: 'false' },
+    { file: 'src/node/watch/watches.js', find: 'this.#feeds.idsInUse()', replace: '[]' },
   ),
   canary(
     'former-member-denies-its-writes',

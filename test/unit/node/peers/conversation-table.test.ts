@@ -82,6 +82,6 @@ test('an id that was issued long ago can still be inserted', (t) => {
 })
 
 test('ids that services still use are skipped after the wrap', (t) => {
-  const table = new ConversationTable<string>(0x7fff_fffd, { isTaken: (id) => id === 1 || id === 3 })
+  const table = new ConversationTable<string>(0x7fff_fffd, { taken: () => [1, 3] })
   t.deepEqual([table.nextId(), table.nextId(), table.nextId()], [0x7fff_fffe, 2, 4])
 })
