@@ -15,7 +15,7 @@ import { printError } from '../terminal.js'
 import { credentials, tlsOptions } from './credentials.js'
 
 export interface HttpRequest {
-  readonly method: 'GET' | 'HEAD' | 'HEAD' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
   /** Below the URL's own path, with its leading slash. */
   readonly path: string
   readonly query?: Readonly<Record<string, string | undefined>>
