@@ -39,7 +39,7 @@ export class DataPanel {
   }
 
   get hasUnsavedText(): boolean {
-    return [...this.#panels.values()].some((panel) => panel.hasUnsavedText)
+    return [this.#newKey, ...this.#panels.values()].some((panel) => panel?.hasUnsavedText)
   }
 
   /** Runs exactly these followers. Those that run already are not disturbed. */

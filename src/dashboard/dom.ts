@@ -78,11 +78,15 @@ export function checkbox(words: string, attributes: Attributes): Node {
   return html('label', { class: 'choice' }, html('input', { type: 'checkbox', ...attributes }), words)
 }
 
+export function fieldsOf(form: EventTarget | null): Record<string, string> {
+  return Object.fromEntries(new FormData(form as HTMLFormElement)) as Record<string, string>
+}
+
 /** A handler for `onsubmit` that passes on the form's fields. */
 export function submitted(take: (fields: Record<string, string>) => void): (event: SubmitEvent) => void {
   return (event) => {
     event.preventDefault()
-    take(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>)
+    take(fieldsOf(event.target))
   }
 }
 

@@ -1,13 +1,16 @@
 /** The form that creates a key, and with it a bucket. */
 import { isJson, withoutSpaces } from '../common/encoding/json-scan.js'
 import { go } from './address.js'
-import { checkbox, html, submitted, textField } from './dom.js'
+import { checkbox, fieldsOf, html, submitted, textField } from './dom.js'
 import { type Bucket, bucketNamed, read, replace } from './keys.js'
 
 const JSON_TYPE = 'application/json'
+const TEXT_TYPE = 'text/plain; charset=utf-8'
 
 export class NewKey {
   readonly #changed: () => void
+  /** Restores the form after another view was shown. */
+  #typed: Record<string, string> | undefined
   #refusal: string | undefined
   #isWriting = false
 
@@ -15,19 +18,29 @@ export class NewKey {
     this.#changed = changed
   }
 
-  panel(bucket: Bucket | undefined): Node {
+  get hasUnsavedText(): boolean {
+    return Boolean(this.#typed?.text)
+  }
+
+  panel(chosen: Bucket | undefined): Node {
+    const { bucket, atomic } = this.#typed ?? chosen ?? {}
+    const { key, type, text } = this.#typed ?? {}
+    const oninput = ({ currentTarget }: Event) => {
+      this.#typed = fieldsOf(currentTarget)
+    }
+    const onsubmit = submitted((fields) => void this.#create(fields))
     const types = [
       html('option', { value: JSON_TYPE }, 'JSON'),
-      html('option', { value: 'text/plain; charset=utf-8' }, 'Text'),
+      html('option', { value: TEXT_TYPE, selected: type === TEXT_TYPE }, 'Text'),
     ]
     return html(
       'form',
-      { id: 'new-key', class: 'fields stack', onsubmit: submitted((fields) => void this.#create(fields)) },
-      textField('Bucket, existing or new', { name: 'bucket', value: bucket?.bucket, required: true }),
-      checkbox('Atomic', { name: 'atomic', checked: bucket?.atomic }),
-      textField('Key', { name: 'key', required: true }),
+      { id: 'new-key', class: 'fields stack', oninput, onsubmit },
+      textField('Bucket, existing or new', { name: 'bucket', value: bucket, required: true }),
+      checkbox('Atomic', { name: 'atomic', checked: atomic }),
+      textField('Key', { name: 'key', value: key, required: true }),
       html('label', {}, 'Type', html('select', { name: 'type' }, types)),
-      html('label', {}, 'Value', html('textarea', { name: 'text', rows: 8, spellcheck: 'false' })),
+      html('label', {}, 'Value', html('textarea', { name: 'text', rows: 8, spellcheck: 'false' }, text)),
       html('div', {}, html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create')),
       this.#refusal && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
     )

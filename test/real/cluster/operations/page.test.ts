@@ -97,7 +97,7 @@ async function type(page: Page, selector: string, text: string, old = /.*/s): Pr
   const field = `document.querySelector(${JSON.stringify(selector)})`
   await until(`there is a field ${selector}`, () => page.run(`${field} !== null`))
   await page.run(`${field}.value = ${field}.value.replace(${old}, ${JSON.stringify(text)})`)
-  await page.run(`${field}.dispatchEvent(new Event('input'))`)
+  await page.run(`${field}.dispatchEvent(new Event('input', { bubbles: true }))`)
 }
 
 async function pressKey(page: Page, key: 'Tab' | 'Enter' | 'Escape'): Promise<void> {
@@ -389,6 +389,19 @@ inChromium('an atomic key is found, edited under its version, and deleted (needs
   await untilText(page, '#key', /holds nothing any more/)
   await visit(page, '#hits/alice')
   await untilText(page, '#key', /has one value[\s\S]*plain/)
+})
+
+inChromium('a new key’s form outlasts another view, and a reload asks (needs Chromium)', async (t) => {
+  const page = await open(t, `${(await singleNode(t)).url}/#/data/shop?new`)
+  const typed = { key: 'order', type: 'text/plain; charset=utf-8', text: 'ring' }
+  for (const [name, text] of Object.entries(typed)) await type(page, `#new-key [name=${name}]`, text)
+  await press(page, 'Cluster')
+  await untilText(page, '.members', /n1/)
+  t.false(await page.run("dispatchEvent(new Event('beforeunload', { cancelable: true }))"))
+  await press(page, 'Data')
+  await untilText(page, '#key', /New key/)
+  const fields = "[...new FormData(document.querySelector('#new-key')).values()]"
+  t.deepEqual(await page.run(fields), ['shop', ...Object.values(typed)])
 })
 
 inChromium('an edit changes only what was typed, and a new key replaces none (needs Chromium)', async (t) => {
