@@ -12,6 +12,7 @@ import { asCopyOf, type View } from './elements.js'
 import { followsEdit, gapPaths, mapGaps, type Place, watched, withoutPath } from './gaps.js'
 import { asFields, type Classes, classesIn, opened, withInputs } from './instances.js'
 import {
+  allParts,
   counterparts,
   fieldOf,
   isFields,
@@ -374,7 +375,11 @@ export class SchemaWrite {
           ),
         )
       const [one, other] = [await readWith(''), await readWith('1')]
-      if (one && isSame(one.value, other?.value)) return [value]
+      // Other fields may differ by themselves, as a default time does.
+      const [own, others] = [one, other].map((read) =>
+        allParts(read?.value).filter(({ input }) => Object(input).constructor === wrapper),
+      )
+      if (one && (own![0] ? isSame(own, others) : isSame(one.value, other?.value))) return [value]
     }
     return formsOf(value)
   }
