@@ -154,7 +154,7 @@ function statusText(
     copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
     cluster.condition?.unknownBacklogs?.includes('hints') === true &&
-      `${asked?.name ?? 'this node'} has not counted its hints yet`,
+      `${asked?.name ?? 'this node'} is still counting its hints`,
     ...hosts.flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,
