@@ -146,10 +146,7 @@ test.serial(
       }
     }
     t.deepEqual(await play('careful-', CODE), { settings: [1, undefined, undefined], devices: 1 })
-    const careless = naive('create: false', 'create: true').replace(
-      'replace: { desired }',
-      'set: { desired }',
-    )
+    const careless = naive('create: false', 'create: true').replace('replace: { desired', 'set: { desired')
     t.deepEqual(await play('naive-', careless), { settings: [2, 0, 0], devices: 3 })
   },
 )

@@ -78,14 +78,14 @@ test('a name that is asked for comes with what it needs, in a cluster that fits'
 test('old nodes speak the wire of a release that has the features of the seed', (t) => {
   t.deepEqual(
     [...RELEASED_WIRES],
-    RELEASES.map(({ wire }) => wire).filter((wire) => wire < RELEASES.at(-1)!.wire),
+    [...new Set(RELEASES.map(({ wire }) => wire))].filter((wire) => wire < RELEASES.at(-1)!.wire),
   )
   const wiresWith = (...names: Name[]) => {
     const wires = CI_SEEDS.map((seed) => configure(seed, { only: ['old-wires', ...names] }).oldWire)
     return [...new Set(wires)].sort((one, other) => one - other)
   }
   t.deepEqual(wiresWith(), [...RELEASED_WIRES])
-  t.deepEqual(wiresWith('watches'), [10, 12, 13, 14, 15, 16])
+  t.deepEqual(wiresWith('watches'), [10, 12, 13, 14, 15, 16, 17])
 })
 
 test('a pair counts only for a run in which both took effect and all checks were on', (t) => {

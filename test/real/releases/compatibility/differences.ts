@@ -36,6 +36,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       internal: 'It counts requests. A put without a context is now followed by a HEAD, to warn of siblings.',
     },
     {
+      file: 'unit/cli/cli-list',
+      title: 'a key that is no text is reached as list shows it',
+      internal: 'It counts requests too.',
+    },
+    {
       file: 'unit/cli/import-dumps',
       title: 'quotes, CR and lines in well-formed CSV get no note',
       corrected: 'Two stray quotes give the same bytes, and then a row was lost without a note.',

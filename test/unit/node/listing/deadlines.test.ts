@@ -2,6 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Listed } from '../../../../src/node/requests.js'
+import { StorageGuard } from '../../../../src/node/storage/index.js'
 import { SPEAKS, WIRE_OF_LIST_DEADLINES } from '../../../../src/wire/versions.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
@@ -10,6 +11,9 @@ import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-clus
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${1_000 + at}`)
 const RANGE = { bucket: BUCKET, prefix: Buffer.alloc(0), after: undefined, limit: 1_000 }
 const DISK_MS = 100
+
+// Health probes read slow disks too, but not for a request.
+StorageGuard.prototype.probeRead = () => {}
 
 let engineCalls = 0
 for (const name of ['getMany', 'scan'] as const)

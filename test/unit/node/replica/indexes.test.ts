@@ -212,6 +212,9 @@ test('Hints counts every page once, after a failed scan and after a reopen', (t)
   node.scanned({ records, next: KEY })
   node.scanned({ failed: true })
   node.timeline.advance(500)
+  Object.assign(node.guard, {
+    readRecord: (...read: [string, Buffer, (value: unknown) => void]) => read[2](records[0]!.value),
+  })
   hints.find(KEY, (record) => node.logged.push(String(record)))
   t.deepEqual([hints.mayHoldFor(C), node.logged], [true, ['unreadable']])
   t.is(node.scanned().from, KEY)

@@ -7,6 +7,7 @@ import type { KeyRead, Page, Replay } from '../../../../src/node/watch/quorum-re
 import { Topic } from '../../../../src/node/watch/topic.js'
 import { Watcher } from '../../../../src/node/watch/watcher.js'
 import { Watches, type WatchesDeps } from '../../../../src/node/watch/watches.js'
+import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import { decodeProgress, encodeProgress } from '../../../../src/protocol/watch/cursor.js'
 import type { ChangeNotice, Message } from '../../../../src/wire/messages.js'
 import { encodeExpiry } from '../../../../src/wire/watch.js'
@@ -48,7 +49,7 @@ function world(watchQueueKeys: number = limits.watchQueueKeys) {
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     scheduler: { afterTurn: () => {}, after: (_ms: number, run: () => void) => timers.push(run) },
     membership: { self: 'a', ring, buckets: new Map(), state: { facts: [] } },
-    peers: { isUp: (member: string) => !silent.has(member) },
+    peers: { isUp: (member: string) => !silent.has(member), health: new MemberHealth() },
     conversations: { nextId: () => ++ids },
     reads: {
       key: (_rowKey: unknown, _begins: unknown, done: (read: KeyRead) => void) => reads.push(done),
