@@ -400,6 +400,11 @@ export class RotundaNode implements Database {
     return this.#running?.parts.healthProbes.isSick === true
   }
 
+  /** For test clusters, where one test's faults must not reach the next. */
+  forgetSickness(): void {
+    this.#running?.parts.healthProbes.forgetAll()
+  }
+
   get zone(): string | undefined {
     const membership = this.#running?.parts.membership
     if (membership === undefined) return this.#lastKnown?.zone

@@ -100,6 +100,10 @@ export class FaultyNode {
     return this.#node.treeRoots()
   }
 
+  forgetSickness(): void {
+    this.#node.forgetSickness()
+  }
+
   pause(): void {
     if (this.isStopped) return
     this.#relay.pause()

@@ -122,6 +122,7 @@ export class Nodes {
   async heal(): Promise<void> {
     this.endFaults()
     await until('its nodes do not see each other', () => this.#areConnected())
+    for (const node of this.#running()) node.forgetSickness()
     // Each partition has to agree once, not all at one moment: the test may go on writing.
     const agreed = new Set<number>()
     await until('its replicas still differ', () => {

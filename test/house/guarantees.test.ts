@@ -135,9 +135,10 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'A node that hangs',
+    words: 'also works while they are [sick]',
     simulated: ['A5'],
     tests: {
+      'generated/liveness/liveness.test.ts': ['no call keeps failing or waiting beside slow links'],
       'real/cluster/replication/paused.test.ts': [
         'nothing waits for a paused node once it is suspected; it is up again when it answers',
       ],

@@ -14,6 +14,8 @@ const NODE_ERRORS = /^(TIMEOUT|QUORUM_UNMET|NOT_READY|STORAGE_FULL)$/
 const SILENT_MS = 700
 /** A shorter timeout says more about the caller than about the node. */
 const FAIR_TIMEOUT_MS = 1_000
+/** A node that is cut off tells its watches so within this time. */
+const CUT_OFF_MS = 2_500
 /** One good node is enough, so each is compared with the quickest. */
 const QUICKEST = 0
 
@@ -25,6 +27,7 @@ export class NodeStanding extends Standing {
   readonly writes = new LatencyTracker()
   /** Its last probe was lost. */
   isDown = false
+  saysSickSinceMs = 0
   forgetProbe: (() => void) | undefined
 }
 
@@ -45,6 +48,7 @@ export class NodeHealth {
     const { status, code, sick, sloppy } = reply as Reply
     if (status === 'lost' && !standing.isDown) this.#judge.hurry()
     if (status === 'lost') return standing.doubt(nowMs)
+    if (!standing.saysSick) standing.saysSickSinceMs = nowMs
     standing.saysSick = sick === true
     this.#judge.took(standing, ms, nowMs)
     if (sloppy) standing.examine(nowMs)
@@ -93,7 +97,9 @@ export class NodeHealth {
 
   /** For the pings of a watch: true if it should move from `node` to another. */
   shouldLeave(node: Judged, all: readonly Judged[]): boolean {
-    this.probe(all, this.#platform.monotonicMs())
+    const [nowMs, { standing }] = [this.#platform.monotonicMs(), node]
+    this.probe(all, nowMs)
+    if (!standing.isDoubted && nowMs - standing.saysSickSinceMs < CUT_OFF_MS) return false
     return all.includes(node) && !this.withoutSick(all).includes(node)
   }
 

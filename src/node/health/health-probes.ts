@@ -73,6 +73,12 @@ export class HealthProbes implements Service {
     for (const ids of processes.values()) for (const id of ids) peers.health.of(id).weight = 1 / ids.length
   }
 
+  forgetAll(): void {
+    this.#deps.peers.health.keepOnly(() => false)
+    this.adopted()
+    this.#review(this.#deps.clock.monotonicMs())
+  }
+
   tick(nowMs: number): void {
     const { peers, membership, guard, wireWith, reply } = this.#deps
     const { health } = peers

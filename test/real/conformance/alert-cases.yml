@@ -1,5 +1,5 @@
 # Cases for `promtool test rules`, run by monitoring.test.ts.
-rule_files: [../../examples/monitoring/alerts.yml]
+rule_files: [../../../examples/monitoring/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: every write is refused, among a thousand times as many reads
