@@ -114,6 +114,11 @@ export class HealthJudge<Member extends Standing> {
     this.#quantile = quantile
   }
 
+  /** The delay with which the last probe was compared. */
+  get usualDelayMs(): number {
+    return this.#usualDelayMs
+  }
+
   /** True if this is far more than the last probes took, or long where there were none. */
   isSlow(delayMs: number, nowMs: number): boolean {
     return delayMs > SLOW_MS + (nowMs - this.#roundMs < PROBATION_MS ? SLOW_TIMES * this.#usualDelayMs : 0)

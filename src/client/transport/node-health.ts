@@ -110,7 +110,8 @@ export class NodeHealth {
   nearest<Node extends Judged>(nodes: readonly Node[], isWrite: boolean): readonly Node[] {
     const timesOf = ({ standing }: Node) => (isWrite ? standing.writes : standing.reads)
     const trusted = nodes.filter(({ standing }) => !standing.isDoubted)
-    if (trusted.length === 0) return nodes
+    // Under overload most are doubted, and the rest must not get all calls.
+    if (3 * trusted.length <= nodes.length) return nodes
     const nearestMs = trusted.reduce(
       (ms, node) => Math.min(ms, timesOf(node).minMs),
       Number.POSITIVE_INFINITY,

@@ -26,6 +26,13 @@ const TIMES_AVOIDED = 50
  */
 const PART_OF_WORST = 1 / 4
 const MEDIAN = 1 / 2
+/**
+ * Under overload, calls fail everywhere and some member always looks sick. So a failure counts only if the recent
+ * peak of the median delay is below this time, or below this part of the member's own delay.
+ */
+const CALM_MS = 40
+const CALM_PART = 1 / 20
+const HALF_LIFE_MS = 3_000
 
 export class MemberStanding extends Standing {
   /** Its opinion of this node. */
@@ -51,6 +58,7 @@ export class MemberHealth {
   #connected: readonly MemberStanding[] = []
   #avoided: readonly string[] = []
   #sick: readonly string[] = []
+  #peak = { delayMs: 0, atMs: 0 }
 
   /** How many connected members are avoided. */
   get avoided(): number {
@@ -108,8 +116,10 @@ export class MemberHealth {
 
   /** An ordered write through this member has failed. */
   failed(member: string, nowMs: number): void {
-    if (this.isSick(member)) this.of(member).isFailing = true
-    else this.of(member).examine(nowMs)
+    const standing = this.of(member)
+    const isCalm = this.#peak.delayMs < Math.max(CALM_MS, CALM_PART * standing.delayMs)
+    if (this.isSick(member) && isCalm) standing.isFailing = true
+    else standing.examine(nowMs)
   }
 
   /** Drops what is known of former members. */
@@ -120,6 +130,8 @@ export class MemberHealth {
   /** Call it at each tick, and after a change of a standing that must count at once. */
   review(nowMs: number, connected = this.#connected): void {
     this.#connected = connected
+    const keptMs = this.#peak.delayMs / 2 ** ((nowMs - this.#peak.atMs) / HALF_LIFE_MS)
+    this.#peak = { delayMs: Math.max(keptMs, this.judge.usualDelayMs), atMs: nowMs }
     const unwell = connected.filter((one) => one.isDoubted || one.saysSick || one.overdue !== undefined)
     if (unwell.length === 0 && this.#avoided.length === 0) return
     for (const one of unwell) {

@@ -70,3 +70,17 @@ test('a member is failing from a failed call while it is sick, until it is well'
   health.failed('b', 0)
   t.deepEqual([true, true, false, true].map(isFailingIf), [true, true, false, false])
 })
+
+test('no member is failing while the others are slow too, nor shortly after', (t) => {
+  const { health } = ofThree()
+  const members = [...'abc'].map((id) => health.of(id))
+  health.of('b').saysSick = true
+  const isFailingAt = (nowMs: number, othersMs: number) => {
+    for (const one of health.judge.due(nowMs, members))
+      health.judge.probed(one, nowMs, one.id === 'b' ? 1_000 : othersMs)
+    health.review(nowMs)
+    health.failed('b', nowMs)
+    return health.isFailing('b')
+  }
+  t.deepEqual([isFailingAt(0, 150), isFailingAt(1_000, 2), isFailingAt(6_000, 2)], [false, false, true])
+})
