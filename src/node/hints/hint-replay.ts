@@ -2,6 +2,7 @@
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import type { Placement } from '../../protocol/effects.js'
 import {
   type HintRef,
   HintReplayMachine,
@@ -13,10 +14,9 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { gone } from '../../protocol/membership/state.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
-import type { Replica } from '../replica/replica.js'
-import type { Coordinator } from '../requests/coordinator.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { Hints } from './hints.js'
 
 const REPLAY_TIMEOUT_MS = 10_000
 /** The cost of one replay: a read, a write on the target, and the hint's removal. */
@@ -28,9 +28,9 @@ export interface HintReplayDeps {
   readonly random: Random
   readonly peers: Peers
   readonly membership: Membership
-  readonly replica: Replica
+  readonly replica: { readonly hints: Hints }
   readonly conversations: Conversations
-  readonly coordinator: Coordinator
+  readonly coordinator: { placement(rowKey: Uint8Array): Placement }
   readonly governor: Governor
   readonly guard: Pick<StorageGuard, 'slices'>
 }

@@ -18,6 +18,7 @@ import {
 } from '../../protocol/replica/key-queues.js'
 import { GcWatchList } from '../../protocol/tombstone-gc/watch-list.js'
 import { HeldRows } from '../held-rows.js'
+import { Hints, type HintsDeps, type HintsListener } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
@@ -28,11 +29,10 @@ import type {
   StorageFault,
   StorageGuard,
 } from '../storage/index.js'
+import { localFault } from '../storage/local-fault.js'
 import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
-import { Hints, type HintsDeps, type HintsListener } from './hints.js'
 import { IndexBuilds } from './index-builds.js'
-import { localFault } from './local-fault.js'
 import { Tombstones, type UnseenRanges } from './tombstones.js'
 
 /** The result of a local read. `known` is false if there may be an unreadable row. */

@@ -12,12 +12,10 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
+import { KernelError, liveCount } from '../../kernel/index.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
-import type { HintEffect } from '../../protocol/hints/hint-queues.js'
-import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
@@ -26,6 +24,7 @@ import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
 import { WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
+import { HintEffects } from '../hints/hint-effects.js'
 import { InFlightTracker } from '../in-flight-tracker.js'
 import type { StartupMembers } from '../joining/startup-members.js'
 import type { MembershipService } from '../membership/membership-service.js'
@@ -77,8 +76,6 @@ const LATE_CHECK_MS = 25
 /** A member that has recovered answers within this time. */
 const RECOVERED_MS = 100
 
-const NOTHING = new Uint8Array(0)
-
 /** Of an operation whose result goes nowhere. */
 const UNAWAITED = { conversation: 0, peer: '', messageId: 0 } as const
 
@@ -115,6 +112,7 @@ export class RequestPath {
   readonly #ports: NodePorts
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
+  readonly #hintEffects: HintEffects
   /**
    * Conversations that met a peer with a different ring. They retry after a growing pause, or as soon as the new
    * membership is adopted.
@@ -160,6 +158,7 @@ export class RequestPath {
     const ids = { taken: () => node.services.idsInUse(), candidate: options.idCandidate }
     this.conversations = new Conversations(firstId, perform, bug, begun, ids)
     const { outbox, replica, conversations } = this
+    this.#hintEffects = this.#newHintEffects()
     this.startingCores = new StartingCores({
       clock,
       membership,
@@ -235,8 +234,18 @@ export class RequestPath {
     const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
     return new Replica(stores, provisional, hasRows, trees, {
       keyEffect: (effect) => this.#keyEffect(effect),
-      hintEffect: (effect) => this.#hintEffect(effect),
+      hintEffect: (effect) => this.#hintEffects.report(effect),
       wake: this.wake,
+    })
+  }
+
+  #newHintEffects(): HintEffects {
+    return new HintEffects({
+      replica: this.replica,
+      conversations: this.conversations,
+      route: (id, input) => this.#route(id, input),
+      stored: (peer, id, fault) => this.#replicaHandler.stored(peer, id, fault, false),
+      expired: (ticket) => this.#node.tombstoneGc.dropFinished(ticket, false),
     })
   }
 
@@ -462,16 +471,14 @@ export class RequestPath {
       case 'write':
       case 'merge':
         if (effect.hintFor === undefined) this.#submit(effect)
-        else this.#storeHint(effect, effect.hintFor)
+        else this.#hintEffects.store(effect, effect.hintFor)
         return
       case 'read-hint':
-        this.#readHint(effect)
+        this.#hintEffects.read(effect)
         return
-      case 'release': {
-        const { conversation, rowKey, target, number } = effect
-        this.replica.hints.submit(rowKey, { kind: 'release', conversation, target, number })
+      case 'release':
+        this.#hintEffects.release(effect)
         return
-      }
       case 'fully-replicated':
         this.#node.prunable.fullyReplicated(effect.object)
         return
@@ -570,65 +577,6 @@ export class RequestPath {
         durable,
       })
     }
-  }
-
-  /** A spare hint (no conversation awaits it) counts towards no quorum, and is dropped when space is short. */
-  #storeHint(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
-    const { conversation, rowKey } = effect
-    const object = effect.kind === 'merge' ? effect.object : effect.write.value
-    // A write mostly replaces its base. If both stay, the key's queue finds that out.
-    const bytes = Math.max(object.length, effect.kind === 'write' ? (effect.base?.length ?? 0) : 0)
-    const isSpare = conversation === 0
-    const fault = targets.every(isNodeId)
-      ? this.replica.hints.refusal(rowKey.length + bytes, isSpare)
-      : 'unavailable'
-    if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
-    else if (effect.kind === 'write') {
-      const { write, context, base } = effect
-      if (base !== undefined)
-        this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets })
-      this.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
-    } else {
-      this.replica.hints.submit(rowKey, {
-        kind: 'keep',
-        conversation,
-        peer: '',
-        messageId: 0,
-        object,
-        targets,
-      })
-    }
-  }
-
-  /** An owner's hint is small but stands for its whole row, so the size of a replay is known only here. */
-  #readHint(effect: Effect & { kind: 'read-hint' }): void {
-    const { conversation, rowKey, target } = effect
-    const tell = (found: 'held' | 'gone' | 'unknown', object: Uint8Array, number: number) => {
-      if (this.conversations.mayHold(conversation, 'hints', object.length, () => this.#readHint(effect)))
-        this.#route(conversation, { kind: 'hint', found, object, number })
-    }
-    this.replica.hints.read(rowKey, (record) => {
-      if (record === 'unreadable') tell('unknown', NOTHING, 0)
-      else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
-      else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
-      else
-        this.replica.readOwn(rowKey, ({ object, known, isDamaged }) => {
-          if (object !== undefined) tell('held', object, record.number)
-          else tell(known || isDamaged ? 'gone' : 'unknown', NOTHING, record.number)
-        })
-    })
-  }
-
-  #hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void {
-    const { operation } = effect
-    if (effect.kind === 'applied') {
-      const { code, object, actor } = effect
-      this.#route(effect.operation.conversation, { kind: 'applied', code, object, actor })
-    } else if (operation.kind === 'expire') this.#node.tombstoneGc.dropFinished(operation.ticket, false)
-    else if (operation.kind === 'keep' && operation.done !== undefined) operation.done(effect.fault)
-    else if (operation.kind === 'keep' && operation.peer !== '')
-      this.#replicaHandler.stored(operation.peer, operation.messageId, effect.fault, false)
-    else this.#route(operation.conversation, committed(effect.fault, false))
   }
 
   #keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void {

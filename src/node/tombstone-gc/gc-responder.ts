@@ -22,11 +22,11 @@ import {
   type RemovalAsk,
   ReplicaStatus,
 } from '../../wire/messages.js'
+import type { FallbackRead } from '../hints/hints.js'
 import type { ProgressBook } from '../identity/progress-book.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
-import type { FallbackRead } from '../replica/hints.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { StorageGuard } from '../storage/index.js'
 

@@ -8,11 +8,11 @@ import { type Finding, lineAt, type Source } from '../repository.js'
 export const NODE_ORDER: readonly string[] = [
   ['node.ts', 'restart.ts', 'gates.ts'],
   ['running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
-  ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
+  ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/', 'activity/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
   ['identity/', 'membership/', 'joining/', 'buckets/', 'groups/', 'tokens/', 'time/'],
-  ['startup.ts', 'replica/', 'peers/'],
+  ['startup.ts', 'replica/', 'hints/', 'peers/'],
   ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts', 'refusals.ts', 'requests.ts'],
   ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],
   ['slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],

@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const HINT_QUEUES = 'src/protocol/hints/hint-queues.js'
-const HINTS = 'src/node/replica/hints.js'
+const HINTS = 'src/node/hints/hints.js'
 
 /** Owners are often down, and there are spare nodes to act as fallbacks. */
 const AWAY = plus(CROWD, ['sloppy', 'kill', 'partition-single'], {
@@ -42,7 +42,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     name: 'hints-in-flight-take-no-room',
     description: 'Only committed hints count towards the capacity, so those that arrive together exceed it.',
     test: {
-      file: 'unit/node/replica/hints',
+      file: 'unit/node/hints/hints',
       title: 'hints that are not committed yet count towards the cap',
     },
     patches: [{ file: HINTS, find: ' + this.#accepted.reservedBytes', replace: '' }],
@@ -51,7 +51,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     name: 'changed-document-takes-no-room',
     description: 'A fallback that changes a document stores the result, whatever its capacity for hints is.',
     test: {
-      file: 'unit/node/replica/hints',
+      file: 'unit/node/hints/hints',
       title: 'a write that is derived from its row counts towards the cap with the size of its result',
     },
     patches: [
@@ -150,9 +150,9 @@ export const HINT_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/requests/request-path.js',
-        find: "this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets });",
-        replace: "this.#storeHint({ kind: 'merge', conversation: 0, rowKey, object: base }, targets);",
+        file: 'src/node/hints/hint-effects.js',
+        find: "hints.submit(rowKey, { kind: 'keep', conversation: 0, ...LOCAL, object: base, targets });",
+        replace: "this.store({ kind: 'merge', conversation: 0, rowKey, object: base }, targets);",
       },
     ],
   },

@@ -177,14 +177,14 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
-    ['node/replica/hints', 'a hint that is committed during the count is counted once'],
-    { file: 'src/node/replica/hints.js', find: 'return this.recount();', replace: '{}' },
+    ['node/hints/hints', 'a hint that is committed during the count is counted once'],
+    { file: 'src/node/hints/hints.js', find: 'return this.recount();', replace: '{}' },
   ),
   canary(
     'damaged-hint-stays-counted',
     'A hint whose record was damaged stays in the count, so its node can never leave.',
-    ['node/replica/hints', 'a hint whose record was damaged or lost is no longer counted once it is gone'],
-    { file: 'src/node/replica/hints.js', find: 'hasNone && this.count.foundNone(target)', replace: 'false' },
+    ['node/hints/hints', 'a hint whose record was damaged or lost is no longer counted once it is gone'],
+    { file: 'src/node/hints/hints.js', find: 'hasNone && this.count.foundNone(target)', replace: 'false' },
   ),
   canary(
     'exchange-takes-old-answer',
@@ -655,16 +655,16 @@ export const RARE_CANARIES: readonly Canary[] = [
     'damaged-hint-has-no-size',
     'A damaged hint counts as empty at a start and in full at its delivery, so the node exceeds its capacity for hints.',
     [
-      'node/replica/hints',
+      'node/hints/hints',
       'the count of hints returns to zero, whichever of their entries were damaged before a start',
     ],
-    { file: 'src/node/replica/hints.js', find: 'this.count.replace(key, undefined, record);', replace: '' },
+    { file: 'src/node/hints/hints.js', find: 'this.count.replace(key, undefined, record);', replace: '' },
   ),
   canary(
     'expiry-overfills-hints',
     'The removal of an expired value copies its siblings into a hint, beyond the capacity for hints.',
     [
-      'node/replica/hints',
+      'node/hints/hints',
       'an expiry adds the values that the owners keep only to a hint that has room for them',
     ],
     { file: 'src/protocol/hints/hint-queues.js', find: 'length > row.length &&', replace: 'false &&' },
@@ -698,10 +698,10 @@ export const RARE_CANARIES: readonly Canary[] = [
     'lost-hint-entries-stay-lost',
     'If a table repair removes entries of hints, their writes are not delivered.',
     [
-      'node/replica/hints',
+      'node/hints/hints',
       'a start derives the hints from their records, whichever entries and marks are lost',
     ],
-    { file: 'src/node/replica/hints.js', find: 'mayWrite &&', replace: 'false &&' },
+    { file: 'src/node/hints/hints.js', find: 'mayWrite &&', replace: 'false &&' },
   ),
   canary(
     'restart-shows-no-members',
@@ -725,7 +725,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'uncounted-hints-stop-gc',
     'A node that cannot scan collects no tombstones.',
     ['node/repair/bad-disk', 'a single node that starts with a damaged table collects new tombstones'],
-    { file: 'src/node/replica/hints.js', find: "record && 'unreadable'", replace: "'unreadable'" },
+    { file: 'src/node/hints/hints.js', find: "record && 'unreadable'", replace: "'unreadable'" },
   ),
   canary(
     'mark-overwritten-unread',

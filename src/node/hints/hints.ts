@@ -47,8 +47,8 @@ import type {
   StorageGuard,
   WriteOperation,
 } from '../storage/index.js'
-import { keyFields } from './key-fields.js'
-import { localFault } from './local-fault.js'
+import { keyFields } from '../storage/key-fields.js'
+import { localFault } from '../storage/local-fault.js'
 
 const PAGE_ROWS = 512
 const LOAD_RETRY_MS = 500

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import { rowObject } from '../../../../src/kernel/index.js'
-import { type FallbackRead, Hints } from '../../../../src/node/replica/hints.js'
+import { type FallbackRead, Hints } from '../../../../src/node/hints/hints.js'
 import type { RecordRead } from '../../../../src/node/storage/index.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import type { HintEffect } from '../../../../src/protocol/hints/hint-queues.js'

@@ -1,5 +1,5 @@
 import type { LocalFault } from '../../protocol/effects.js'
-import type { StorageFault } from '../storage/index.js'
+import type { StorageFault } from './types.js'
 
 /** What the protocol is told of a fault of the storage. */
 export function localFault(kind: StorageFault['kind'] | undefined): LocalFault | undefined {
