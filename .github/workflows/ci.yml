@@ -104,12 +104,12 @@ jobs:
   everything:
     name: everything, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.ref_type == 'tag' && 300 || 90 }}
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        # The oldest version that is supported, and for a release also a current one.
-        node: ${{ fromJSON(github.ref_type == 'tag' && '[20, 24]' || '[20]') }}
+        # The oldest version that is supported. full.yml adds a current one.
+        node: [20]
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -125,10 +125,6 @@ jobs:
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
       - run: bash .ci/as-root bash .ci/run
-        env:
-          # A release gets the full run, and fails if a check could not run.
-          FULL: ${{ github.ref_type == 'tag' && '1' || '' }}
-          STRICT: ${{ github.ref_type == 'tag' && '1' || '' }}
 
   # One set of binaries for each platform, made in the oldest environment that Node 20 itself supports there.
   prebuild:

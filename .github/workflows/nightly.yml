@@ -15,6 +15,9 @@ defaults:
     shell: bash
 
 jobs:
+  full:
+    uses: ./.github/workflows/full.yml
+
   slow:
     name: ${{ matrix.check.name }}, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
@@ -29,7 +32,6 @@ jobs:
         check:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: properties with a fresh seed, command: 'FULL=1 PROPERTY_SEED=$DAY npm test' }
-          - { name: full run, command: 'cargo install cargo-deny@0.19.0 --locked && FULL=1 bash .ci/as-root bash .ci/run | sed "s/^stale canary/::warning::&/"' }
           - { name: triples of accidents, command: 'FULL=1 npm run accidents -- --draw $DAY && npm run accidents -- --triples 30' }
           - { name: sick members, command: 'npm run liveness -- --states 500' }
           - { name: chaos, command: 'bash .ci/as-root npm run chaos -- --minutes 30 --seed $DAY' }

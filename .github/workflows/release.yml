@@ -1,4 +1,4 @@
-# A tag such as v0.2.0 publishes both packages, once everything in ci.yml has passed: there the tarball was made once, and tried on each platform (Windows on ARM may be left out).
+# A tag such as v0.2.0 publishes both packages, once everything in ci.yml and full.yml has passed. In ci.yml the tarball was made once, and tried on each platform (Windows on ARM may be left out).
 # What is published are those very files. On npm both packages have to name this workflow as their trusted publisher; there is no token. CONTRIBUTING.md says how to publish them the first time.
 name: Release
 
@@ -13,8 +13,11 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  full:
+    uses: ./.github/workflows/full.yml
+
   publish:
-    needs: ci
+    needs: [ci, full]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: npm

@@ -3,6 +3,7 @@
  *
  *   npm test                                   the quick ones
  *   npm run test:slow                          all others, those in Rust first; `-- --only-rust` and `-- --no-rust` run a half
+ *   npm run test:slow -- --no-rust --group=storage   one of the GROUPS below; `--list` only prints the files
  *   npm test -- dist/test/unit/wire/frame.test.js   one file, quick or slow
  *   npm test -- --times                        ends with the time of each file, as the slow run always does
  *   npm test -- --linked FILE                  with the linked command (test/support/runner/linked/link.mjs), as in the slow run
@@ -16,10 +17,15 @@ import { YOUNG } from '../../../dist/test/generated/sim/pool.js'
 import { VARIANTS } from '../../../dist/test/support/runner/variants.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked']
-const [isSlow, isTimed, isOnlyRust, isNoRust, wantsLinked] = FLAGS.map((flag) => process.argv.includes(flag))
+const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked', '--list']
+const [isSlow, isTimed, isOnlyRust, isNoRust, wantsLinked, isListing] = FLAGS.map((flag) =>
+  process.argv.includes(flag),
+)
 const isFull = process.env.FULL === '1'
-const given = process.argv.slice(2).filter((argument) => !FLAGS.includes(argument))
+const groups = process.argv.flatMap((argument) => /^--group=(.*)/.exec(argument)?.[1] ?? [])
+const given = process.argv
+  .slice(2)
+  .filter((argument) => !FLAGS.includes(argument) && !argument.startsWith('--group='))
 
 /** Beginnings of paths below test/. They are the README's tests, so together they may take only a few minutes. */
 const QUICK = [
@@ -35,6 +41,24 @@ const QUICK = [
 const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
 /** Only the full run has these further engines. */
 const ONLY_FULL = /\/storage-accidents-(?!rocksdb)/
+
+/** The full run has a job for each group of slow tests. A file belongs to the first that matches. */
+const GROUPS = {
+  rocksdb: /\/storage-accidents-rocksdb/,
+  log: /\/storage-accidents-log/,
+  lmdb: /\/storage-accidents-lmdb/,
+  mysql: /\/storage-accidents-mysql/,
+  storage: /^real\/cluster\/storage\//,
+  operations: /^real\/cluster\/operations\//,
+  membership: /^real\/cluster\/(membership|replication)\//,
+  clients: /^real\/cluster\//,
+  generated: /^generated\//,
+  rest: /./,
+}
+
+function isInGroups(file) {
+  return groups.length === 0 || groups.includes(Object.keys(GROUPS).find((name) => GROUPS[name].test(file)))
+}
 
 /**
  * Files in real/cluster/ wait for about half of their time, so more of them run side by side than of the others. These do
@@ -64,6 +88,7 @@ function testFiles() {
     .map((file) => file.replaceAll(path.sep, '/'))
     .filter((file) => file.endsWith('.test.js') && !file.startsWith('units/'))
     .filter((file) => isQuick(file) !== isSlow && (isFull || !ONLY_FULL.test(file)))
+    .filter(isInGroups)
     .map((file) => `dist/test/${file}`)
 }
 
@@ -147,10 +172,23 @@ function runs() {
     : Object.values(VARIANTS)
         .flat()
         .map((title) => `--match=!${title}*`)
-  return [
-    [`--concurrency=${WAITING_AT_ONCE}`, ...leftOut, ...files.filter(mostlyWaits)],
-    [`--concurrency=${OTHERS_AT_ONCE}`, ...leftOut, ...files.filter((file) => !mostlyWaits(file))],
-  ]
+  // Given no files, ava would run all.
+  const run = (atOnce, some) => (some.length === 0 ? [] : [[`--concurrency=${atOnce}`, ...leftOut, ...some]])
+  const others = files.filter((file) => !mostlyWaits(file))
+  return [...run(WAITING_AT_ONCE, files.filter(mostlyWaits)), ...run(OTHERS_AT_ONCE, others)]
+}
+
+if (groups.some((name) => !Object.hasOwn(GROUPS, name))) {
+  console.error(`--group takes one of: ${Object.keys(GROUPS).join(', ')}`)
+  process.exit(2)
+}
+if (groups.length > 0 && testFiles().length === 0) {
+  console.error(`There are no files in ${groups.join(', ')}. Further engines need FULL=1.`)
+  process.exit(2)
+}
+if (isListing) {
+  console.log(testFiles().join('\n'))
+  process.exit(0)
 }
 
 // Many times what the longest file takes, so that a loaded host does not reach it.

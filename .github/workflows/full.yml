@@ -1,0 +1,64 @@
+# The full run of .ci/run, divided among jobs. test/house/full-run.test.ts checks that together they leave nothing out.
+name: Full run
+
+on:
+  workflow_call: # by nightly.yml and release.yml
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  parts:
+    name: ${{ matrix.parts }}, Node ${{ matrix.node }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    env:
+      FULL: '1'
+      STRICT: '1' # a check that cannot run fails
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest version that is supported, and a current one.
+        node: [20, 24]
+        parts:
+          - test-quick
+          - test-rust lint supply fuzz
+          - slow-clients
+          - slow-membership
+          - slow-operations
+          - slow-storage
+          - slow-rocksdb
+          - slow-log
+          - slow-lmdb
+          - slow-mysql
+          - slow-generated
+          - slow-rest
+          - compatibility
+          - sim-seeds
+          - sim-small sim-chains
+          - accidents
+          - canaries
+          - chaos linearizability backup
+          - tarball start stores samples runtimes openapi examples
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # upgrade tests build earlier releases from the history
+      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
+        with:
+          node-version: ${{ matrix.node }}
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        if: ${{ contains(matrix.parts, 'slow-operations') }}
+        with:
+          path: target/releases
+          key: all-releases-${{ matrix.node }}-${{ hashFiles('docs/upgrading.md') }}
+      - run: bash .ci/install-rust
+      - run: cargo install cargo-deny@0.19.0 --locked
+        if: ${{ contains(matrix.parts, 'supply') }}
+      - run: bash .ci/as-root bash .ci/run install ${{ matrix.parts }} | sed 's/^stale canary/::warning::&/'
