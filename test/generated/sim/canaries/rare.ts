@@ -246,6 +246,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/protocol/anti-entropy/schedule.js', find: 'skipped.length === 0 ?', replace: 'true ?' },
   ),
   canary(
+    'refill-counts-broken-exchange',
+    'A refill counts an exchange that broke off, so the node answers "not found" for rows that it never got.',
+    ['protocol/anti-entropy/refill', 'TreeRefill counts no exchange that broke off, for any reason'],
+    { file: 'src/protocol/anti-entropy/refill.js', find: 'if (!whole)', replace: 'if (false)' },
+  ),
+  canary(
     'refill-repeats-first-chunks',
     'Owners that refill from each other compare their first chunks for ever, and never reach the others.',
     ['protocol/anti-entropy/refill', 'chunks that are asked for again keep no others from their turn'],

@@ -4,6 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import type { ExchangeOutcome } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { isCovered, TreeRefill } from '../../../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
+import { ReplicaStatus } from '../../../../src/wire/messages.js'
 
 const OUTCOME: ExchangeOutcome = {
   result: 'repaired',
@@ -78,6 +79,23 @@ test('an exchange that was broken off is tried again a little later', (t) => {
   t.deepEqual(course(one, {}, 100), [])
   t.deepEqual(course(one, {}, 10_000), ['b'])
   t.true(one.isComplete)
+})
+
+test('TreeRefill counts no exchange that broke off, for any reason', (t) => {
+  const results = [
+    'late',
+    'silent',
+    'lost',
+    'storage',
+    ...Object.keys(ReplicaStatus),
+  ] as ExchangeOutcome['result'][]
+  for (const result of results.filter((one) => one !== 'same'))
+    for (const doubtful of [false, true])
+      for (const pulled of [0, 1]) {
+        const one = refill([['a', 'b', 'c']])
+        course(one, { b: { ...OUTCOME, result, doubtful, pulled } })
+        t.deepEqual([one.isComplete, one.soundOwners(0), one.awaited], [false, 1, ['b']], result)
+      }
 })
 
 test('doubtful owners count only where there is nobody else, and are asked again', (t) => {
