@@ -59,13 +59,25 @@ groups:
         for: 15s
         labels: { severity: page }
         annotations:
-          summary: 'the disk of {{ $labels.instance }} does not finish a write'
+          summary: 'the disk of {{ $labels.instance }} does not finish a read or a write'
       - alert: RotundaDiskSlow
         expr: max by (job, cluster, namespace, release, instance) (rotunda_storage_slow_seconds) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write'
+      - alert: RotundaDiskUnmeasured
+        expr: max by (job, cluster, namespace, release, instance) (rotunda_storage_unmeasured) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the disk of {{ $labels.instance }} cannot be measured'
+      - alert: RotundaNodeSick
+        expr: max by (job, cluster, namespace, release, instance) (max_over_time(rotunda_node_sick[2m])) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} keeps pausing, or answers much more slowly than the others'
       - alert: RotundaDiskFull
         expr: increase(rotunda_storage_refused_total{reason="full"}[5m]) > 0
         labels: { severity: page }
@@ -149,23 +161,26 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.member }} answers probes, but not requests'
+      # OVERLOADED tells a client to slow down and repeat. It pages only while no node serves any such request.
       - alert: RotundaMostRequestsFail
         expr: >-
-          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[2m])) > 0
+          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!~"ok|OVERLOADED"}[2m])) > 0
           and on (job, cluster, namespace, release, instance, kind) (
-            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[2m]))
-            > 0.5 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total[2m]))
+            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!~"ok|OVERLOADED"}[2m]))
+            > 0.5 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="OVERLOADED"}[2m]))
           )
+          or sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome="OVERLOADED"}[2m])) > 0
+          unless on (job, cluster, namespace, release, kind) rate(rotunda_client_requests_total{outcome="ok"}[2m]) > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: 'most {{ $labels.kind }}s at {{ $labels.instance }} fail: {{ $labels.outcome }}'
       - alert: RotundaRequestsFail
         expr: >-
-          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[5m])) > 0
+          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!~"ok|OVERLOADED"}[5m])) > 0
           and on (job, cluster, namespace, release, instance, kind) (
-            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[5m]))
-            > 0.01 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total[5m]))
+            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!~"ok|OVERLOADED"}[5m]))
+            > 0.01 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="OVERLOADED"}[5m]))
           )
         for: 5m
         labels: { severity: page }
@@ -178,7 +193,9 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory, and may be killed'
       - alert: RotundaOverloaded
-        expr: rate(rotunda_requests_shed_total[5m]) > 0 or rotunda_queue_delay_seconds > 0.012
+        expr: >-
+          rate(rotunda_requests_shed_total[5m]) > 0 or rotunda_queue_delay_seconds > 0.012
+          or sum without (kind, outcome) (rate(rotunda_client_requests_total{outcome="OVERLOADED"}[5m])) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:

@@ -7,7 +7,7 @@ import type { Finding } from '../diagnostics/finding.js'
 import { blockingDisks } from '../diagnostics/jobs/rebalance.js'
 import { failedRequests } from '../diagnostics/load/requests.js'
 import { joinNames } from '../diagnostics/members.js'
-import { impairmentsOf, isMajority } from '../diagnostics/quorums/impairments.js'
+import { impairmentsOf, isMajority, SLOWING } from '../diagnostics/quorums/impairments.js'
 import type { Survey, SurveyedMember } from '../diagnostics/survey.js'
 
 export type Severity = 'well' | 'soon' | 'now'
@@ -118,7 +118,7 @@ function risksOf(
     const counts = ring.members.map(({ id }) => !refilling.has(id) && impaired.every((one) => one.id !== id))
     const isShort = ring.partitions.some((owners) => !isMajority(owners, (index) => counts[index]!))
     // Calls go around a member that refuses them, but some wait for one that is only slow. An unknown one may be.
-    const delays = impaired.some(({ kind }) => ['slow-disk', 'poor-link', 'unknown'].includes(kind))
+    const delays = impaired.some(({ kind }) => [...SLOWING, 'poor-link', 'unknown'].includes(kind))
     const isUnready = Boolean(coordinator.report?.condition?.reasons.length)
     if (isShort || isMoving || delays || isUnready) return impaired.map(({ text }) => text)
   }
@@ -127,7 +127,7 @@ function risksOf(
 
 /** What the members report that rules out good news for clients. */
 function troubleOf(survey: Survey): string | undefined {
-  const failing = failedRequests(survey).filter(({ isOver }) => !isOver)
+  const failing = failedRequests(survey).filter(({ isOver, isBackpressure }) => !isOver && !isBackpressure)
   const kinds = (['read', 'write'] as const).flatMap((kind) => {
     const names = failing.filter((one) => one.kind === kind).map(({ name }) => name)
     return names.length === 0 ? [] : `${kind}s fail at ${joinNames(names)}`

@@ -1,5 +1,7 @@
 /** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table, effects last. */
 
+import { hostName } from '../common/core-names.js'
+import { BACKLOGS } from '../common/status/cluster-json.js'
 import {
   addresses,
   builds,
@@ -38,7 +40,9 @@ import {
   memory,
   openFiles,
   processor,
+  sickMembers,
   slowDisk,
+  unmeasuredDisk,
 } from './load/resources.js'
 import { joinNames } from './members.js'
 import { atomicKeys } from './quorums/atomic-keys.js'
@@ -61,13 +65,14 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
     unableToServe,
     clusters,
     away,
+    sickMembers,
     cutOff,
     poorLinks,
     pendingJoins,
     unknown,
   ],
   restarts: [restartLoops],
-  disks: [freeSpace, disk, slowDisk, compaction, lateScrub],
+  disks: [freeSpace, disk, slowDisk, unmeasuredDisk, compaction, lateScrub],
   requests: [failingListings, unansweredRequests, floodingCallers, shortages, hotSpots, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, lostMajority, unmergedWrites, unsyncedWrites],
@@ -92,6 +97,20 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
 }
 
 export const CHECK_TOPICS = Object.keys(CHECKS)
+
+const BACKLOG_TOPICS: Readonly<Record<string, string>> = {
+  hints: 'hinted handoff',
+  tombstones: 'tombstone GC',
+}
+
+/** The jobs whose backlogs some members have not measured. That is no finding, since every start begins so. */
+export function unknownTopics({ members }: Survey): { topic: string; members: string[] }[] {
+  return BACKLOGS.flatMap((job) => {
+    const unaware = members.filter(({ report }) => report?.condition?.unknownBacklogs?.includes(job))
+    const names = [...new Set(unaware.map(({ name }) => hostName(name)))]
+    return names.length === 0 ? [] : { topic: BACKLOG_TOPICS[job] ?? job, members: names }
+  })
+}
 
 /** Checks whose remedies may stop a member. While others are missing, that can cost the quorum or the last copy within reach. */
 const STOPPING = new Set([

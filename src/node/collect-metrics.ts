@@ -181,6 +181,8 @@ function healthMeasurements(running: NodeParts, out: Map<Series, number>): void 
   out.set('clock_in_doubt', isInDoubt ? 1 : 0)
   out.set('clocks_compared', running.ports.clock.time.heard)
   out.set('storage_slow_seconds', running.slowDisk.commitMs / 1_000)
+  out.set('storage_unmeasured', running.guard.unmeasured === undefined ? 0 : 1)
+  out.set('node_sick', running.sickness.report === undefined ? 0 : 1)
   out.set('members_lacking', running.placementWarnings.membersLacking)
   out.set('lost_partitions', lost)
   out.set('damaged_partitions', damaged)

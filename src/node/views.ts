@@ -251,6 +251,8 @@ export function conditionOf(deps: ConditionDeps): Condition {
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),
+      stalledIn: guard.stalledMs > 0 ? guard.stalledIn : undefined,
+      unmeasured: guard.unmeasured,
       slowMs: running.slowDisk.commitMs,
       tablesDamaged: stats.tablesDamaged,
       rowsDamaged: stats.rowsDamaged,
@@ -287,6 +289,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     })),
     unanswered: running.replicaAnswers.unanswered,
     poorLinks: running.poorLinks.found,
+    sickness: running.sickness.report,
     restarts: running.restarts.recent,
     losses: running.losses.open,
     unsyncedLoss: running.losses.unsynced,

@@ -37,6 +37,8 @@ const SLOW_SHARE = 0.25
  */
 const NOTABLE_LOAD = 2_000
 const QUIET_MS = 1_000
+/** Less load, about 25 small requests a second, makes no process short of CPU. So its caller is never named. */
+const LIGHT_LOAD = 500
 /** The status asks for the hot spot with every new connection. */
 const HOT_SPOT_MS = 1_000
 
@@ -157,7 +159,7 @@ export class ActivityRecorder implements ActivitySource {
     if (!isShort && !isSlow) return undefined
     const recent = new ActivityTally([...before, this.#tally.summary()]).summary()
     if (recent.load < NOTABLE_LOAD && !(isShort && total('requestMs') >= PERIOD_MS)) return undefined
-    const dominant = dominantIn(recent)
+    const dominant = recent.load < LIGHT_LOAD ? undefined : dominantIn(recent)
     return dominant !== undefined || (isShort && isSlow)
       ? { member: this.#deps.nodeName, ...dominant }
       : undefined

@@ -1,5 +1,5 @@
 /** Messages 190 and 191 (wire version 13): members compare their clocks. */
-import { choice, familyCodec, flag, u53 } from './layout.js'
+import { choice, familyCodec, flag, trailing, u53 } from './layout.js'
 
 /**
  * What a node's time rests on.
@@ -30,6 +30,8 @@ export interface TimeAsk extends ClockReading {
 export interface TimeAnswer extends ClockReading {
   readonly type: 'timeAnswer'
   readonly id: number
+  /** From wire version 18: the longest pause of its process in the last seconds, if it had one. */
+  readonly pausedMs?: number | undefined
 }
 
 export type TimeMessage = TimeAsk | TimeAnswer
@@ -41,4 +43,7 @@ const READING = {
   hasStepped: flag,
 }
 
-export const TIME_CODEC = familyCodec<TimeMessage>({ timeAsk: READING, timeAnswer: READING })
+export const TIME_CODEC = familyCodec<TimeMessage>({
+  timeAsk: READING,
+  timeAnswer: { ...READING, pausedMs: trailing(u53) },
+})

@@ -68,6 +68,7 @@ export interface SupportedVersions {
  * - 16: that of release 0.6.0. The constants below name its features.
  * - 17: that of release 0.7.0. Reads and listings may carry `leaves`, which later releases ignore.
  * - 18: that of release 0.9.0. Members probe each other's health (messages 230 and 231). Pairwise.
+ *   An answer about the clock tells of the sender's pauses (message 191). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 18 }, storage: { min: 1, max: 1 } }
 

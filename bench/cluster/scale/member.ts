@@ -71,7 +71,7 @@ export class Member {
     const tell = (to: string, message: Message) => this.#tell(to, message)
     this.#peerMonitor = new PeerMonitor(0, {
       ...{ random: prng, log: QUIET_LOG, peers, counts },
-      ...{ probe: tell, reply: tell, suspected: () => {} },
+      ...{ probe: tell, reply: tell, paused: () => {}, suspected: () => {} },
     })
     this.membershipService = new MembershipService({
       moveBlockers: () => [],

@@ -1,7 +1,7 @@
 import { ignoreFault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { duration } from '../../diagnostics/amounts.js'
-import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
+import { CHECK_TOPICS, findingsOf, notJoinedFinding, unknownTopics } from '../../diagnostics/checks.js'
 import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
 import { joinNames, processesByHost } from '../../diagnostics/members.js'
 import { scrubAgeSeconds } from '../../diagnostics/storage/tables.js'
@@ -17,8 +17,9 @@ export async function doctor({ settings }: Invocation): Promise<number> {
     typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(await withNames(survey, settings))
   const members = typeof survey === 'string' ? [] : processesByHost(survey.members).map(([{ name }]) => name)
   const scrubAge = typeof survey === 'string' ? null : scrubAgeSeconds(survey)
-  if (settings.json) await printJson({ members, lookedAt: CHECK_TOPICS, findings })
-  else if (findings.length === 0) await printLine(allIsWell(members, scrubAge))
+  const unknown = typeof survey === 'string' ? [] : unknownTopics(survey)
+  if (settings.json) await printJson({ members, lookedAt: CHECK_TOPICS, findings, unknown })
+  else if (findings.length === 0) await printLine(allIsWell(members, scrubAge, unknown))
   else await printLine(findings.map(lines).join('\n'))
   return findings.length === 0 ? 0 : 1
 }
@@ -37,8 +38,16 @@ function lines({ urgency, problem, remedy }: Finding): string {
   return `${urgency.padEnd(WIDEST)}${oneLine(problem)}\n${' '.repeat(WIDEST)}${oneLine(remedy)}`
 }
 
-function allIsWell(members: readonly string[], scrubAge: number | null): string {
+function allIsWell(
+  members: readonly string[],
+  scrubAge: number | null,
+  unknown: ReturnType<typeof unknownTopics>,
+): string {
   const whose = members.length === 1 ? '1 member' : `${members.length} members`
   const scrub = scrubAge === null ? '' : `. The last scrub ended at most ${duration(scrubAge)} ago`
-  return `All is well with ${whose}: ${joinNames(CHECK_TOPICS)}${scrub}`
+  const known = CHECK_TOPICS.filter((topic) => unknown.every((one) => one.topic !== topic))
+  const open = unknown.map((one) => `${one.topic} on ${joinNames(one.members)}`).join('; ')
+  return oneLine(
+    `All is well with ${whose}: ${joinNames(known)}${open && `. Not measured yet: ${open}`}${scrub}`,
+  )
 }

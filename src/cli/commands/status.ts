@@ -15,7 +15,7 @@ import {
 } from '../../diagnostics/jobs/rebalance.js'
 import { refillOf, refillText } from '../../diagnostics/jobs/refill.js'
 import { stalledJobs } from '../../diagnostics/jobs/stalls.js'
-import { disk, freeSpace, slowDisk } from '../../diagnostics/load/resources.js'
+import { disk, freeSpace, sickMembers, slowDisk, unmeasuredDisk } from '../../diagnostics/load/resources.js'
 import {
   copiesByZone,
   joinNames,
@@ -80,7 +80,7 @@ async function statusNow({
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
     warningLines(url, cluster).catch(ignoreFault),
   ])
-  return which + statusText(cluster, ring, arrived, warnings ?? [])
+  return which + statusText(cluster, ring, arrived, warnings ?? [unknownLine(['the members'])])
 }
 
 /** Large partitions all arrive at the very end, so the pace is measured in bytes. */
@@ -111,9 +111,10 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   // The line on the move says it already.
   const stalls = stalledJobs({ ...look, stalls: look.stalls?.filter(({ job }) => job !== 'move') })
   const problems = [
-    ...[away, freeSpace, disk, slowDisk]
+    ...[away, freeSpace, disk, slowDisk, unmeasuredDisk]
       .flatMap((check) => check(look))
       .filter(({ urgency }) => urgency === 'now'),
+    ...sickMembers(look),
     ...stalls,
     ...lostData(look),
     ...lostMajority(look),
@@ -121,7 +122,13 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
     ...expiry(look),
     ...placement(look),
   ].map(({ problem }) => problem)
+  const silent = look.members.filter(({ liveness, report }) => liveness === 'up' && report === undefined)
+  if (silent.length > 0) problems.push(unknownLine(silent.map(({ name }) => name)))
   return [...(isChanging ? diskLines(look) : []), ...problems]
+}
+
+function unknownLine(names: readonly string[]): string {
+  return `No report came from ${joinNames(names)} in time; "rotunda doctor" waits longer`
 }
 
 function statusText(

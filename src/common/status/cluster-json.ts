@@ -91,6 +91,19 @@ export interface PoorLinkJson {
   readonly trouble: keyof typeof LINK_TROUBLES
 }
 
+/** The pauses of a process in the last 30 seconds, and their sum. Both are 0 if it is sick for another reason. */
+export interface SicknessJson {
+  readonly pauses: number
+  readonly pausedMs: number
+}
+
+/** Follows the member's name. */
+export function sicknessText({ pauses, pausedMs }: SicknessJson): string {
+  return pauses === 0
+    ? 'is sick: it answers much more slowly than the other members'
+    : `keeps pausing: its last ${pauses} pauses took ${Math.round(pausedMs / 1_000)} s in all`
+}
+
 /** An estimate of how far a refill has come. */
 export interface RefillJson {
   /** From 0 to 1. */
@@ -211,8 +224,11 @@ export interface ConditionJson {
   readonly placement?: readonly PlacementWarning[] | null
   readonly storage: {
     readonly state: string
-    /** How long an overdue write has been running. */
+    /** How long an overdue read or write has been running, and which it is. */
     readonly stalledSeconds: number
+    readonly stalledIn?: 'read' | 'write' | null
+    /** Which measurement of the disk fails, and why. */
+    readonly unmeasured?: string | null
     /** How long a write takes, or 0 unless the disk is slow. */
     readonly slowMs?: number | null
     readonly tablesDamaged: number
@@ -267,6 +283,8 @@ export interface ConditionJson {
   /** Members that answer this node's probes, but few of its requests. */
   readonly unanswered?: readonly UnansweredJson[] | null
   readonly poorLinks?: readonly PoorLinkJson[] | null
+  /** Set while it keeps pausing, or stays sick for a reason that no other field shows. */
+  readonly sickness?: SicknessJson | null
   /** Members that have restarted in the last hour, as far as this node has seen. */
   readonly restarts?: readonly RestartsJson[] | null
   /** Losses of data that no operator has acknowledged. */
@@ -521,6 +539,8 @@ export interface StopVerdictJson {
   readonly reasons: readonly string[]
   /** False if they could not stop even if all others were settled. */
   readonly waitingHelps: boolean
+  /** Why a yes is less certain than usual. */
+  readonly warnings?: readonly string[] | undefined
 }
 
 export interface RingJson extends Pick<ClusterJson, 'q' | 'n' | 'ringDigest'> {

@@ -103,7 +103,7 @@ export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
       return {
         urgency: 'soon',
         members: names,
-        problem: `${busy}: many requests are slow for lack of CPU, and no caller or key makes most of the load`,
+        problem: `${busy}: many requests are slow for lack of CPU, and no heavy caller or key is the cause`,
         remedy:
           'See "rotunda top", and look for other programs on the machine. Or add cores or nodes: docs/load.md#overload',
       }

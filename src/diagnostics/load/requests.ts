@@ -50,10 +50,14 @@ export interface FailedRequests {
   readonly causes: ClientsJson['causes']
   readonly lastFailedSeconds: number
   readonly isOver: boolean
+  /** A lone caller was only told to slow down, and is being served. */
+  readonly isBackpressure: boolean
 }
 
 /** Members at which a notable share of reads or of writes has failed in the last minute. */
 export function failedRequests({ members }: Survey): readonly FailedRequests[] {
+  const floods = members.flatMap(({ report }) => report?.condition?.floods ?? [])
+  const isLoneCaller = floods.length > 0 && floods.every(({ isAlone }) => isAlone)
   return processesByHost(members).flatMap((host) => {
     const notable = host.flatMap(({ report }) => report?.condition?.clients ?? []).filter(isNotable)
     return (['write', 'read'] as const).flatMap((kind) => {
@@ -72,6 +76,8 @@ export function failedRequests({ members }: Survey): readonly FailedRequests[] {
           .sort((one, other) => other.requests - one.requests),
         lastFailedSeconds: Math.min(...all.map(({ lastFailedSeconds }) => lastFailedSeconds)),
         isOver: all.every((clients) => clients.lastFailedSeconds >= OVER_SECONDS && clients.servedSince > 0),
+        isBackpressure:
+          isLoneCaller && causes.size === 1 && (causes.get('OVERLOADED') ?? sum(all)) < sum(all),
       }
     })
   })
@@ -87,11 +93,12 @@ function isNotable({ requests, causes }: ClientsJson): boolean {
 }
 
 export const failingClients: Check = (survey) =>
-  failedRequests(survey).map(({ name, kind, requests, failed, causes, lastFailedSeconds, isOver }) => {
+  failedRequests(survey).map(({ name, kind, requests, failed, causes, lastFailedSeconds, ...state }) => {
+    const { isOver, isBackpressure } = state
     const why = causes.map(({ code, requests }) => `${requests} ${CAUSES[code]?.words ?? 'failed'} (${code})`)
     const last = isOver ? `; none for ${duration(lastFailedSeconds)}` : ''
     return {
-      urgency: isOver ? 'later' : 'now',
+      urgency: isOver || isBackpressure ? 'later' : 'now',
       members: [name],
       problem: `${failed} of ${count(requests, kind)} at ${name} failed in the last minute: ${why.join(', ')}${last}`,
       remedy: CAUSES[causes[0]!.code]?.remedy ?? 'See docs/troubleshooting.md#clients-get-errors',

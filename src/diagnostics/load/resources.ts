@@ -2,7 +2,7 @@
 
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
-import type { ConditionJson } from '../../common/status/cluster-json.js'
+import { type ConditionJson, sicknessText } from '../../common/status/cluster-json.js'
 import { bytesText, duration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
 import { refillOf, refillText } from '../jobs/refill.js'
@@ -145,10 +145,15 @@ function isFull({ freeBytes, floorBytes, isFull = false }: ConditionJson['storag
 
 /** Why a disk takes no rows now, as the end of a sentence on it. Undefined if it takes them. */
 export function diskTrouble(storage: ConditionJson['storage']): string | undefined {
-  if (storage.stalledSeconds > 0) return `has not finished a write for ${duration(storage.stalledSeconds)}`
+  if (storage.stalledSeconds > 0) return stallText(storage)
   if (isFull(storage)) return 'is full'
   if (storage.tables?.stall === 'refused') return 'takes no rows (the database cannot compact)'
   return storage.state === 'open' ? undefined : `takes no writes (the storage is ${storage.state})`
+}
+
+/** Releases before 0.9.0 notice only stalled writes. */
+function stallText({ stalledIn, stalledSeconds }: ConditionJson['storage']): string {
+  return `has not finished a ${stalledIn ?? 'write'} for ${duration(stalledSeconds)}`
 }
 
 function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storage']): number {
@@ -172,8 +177,8 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
   if (stalledSeconds > 0)
     return {
       urgency: 'now',
-      problem: `${name}'s disk has not finished a write for ${duration(stalledSeconds)}`,
-      remedy: 'Look at the disk and at what else writes to it; no partition moves to or from it meanwhile',
+      problem: `${name}'s disk ${stallText(storage)}`,
+      remedy: 'Look at the disk and at what else uses it; no partition moves to or from it meanwhile',
     }
   if (tablesDamaged > 0 && isOnlyCopy)
     return {
@@ -215,6 +220,28 @@ export const slowDisk = perHost(
         'Look at the disk and at what else uses it, and with "rotunda top" for a heavy writer. Stop no other member meanwhile',
     },
 )
+
+export const unmeasuredDisk = perHost(
+  ({ name }, { storage: { unmeasured } }) =>
+    unmeasured != null && {
+      urgency: 'now',
+      problem: `${name}'s disk cannot be measured: ${unmeasured}`,
+      remedy:
+        "Check that its data directory is mounted and readable, and look for disk errors in the system's log",
+    },
+)
+
+export const sickMembers = perHost(({ name }, { sickness }) => {
+  if (sickness == null) return false
+  const isPausing = sickness.pauses > 0
+  return {
+    urgency: isPausing ? 'now' : 'soon',
+    problem: `${name} ${sicknessText(sickness)}`,
+    remedy: isPausing
+      ? 'Its process lacks CPU or is being frozen. Look for a CPU limit, other programs, swapping, or snapshots of its machine'
+      : 'Calls avoid it. Compare its disk, links and CPU with those of the others: docs/sick-nodes.md',
+  }
+})
 
 const DAY_MS = 24 * 3_600_000
 

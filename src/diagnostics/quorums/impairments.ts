@@ -1,22 +1,34 @@
 /** Why a member that is up may still be of no use to a quorum. `ok-to-stop` and the dashboard count by this one rule. */
-import { LINK_TROUBLES } from '../../common/status/cluster-json.js'
+import { LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
 import { diskTrouble } from '../load/resources.js'
 import type { SurveyedMember } from '../survey.js'
 
 export interface Impairment {
   /** Of the member. */
   readonly id: string
-  readonly kind: 'disk' | 'lost-rows' | 'slow-disk' | 'no-vote' | 'unknown' | 'no-link' | 'poor-link'
+  readonly kind:
+    | 'disk'
+    | 'lost-rows'
+    | 'slow-disk'
+    | 'pauses'
+    | 'unmeasured'
+    | 'no-vote'
+    | 'unknown'
+    | 'no-link'
+    | 'poor-link'
   /** A sentence that names the member. */
   readonly text: string
 }
+
+/** With these, a member serves every call, but perhaps too late. */
+export const SLOWING: readonly Impairment['kind'][] = ['slow-disk', 'pauses']
 
 /** For the calls that `coordinator` takes from its clients. */
 export function impairmentsOf(
   { id, name, liveness, report }: SurveyedMember,
   coordinator: SurveyedMember,
 ): Impairment[] {
-  const { storage, atomic, unsettled } = report?.condition ?? {}
+  const { storage, atomic, unsettled, sickness } = report?.condition ?? {}
   const { misses = [], condition } = coordinator.report ?? {}
   const isIt = (one: { readonly id: string }) => one.id === id
   const disk = storage && diskTrouble(storage)
@@ -27,6 +39,8 @@ export function impairmentsOf(
     ['disk', disk && `the disk of ${name} ${disk}`],
     ['lost-rows', (report?.isIncomplete || isDamaged) && `${name} has lost rows`],
     ['slow-disk', Boolean(storage?.slowMs) && `the disk of ${name} takes ${storage!.slowMs} ms for a write`],
+    ['pauses', Boolean(sickness?.pauses) && `${name} ${sicknessText(sickness!)}`],
+    ['unmeasured', storage?.unmeasured != null && `the disk of ${name} cannot be measured`],
     ['no-vote', neverVotes && `${name} runs with durability os, and never votes on atomic keys`],
     ['unknown', report === undefined && liveness !== 'up' && !misses.some(isIt) && `${name} cannot be asked`],
     ['no-link', misses.some(isIt) && `${coordinator.name} does not reach ${name}`],

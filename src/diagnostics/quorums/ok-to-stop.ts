@@ -2,23 +2,29 @@
  * Tells whether members may stop: every kind of call that works now must go on working through each other member.
  * Each member is asked now, since gossip still calls one complete that has just come back empty.
  *
- * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
+ * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it too if that node is of an earlier release.
  */
 
 import { hostName } from '../../common/core-names.js'
 import { RotundaError } from '../../common/errors.js'
-import type { ClusterJson, MemberJson, StopVerdictJson } from '../../common/status/cluster-json.js'
+import {
+  type ClusterJson,
+  type MemberJson,
+  type StopVerdictJson,
+  sicknessText,
+} from '../../common/status/cluster-json.js'
+import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from '../survey.js'
 import { type BucketQuorums, type OwnerLists, Remaining } from './bucket-quorums.js'
-import { type Impairment, impairmentsOf, isMajority } from './impairments.js'
+import { type Impairment, impairmentsOf, isMajority, SLOWING } from './impairments.js'
 
 export interface StopRequest {
   /** Names or ids. */
   readonly members: readonly string[]
   readonly zones: readonly string[]
-  /** Listings, queries and atomic keys may fail, and slow disks count. */
+  /** Listings, queries and atomic keys may fail, and slow members count. */
   readonly majorityOnly?: boolean
 }
 
@@ -36,7 +42,6 @@ type Refusal = Pick<StopVerdictJson, 'reasons' | 'waitingHelps'> | undefined
 
 const ACCEPT_IT =
   'every partition keeps a majority: change these properties first, or let such requests fail with --majority-only'
-const ACCEPT_SLOW = 'calls may time out on a slow disk: to accept that, add --majority-only'
 
 /** Throws NOT_FOUND for an unknown member or zone. */
 export async function judgeStop(
@@ -66,14 +71,38 @@ export async function judgeStop(
   const servesAtomicKeys = all
     .flatMap(({ report }) => report?.condition?.atomic ?? [])
     .some(({ unserved, of }) => unserved < of)
-  const accepted: Impairment['kind'][] = request.majorityOnly ? ['slow-disk'] : []
+  const accepted: Impairment['kind'][] = request.majorityOnly ? [...SLOWING] : []
   if (request.majorityOnly || !servesAtomicKeys) accepted.push('no-vote')
   const refusal =
     shortQuorums(stop, []) ??
     impairedQuorums(stop, accepted) ??
     unseenClients(stop) ??
     (request.majorityOnly ? undefined : (hungListings(stop) ?? failingIndexes(stop)))
-  return { okToStop: refusal === undefined, members, reasons: [], waitingHelps: true, ...refusal }
+  if (refusal !== undefined) return { okToStop: false, members, ...refusal }
+  const warnings = warningsOf(stop)
+  return {
+    okToStop: true,
+    members,
+    reasons: [],
+    waitingHelps: true,
+    ...(warnings.length > 0 && { warnings }),
+  }
+}
+
+function warningsOf({ staying }: Stop): string[] {
+  const warnings = staying.flatMap(({ name, report }) =>
+    report?.condition?.sickness ? `${name} ${sicknessText(report.condition.sickness)}` : [],
+  )
+  // An earlier release also drops the fields that it does not know from the reports that it passes on.
+  const older = staying.filter(
+    (member) =>
+      isUp(member) &&
+      (member.report?.condition?.sickness === undefined || member.speaks!.wire[1] < WIRE_OF_HEALTH_PROBES),
+  )
+  const names = joinNames([...new Set(older.map(({ name }) => hostName(name)))])
+  if (older.length > 0)
+    warnings.push(`releases before 0.9.0 may miss a slow disk or pauses, so check ${names} yourself`)
+  return warnings
 }
 
 /** Counts the owners that are up, complete, and not among the `impaired`. */
@@ -134,8 +163,10 @@ function impairedQuorums(stop: Stop, accepted: readonly Impairment['kind'][]): R
     )
     const refusal = impaired.length === 0 ? undefined : shortQuorums(stop, impaired)
     if (refusal === undefined) continue
-    const isOnlySlow = impaired.every(({ kind }) => kind === 'slow-disk')
-    return isOnlySlow ? { ...refusal, reasons: [...refusal.reasons, ACCEPT_SLOW] } : refusal
+    if (!impaired.every(({ kind }) => SLOWING.includes(kind))) return refusal
+    const cause = impaired[0]!.kind === 'pauses' ? 'during a pause' : 'on a slow disk'
+    const advice = `calls may time out ${cause}: to accept that, add --majority-only`
+    return { ...refusal, reasons: [...refusal.reasons, advice] }
   }
   return undefined
 }
@@ -149,8 +180,8 @@ function makesUpFor(going: SurveyedMember, kind: Impairment['kind'], coordinator
   // A poor link carries some calls, and may be down only at this moment.
   if (kinds.includes('poor-link')) return true
   if (kinds.includes('no-link')) return false
-  // Of two slow disks, either may be the one that is just fast enough for a call.
-  return kind === 'slow-disk' || !kinds.includes(kind)
+  // Of two slow members, either may be the one that is just fast enough for a call.
+  return SLOWING.includes(kind) || !kinds.includes(kind)
 }
 
 /** A member beyond a network partition or a poor link cannot be asked, and its clients may depend on those that stop. */

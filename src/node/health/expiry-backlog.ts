@@ -128,6 +128,7 @@ export class ExpiryBacklog implements Service {
       'expiry',
       { from, to, maxRows: PAGE_ENTRIES },
       ({ records, next, failed }) => {
+        this.#hasCounted &&= !failed
         if (failed) return this.#rest()
         const step = Math.ceil(records.length / (count.keys === 0 ? FIRST_SAMPLES : FURTHER_SAMPLES))
         const sampled = records.filter((_, index) => index % step === 0)

@@ -32,10 +32,12 @@ export class PoorLinks implements Service {
 
   /**
    * Takes a question for the peer's clock, with its answer if one came. Probes cannot time a round trip, since their
-   * answers all look alike.
+   * answers all look alike. `pausedMs` adds the longest recent pause of each end. Sending and receiving may each meet one.
    */
-  roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void {
-    this.#slowTrips.set(peer, nowMs - askedMs < SLOW_MS ? 0 : (this.#slowTrips.get(peer) ?? 0) + 1)
+  roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number, pausedMs = 0): void {
+    const [ms, slowTrips] = [nowMs - askedMs, this.#slowTrips.get(peer) ?? 0]
+    // A trip that pauses explain says nothing about the link.
+    this.#slowTrips.set(peer, ms < SLOW_MS ? 0 : slowTrips + Number(ms - 2 * pausedMs >= SLOW_MS))
     const span = this.#spans.get(peer)
     if (peerMs === undefined || (span && askedMs - span.ownMs < SPAN_MS)) return
     // From the last answer to this question, so that no delay can pass for drift.

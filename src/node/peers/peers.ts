@@ -260,6 +260,7 @@ interface PeerMonitorDeps {
   /** Sends in order with other messages. */
   reply(to: string, message: Message): void
   suspected(peer: string): void
+  paused(forMs: number): void
 }
 
 /** Probes peers on the control socket, reports those that fall silent, and detects this node's own pauses. */
@@ -327,6 +328,7 @@ export class PeerMonitor implements Service {
   #paused(forMs: number): void {
     const { counts, log, peers } = this.#deps
     counts.pauses++
+    this.#deps.paused(forMs)
     log.warn('stood-still', { forMs: Math.round(forMs) })
     for (const peer of peers.ids) this.requireRoundTrip(peer)
   }

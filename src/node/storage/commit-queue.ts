@@ -75,6 +75,8 @@ export class CommitQueue {
   #queue: QueuedWrite[] = []
   #flight: InFlightBatch | undefined
   #flightMs = 0
+  /** The part of the flight's age in which the process stood still. */
+  #stoodStillMs = 0
   #lastBatchMs = 0
   #flightBytes = 0
   #epoch: StorageEpoch | undefined
@@ -122,8 +124,12 @@ export class CommitQueue {
   /** The age of the batch in flight once it exceeds `limits.storageStallMs`, else 0. */
   get stalledMs(): number {
     if (this.#flight === undefined) return 0
-    const forMs = this.#deps.clock.monotonicMs() - this.#flightMs
+    const forMs = this.#deps.clock.monotonicMs() - this.#flightMs - this.#stoodStillMs
     return forMs > limits.storageStallMs ? forMs : 0
+  }
+
+  stoodStill(forMs: number): void {
+    this.#stoodStillMs += Math.min(forMs, this.#deps.clock.monotonicMs() - this.#flightMs)
   }
 
   get hasCapacity(): boolean {
@@ -250,6 +256,7 @@ export class CommitQueue {
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()
+    this.#stoodStillMs = 0
     const ended = (error: EngineError | undefined) => this.#batchEnded(flight, batch, error)
     this.#deps.checkMark((error) => (error ? ended(error) : this.#deps.engine.batch(batch, sync, ended)))
   }

@@ -10,6 +10,7 @@
 
 import { limits } from '../../common/limits.js'
 import { CODES } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
 import { bytesForRows, type Space } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
@@ -25,7 +26,11 @@ const FOR_REMOVALS = 3 / 4
 /** Writing this share of the space above the minimum triggers a measurement. */
 const UNMEASURED = 1 / 8
 
+/** A measurement that takes longer counts as failed. */
+const HUNG_MS = 30_000
+
 interface FreeSpaceDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>
   readonly space: Space
   readonly scheduler: Scheduler
   readonly log: Log
@@ -41,6 +46,8 @@ export class FreeSpace {
   #low = false
   #held = false
   #measuring = false
+  #askedMs = 0
+  #error: EngineError | undefined
   #measured = 0
   #running = false
   #cancel: (() => void) | undefined
@@ -57,6 +64,13 @@ export class FreeSpace {
   /** True if even deletes must be refused. */
   get exhausted(): boolean {
     return this.#low && this.#freeBytes < this.#deps.minFreeBytes * (1 - FOR_REMOVALS)
+  }
+
+  /** Set while measurements fail. The estimate then misses what other programs write. */
+  get failure(): string | undefined {
+    const isHung = this.#measuring && this.#deps.clock.monotonicMs() - this.#askedMs > HUNG_MS
+    const reason = isHung ? 'the file system does not answer' : this.#error?.message
+    return reason === undefined ? undefined : `its free space is unknown (${reason})`
   }
 
   /** Measures now, and from then on at intervals until `stop`. `done` after the first measurement. */
@@ -110,10 +124,12 @@ export class FreeSpace {
 
   #measure(done: () => void): void {
     this.#measuring = true
+    this.#askedMs = this.#deps.clock.monotonicMs()
     this.#unmeasuredBytes = 0
     this.#deps.space.measure((error, freeBytes) => {
       this.#measuring = false
       this.#measured++
+      this.#error = error
       // The measurement may have missed the commits that ended meanwhile.
       if (error === undefined) this.#setFreeBytes(freeBytes - this.#unmeasuredBytes)
       if (this.#running)

@@ -106,6 +106,7 @@ export class StorageGuard {
   #isSealed = false
   #epoch = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
   #health: TableHealth | undefined
+  #readFailure: string | undefined
   #failedFlight: InFlightBatch | undefined
   #whenClosed: (() => void)[] = []
 
@@ -157,7 +158,14 @@ export class StorageGuard {
       position: () => this.#position(),
       failed: (error) => this.#fence(error),
     })
-    this.#freeSpace = new FreeSpace({ space, scheduler, log, stats, minFreeBytes: options.minFreeBytes })
+    this.#freeSpace = new FreeSpace({
+      space,
+      clock,
+      scheduler,
+      log,
+      stats,
+      minFreeBytes: options.minFreeBytes,
+    })
     this.#recovery = new Recovery({
       engine,
       random,
@@ -256,6 +264,7 @@ export class StorageGuard {
 
   /** Asks the engine. Call it regularly. */
   checkHealth(): void {
+    if (this.#readFailure !== undefined) this.probeRead()
     if (this.#state === 'open' && this.#markChecks === 0)
       this.#checkMark((error) => error?.kind === 'corrupt' && this.#state === 'open' && this.#fence(error))
     const health = this.#state === 'open' ? this.#engine.health() : undefined
@@ -356,6 +365,17 @@ export class StorageGuard {
     return this.#commits.stalledMs || this.#engine.readsStalledMs
   }
 
+  /** The process has just stood still. The disk may have finished its work meanwhile, so that time is no stall. */
+  paused(forMs: number): void {
+    this.#commits.stoodStill(forMs)
+    this.#engine.stoodStill(forMs)
+  }
+
+  /** Which measurement of the disk fails, and why. */
+  get unmeasured(): string | undefined {
+    return this.#state === 'open' ? (this.#freeSpace.failure ?? this.#readFailure) : undefined
+  }
+
   /** What a stalled disk has not finished. */
   get stalledIn(): 'read' | 'write' {
     return this.#commits.stalledMs > 0 ? 'write' : 'read'
@@ -377,7 +397,9 @@ export class StorageGuard {
   /** Gives `readMs` a sample, unless other reads do. A scan would pass Bloom filters, but can take seconds among deleted rows. */
   probeRead(): void {
     if (this.#state === 'open' && !this.#engine.isReading)
-      this.#engine.getMany([rowKeyToEngine(this.#ports.random.bytes(8))], () => {})
+      this.#engine.getMany([rowKeyToEngine(this.#ports.random.bytes(8))], (error) => {
+        this.#readFailure = error && `a test read fails (${error.message})`
+      })
   }
 
   /** The number of the last batch that is durable. */

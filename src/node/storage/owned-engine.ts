@@ -41,7 +41,7 @@ export class OwnedEngine {
   #mode: 'closed' | 'reading' | 'writing' = 'closed'
   #inFlight = 0
   /** The lookups in flight, oldest first. */
-  readonly #lookups: { readonly sinceMs: number; readonly keys: number }[] = []
+  readonly #lookups: { readonly sinceMs: number; readonly keys: number; stoodStillMs: number }[] = []
   #slowest = { ms: 0, untilMs: 0 }
   #whenIdle: (() => void) | undefined
 
@@ -141,7 +141,7 @@ export class OwnedEngine {
     once = false,
   ): void {
     const { clock } = this.#deps
-    const lookup = { sinceMs: clock.monotonicMs(), keys: keys.length }
+    const lookup = { sinceMs: clock.monotonicMs(), keys: keys.length, stoodStillMs: 0 }
     this.#lookups.push(lookup)
     const ended: typeof done = (error, values) => {
       this.#lookups.splice(this.#lookups.indexOf(lookup), 1)
@@ -169,8 +169,13 @@ export class OwnedEngine {
   get readsStalledMs(): number {
     const oldest = this.#lookups[0]
     if (oldest === undefined) return 0
-    const forMs = this.#deps.clock.monotonicMs() - oldest.sinceMs
+    const forMs = this.#deps.clock.monotonicMs() - oldest.sinceMs - oldest.stoodStillMs
     return forMs > limits.storageStallMs + SEEK_MS * oldest.keys ? forMs : 0
+  }
+
+  stoodStill(forMs: number): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    for (const lookup of this.#lookups) lookup.stoodStillMs += Math.min(forMs, nowMs - lookup.sinceMs)
   }
 
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {

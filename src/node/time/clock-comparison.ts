@@ -5,7 +5,7 @@ import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
-import { WIRE_OF_CLUSTER_TIME } from '../../wire/versions.js'
+import { WIRE_OF_CLUSTER_TIME, WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
@@ -15,12 +15,17 @@ const EVERY_MS = 2_000
 const EVERY_MS_PER_PEER = 50
 /** Up to this many peers, each answer counts at once. With more, the next tick takes them together. */
 const FEW_PEERS = 32
+/** Input may be read before the tick that notices a pause, so those of the last two questions count too. */
+const PAUSES_MS = 3 * EVERY_MS
 
 export interface ClockComparisonDeps {
   readonly clock: ClusterClock
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly peers: Pick<Peers, 'ids' | 'isUp' | 'health'>
-  readonly poorLinks: { roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void }
+  readonly poorLinks: {
+    roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number, pausedMs?: number): void
+  }
+  readonly sickness: { longestPauseMs(spanMs: number): number }
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
   wireWith(peer: string): number
@@ -42,6 +47,8 @@ export class ClockComparison implements Service {
   readonly #deps: ClockComparisonDeps
   /** The last one to each connected peer. */
   readonly #questions = new Map<string, Question>()
+  /** By peer, from its last answer, even if that came too late. */
+  readonly #pausedMs = new Map<string, number>()
   /** The member of each process. */
   #memberOf = new Map<string, string>()
   /** The members whose builds tell their clocks. */
@@ -97,15 +104,21 @@ export class ClockComparison implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, poorLinks } = this.#deps
+    const { peers } = this.#deps
     this.#update()
     const everyMs = Math.max(EVERY_MS, peers.ids.length * EVERY_MS_PER_PEER)
     for (const peer of peers.ids) {
       const last = this.#questions.get(peer)
       if (last !== undefined && nowMs - last.askedMs < everyMs) continue
-      if (last?.isOpen && peers.isUp(peer)) poorLinks.roundTrip(peer, last.askedMs, nowMs)
+      if (last?.isOpen && peers.isUp(peer)) this.#roundTrip(peer, last.askedMs, nowMs)
       this.#ask(peer)
     }
+  }
+
+  #roundTrip(peer: string, askedMs: number, nowMs: number, peerMs?: number): void {
+    const { poorLinks, sickness } = this.#deps
+    const pausedMs = sickness.longestPauseMs(PAUSES_MS) + (this.#pausedMs.get(peer) ?? 0)
+    poorLinks.roundTrip(peer, askedMs, nowMs, peerMs, pausedMs)
   }
 
   #update(): void {
@@ -119,6 +132,7 @@ export class ClockComparison implements Service {
 
   #forget(peer: string): void {
     this.#questions.delete(peer)
+    this.#pausedMs.delete(peer)
     this.#deps.clock.time.forget(peer)
   }
 
@@ -132,8 +146,10 @@ export class ClockComparison implements Service {
   }
 
   #asked(from: string, ask: TimeAsk): void {
-    const { clock, send } = this.#deps
-    send(from, { type: 'timeAnswer', id: ask.id, ...clock.reading })
+    const { clock, sickness, wireWith, send } = this.#deps
+    const pausedMs =
+      (wireWith(from) >= WIRE_OF_HEALTH_PROBES && sickness.longestPauseMs(PAUSES_MS)) || undefined
+    send(from, { type: 'timeAnswer', id: ask.id, ...clock.reading, pausedMs })
     if (!clock.time.isNews(from, ask, clock.monotonicMs())) return
     const last = this.#questions.get(from)
     if (last?.isOpen) last.isOutdated = true
@@ -141,14 +157,16 @@ export class ClockComparison implements Service {
   }
 
   #answered(from: string, answer: TimeAnswer): void {
-    const { clock, peers, poorLinks } = this.#deps
+    const { clock, peers } = this.#deps
+    if (answer.pausedMs === undefined) this.#pausedMs.delete(from)
+    else this.#pausedMs.set(from, answer.pausedMs)
     // Reading the clock notices a jump, which replaces all open questions.
     const clusterMs = clock.wallMs()
     const question = this.#questions.get(from)
     if (question?.id !== answer.id || !question.isOpen) return
     question.isOpen = false
     const nowMs = clock.monotonicMs()
-    poorLinks.roundTrip(from, question.askedMs, nowMs, answer.hostMs)
+    this.#roundTrip(from, question.askedMs, nowMs, answer.hostMs)
     peers.health.judge.took(peers.health.of(from), nowMs - question.askedMs, nowMs)
     const isAhead = answer.basis !== 'unknown' && answer.clusterMs > clusterMs + limits.clockSkewMs
     const isNews = clock.time.isNews(from, answer, nowMs)

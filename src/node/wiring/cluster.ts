@@ -33,6 +33,7 @@ export function wireMembership(base: Base, later: Later) {
     reply,
     probe: (to, message) => outbox.post(to, 'control', message),
     suspected: (to) => later.services.away({ kind: 'suspected', to }),
+    paused: (forMs) => guard.paused(forMs),
   })
   const { speaks, join: seeds, seedsAfterMs, cores } = options
   const membershipService: MembershipService = new MembershipService({

@@ -5,8 +5,10 @@ import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { HealthProbes } from '../health/health-probes.js'
 import { PoorLinks } from '../health/poor-links.js'
+import { isInMinority } from '../health/quorum-reach.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
+import { Sickness } from '../health/sickness.js'
 import { SlowDisk } from '../health/slow-disk.js'
 import type { HintReplay } from '../hints/hint-replay.js'
 import { SecondCopy } from '../identity/second-copy.js'
@@ -30,8 +32,27 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const diskStalls = new DiskStallMonitor(guard, log)
   const restarts = new Restarts({ clock, log, membership, guard })
   const poorLinks = new PoorLinks()
+  const { reply } = base.requests
+  const healthProbes = new HealthProbes({ clock, guard, membership, peers, wireWith, reply })
+  const sickness: Sickness = new Sickness({
+    isSick: () => healthProbes.isSick,
+    isExplained: () =>
+      guard.refusal(false) !== undefined ||
+      slowDisk.commitMs > 0 ||
+      poorLinks.found.length > 0 ||
+      isInMinority(membership, (id) => id === membership.self || peers.isUp(id)),
+  })
+  const slowDisk = new SlowDisk({ guard, sickness, peers })
   const asking = { wireWith, send, nextId: () => base.requests.conversations.nextId() }
-  const clocks = new ClockComparison({ clock, membership, peers, poorLinks, lacksMembership, ...asking })
+  const clocks = new ClockComparison({
+    clock,
+    membership,
+    peers,
+    poorLinks,
+    sickness,
+    lacksMembership,
+    ...asking,
+  })
   const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
   const outrunLostVersions = () =>
     membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
@@ -58,9 +79,10 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const registers = { tokens, losses, register, indexes: indexRegister }
   const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
   return {
-    healthProbes: new HealthProbes({ clock, guard, membership, peers, wireWith, reply: base.requests.reply }),
+    healthProbes,
+    sickness,
     diskStalls,
-    slowDisk: new SlowDisk(guard),
+    slowDisk,
     poorLinks,
     restarts,
     clocks,

@@ -93,6 +93,8 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // First, so that the others know whether to keep waiting for a peer.
     parts.peerMonitor,
     parts.healthProbes,
+    // Before those whose measurements a pause spoils.
+    parts.sickness,
     parts.clocks,
     parts.diskStalls,
     parts.slowDisk,

@@ -1,5 +1,5 @@
 /** The conditions that a node logs. They come from the facts that it reports to the doctor (docs/monitoring.md). */
-import { ABSENCES, LINK_TROUBLES } from '../../common/status/cluster-json.js'
+import { ABSENCES, LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Trouble } from '../health/condition-log.js'
 import { partitionsWithoutMajority } from '../health/quorum-reach.js'
@@ -36,6 +36,7 @@ export function troublesOf(parts: Parts): Trouble[] {
 function ownConditions(parts: Parts): Conditions {
   const { guard, membership, peers, hooks, clientOutcomes } = parts
   const { commitMs } = parts.slowDisk
+  const { report: sickness } = parts.sickness
   const short = partitionsWithoutMajority(membership, peers)
   const atomic = parts.atomicAvailability.report
   const failing = clientOutcomes.failing.filter(({ lastFailedSeconds }) => lastFailedSeconds < QUIET_SECONDS)
@@ -44,6 +45,8 @@ function ownConditions(parts: Parts): Conditions {
   return {
     'disk-full': guard.refusal(false) === 'full',
     'disk-slow': commitMs > 0 && `a write takes ${commitMs} ms`,
+    'disk-unmeasured': guard.unmeasured,
+    sick: sickness && `it ${sicknessText(sickness)}`,
     'compaction-stuck': guard.isClogged,
     'table-damaged': guard.stats.tablesDamaged > 0,
     refilling: membership.own.incomplete,

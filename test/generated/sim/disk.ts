@@ -10,6 +10,7 @@
  * clean, so the next sync succeeds and a power cut still takes them; a damaged log opens without complaint and without its
  * tail; a damaged table returns wrong bytes from a scan.
  */
+import type { EngineError } from '../../../src/ports/engine.js'
 import type { Prng } from './prng.js'
 
 /** Keys and rows as the map holds them: a key is its bytes as a latin-1 string, so that string order is byte order. */
@@ -70,6 +71,8 @@ export class SimDisk {
   ioErrors = 0
   /** Reads of these keys fail with an I/O error, although their rows are intact. */
   readonly failingReads = new Set<string>()
+  /** What measurements of the free space fail with. */
+  spaceError: EngineError | undefined
   /** Added to every operation. */
   slowMs = 0
   /** Added to the next write. Later ones wait behind it, and reads do not. */

@@ -91,7 +91,7 @@ export class SimSpace implements Space {
     this.#later('space', () => {
       const { full, sizeBytes, usedBytes } = this.#disk
       const freeBytes = Number.isFinite(sizeBytes) ? Math.max(0, sizeBytes - usedBytes) : CAPACITY_BYTES
-      done(undefined, full ? this.#prng.whole(0, 4096) : freeBytes)
+      done(this.#disk.spaceError, full ? this.#prng.whole(0, 4096) : freeBytes)
     })
   }
 

@@ -13,6 +13,9 @@ import { Prng } from '../sim/prng.js'
 import { type Call, failingCalls } from './calls.js'
 import { drawState, stop } from './states.js'
 
+/** Longer than any time for which a node remembers calls. */
+const QUIET_MS = 70_000
+
 type Claim = 'healthy' | 'ok to stop' | 'all is well' | 'clients are served'
 
 export interface Judged {
@@ -22,7 +25,8 @@ export interface Judged {
   readonly errors: readonly string[]
 }
 
-export async function judge(seed: number): Promise<Judged> {
+/** `isQuiet`: the questions follow a minute without calls. */
+export async function judge(seed: number, isQuiet = seed % 3 === 0): Promise<Judged> {
   const prng = new Prng(`verdicts ${seed}`)
   const { cluster, story } = drawState(prng)
   const running = () => cluster.hosts.filter(({ state, isStopped }) => state === 'up' && !isStopped)
@@ -34,7 +38,13 @@ export async function judge(seed: number): Promise<Judged> {
   }
 
   // One try is enough to show that a call works.
-  const failing = failingCalls(cluster, running(), () => true, 1)
+  const tryAll = () => failingCalls(cluster, running(), () => true, 1)
+  let failing = tryAll()
+  const isHealthy = story.length === 0
+  if (isQuiet) {
+    story.push('then a minute without calls')
+    cluster.wait(QUIET_MS)
+  }
   const hasFailed = (call: Call) =>
     failing.some(
       ({ host, kind, partition }) => host === call.host && kind === call.kind && partition === call.partition,
@@ -54,11 +64,13 @@ export async function judge(seed: number): Promise<Judged> {
     const request = { members: [host.name], zones: [] }
     const verdict = await judgeStop(request, own, asked.node!.ownerLists(), ask, asked.node!.savedBuckets())
     if (verdict.okToStop) spared.push(host)
-    else if (story.length === 0) errors.push(`a healthy cluster cannot spare a member: ${verdict.reasons}`)
+    else if (isHealthy) errors.push(`a healthy cluster cannot spare a member: ${verdict.reasons}`)
   }
 
+  // Only after the questions, which these calls would help to answer.
+  if (isQuiet) failing = tryAll()
   const by = `says ${asked.name}`
-  if (story.length === 0) {
+  if (isHealthy) {
     expectNone('healthy', 'says the seed', failing)
     errors.push(...findings.map(({ problem }) => `the doctor finds in a healthy cluster: ${problem}`))
     errors.push(
@@ -89,7 +101,7 @@ export async function judge(seed: number): Promise<Judged> {
 }
 
 /** The host's own view, and those that it fetches from the other members at the same moment. */
-function lookThrough({ timeline }: ScriptedCluster, host: SimHost): { own: View; ask: Ask } {
+export function lookThrough({ timeline }: ScriptedCluster, host: SimHost): { own: View; ask: Ask } {
   const askedMs = timeline.nowMs
   const timed = (view: ClusterView): View => ({
     cluster: clusterJson(view, null),

@@ -20,7 +20,7 @@ tests:
     input_series:
       - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="ok"}', values: 0+1000x60 }
       - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="TIMEOUT"}', values: 0+7x60 }
-      - { series: 'rotunda_client_requests_total{instance="a",core="2",kind="read",outcome="OVERLOADED"}', values: 0+7x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",core="2",kind="read",outcome="NOT_READY"}', values: 0+7x60 }
     alert_rule_test:
       - { eval_time: 10m, alertname: RotundaMostRequestsFail }
       - eval_time: 10m
@@ -28,8 +28,27 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a, kind: read, outcome: TIMEOUT }
             exp_annotations: { summary: 'more than 1 % of the reads at a fail: TIMEOUT' }
+          - exp_labels: { severity: page, instance: a, kind: read, outcome: NOT_READY }
+            exp_annotations: { summary: 'more than 1 % of the reads at a fail: NOT_READY' }
+  - name: writes are told to slow down, and no read is served at all
+    interval: 15s
+    input_series:
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="ok"}', values: 0+100x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="OVERLOADED"}', values: 0+900x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="ok"}', values: 0x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="OVERLOADED"}', values: 0+9x60 }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: RotundaRequestsFail }
+      - eval_time: 12m
+        alertname: RotundaMostRequestsFail
+        exp_alerts:
           - exp_labels: { severity: page, instance: a, kind: read, outcome: OVERLOADED }
-            exp_annotations: { summary: 'more than 1 % of the reads at a fail: OVERLOADED' }
+            exp_annotations: { summary: 'most reads at a fail: OVERLOADED' }
+      - eval_time: 12m
+        alertname: RotundaOverloaded
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: a is asked for more than it can do in time }
   - name: three rolling restarts, and a moment of errors
     interval: 15s
     input_series:

@@ -22,20 +22,34 @@ export async function scrape(
     const target = `job="rotunda",instance="${node.setup.name}"`
     values.set(`up{${target}}`, Number(answers(node)))
     const page = answers(node) ? `${(await node.request('GET', '/metrics')).body}` : ''
+    // One sample of the queue delay tells only how busy the machine of this test is.
     for (const [, name, labels = '', value] of page.matchAll(/^(rotunda_\w+)(?:\{(.*)\})? (\S+)$/gm))
-      if (!name!.endsWith('_bucket')) values.set(`${name}{${target},${labels}}`, Number(value))
+      if (!/_bucket$|queue_delay/.test(name!)) values.set(`${name}{${target},${labels}}`, Number(value))
   }
   return values
 }
 
-/** For a quarter of an hour, gauges stay as they are `during` the incident, and counters rise each minute as they have since `before`. */
-export function firingAlerts(before: Scrape, during: Scrape, directory: string): string[] {
-  const inputs = [...during].map(([series, value]) => {
-    const rise = series.includes('_total{') ? Math.max(0, value - (before.get(series) ?? 0)) : 0
-    return { series, values: `${value.toFixed(3)}+${rise.toFixed(3)}x${MINUTES}` }
+/**
+ * Takes scrapes from before an incident to its end. Each span between two is stretched to a quarter of an hour: gauges
+ * stay as at its end, and counters rise each minute as in the whole span. Returns the alerts that fire at any time.
+ */
+export function firingAlerts(scrapes: readonly Scrape[], directory: string): string[] {
+  const spans = scrapes.slice(1)
+  const inputs = [...new Set(spans.flatMap((one) => [...one.keys()]))].map((series) => {
+    let total = 0
+    const values = spans.map((after, at) => {
+      const [before = 0, value] = [scrapes[at]!.get(series), after.get(series)]
+      if (value === undefined) return `stale _x${MINUTES - 1}`
+      if (!series.includes('_total{')) return `${value.toFixed(3)}+0x${MINUTES - 1}`
+      const [from, rise] = [total, value < before ? value : value - before]
+      total += rise * MINUTES
+      return `${from.toFixed(3)}+${rise.toFixed(3)}x${MINUTES - 1}`
+    })
+    return { series, values: values.join(' ') }
   })
   // The tool prints a result only where it is not the expected one.
-  const query = { expr: 'ALERTS{alertstate="firing"}', eval_time: `${MINUTES}m`, exp_samples: [] }
+  const expr = 'count_over_time(ALERTS{alertstate="firing"}[1d])'
+  const query = { expr, eval_time: `${spans.length * MINUTES - 1}m`, exp_samples: [] }
   const tests = [{ interval: '1m', input_series: inputs, promql_expr_test: [query] }]
   const file = join(directory, 'alert-case.json')
   writeFileSync(file, JSON.stringify({ rule_files: [RULES], tests }))

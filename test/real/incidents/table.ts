@@ -115,7 +115,28 @@ export const INCIDENTS: Readonly<Record<string, Incident>> = {
     status: { says: [/n3 .*fell silent/] },
     alerts: ['MemberAway', 'NodeDown'],
     logs: { says: [began('n1', 'member-unreachable', 'n3', '.*fell silent')] },
-    afterwards: { says: [/n3 stood-still/, ended('n1', 'member-unreachable', 'n3')], never: /unclean-start/ },
+    afterwards: {
+      says: [/n3 stood-still/, ended('n1', 'member-unreachable', 'n3')],
+      never: /unclean-start|storage-stalled/,
+    },
+  },
+  'a node that keeps pausing': {
+    needs: ['SIGSTOP', process.platform !== 'win32'],
+    async begin({ t, n3 }) {
+      let turn = 0
+      const timer = setInterval(() => n3.signal(turn++ % 4 === 3 ? 'SIGCONT' : 'SIGSTOP'), 200)
+      const end = () => {
+        clearInterval(timer)
+        n3.signal('SIGCONT')
+      }
+      t.teardown(end)
+      return end
+    },
+    doctor: { says: [/^now +n3 keeps pausing/], never: /disk is|link between/ },
+    status: { says: [/n3 keeps pausing/] },
+    alerts: ['NodeSick'],
+    logs: { says: [began('n3', 'sick', 'n3', '.*keeps pausing')] },
+    afterwards: { says: [ended('n3', 'sick', 'n3')], never: /poor-link|disk-slow|storage-stalled/ },
   },
   'two members stopped': {
     isUsual: true,
@@ -193,9 +214,9 @@ export const INCIDENTS: Readonly<Record<string, Incident>> = {
       }
       await until('a node refuses some of its requests', hasShed, 120_000).finally(() => db.close())
     },
-    doctor: { says: [], never: /flood/ },
+    doctor: { says: [], never: /flood|^now .*OVERLOADED/m },
     status: { says: [/^3 members/], never: /flood/ },
-    alerts: [],
+    alerts: ['Overloaded'],
     logs: { says: [began('n.', 'calls-fail', 'n.', '.*OVERLOADED')] },
     afterwards: { says: [ended('n.', 'calls-fail', 'n.', '[1-9]')] },
   },

@@ -476,6 +476,7 @@ export const message = fc.oneof(
       clusterMs: fc.maxSafeNat(),
       basis: fc.constantFrom('unknown', 'carried', 'agreed'),
       hasStepped: fc.boolean(),
+      ...(type === 'timeAnswer' && { pausedMs: fc.option(fc.maxSafeNat(), { nil: undefined }) }),
     }),
   ),
   of('healthAsk', { isSick: fc.boolean(), findsYouSick: fc.boolean() }),

@@ -214,6 +214,33 @@ test('the pending owners of a moving partition must keep a majority that takes w
   t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
 })
 
+test('the command checks the yes of an earlier release, and warns of what that cannot report', async (t) => {
+  t.timeout(120_000)
+  const member = { status: 'member', liveness: 'up', address: '', speaks: { wire: [2, 17] } }
+  const members = [...'abc'].map((id) => ({ id, name: id, ...member }))
+  const { url } = await node((path) => {
+    const self = /member=(.)/.exec(path)?.[1] ?? 'a'
+    const view = {
+      self,
+      n: 3,
+      members,
+      partitions: [[0, 1, 2]],
+      condition: { ...SETTLED, ...(self === 'c' && FULL.condition) },
+    }
+    return {
+      status: 200,
+      headers: json,
+      body: JSON.stringify(path.includes('ok-to-stop') ? { okToStop: true } : view),
+    }
+  })
+  const said = async (name: string) => {
+    const { code, stdout } = await rotunda(['ok-to-stop', name, '--url', url])
+    return `${code} ${stdout}`
+  }
+  t.regex(await said('b'), /^1 Not ok to stop: .*the disk of c is full/)
+  t.regex(await said('c'), /^0 Ok to stop c.*\nWarning: releases before 0\.9\.0 .* a and b /)
+})
+
 test('--wait asks again after a node or its proxy was unavailable', async (t) => {
   t.timeout(120_000)
   const stopping = { status: 503, headers: json, body: errorBody('NOT_READY') }
@@ -223,6 +250,7 @@ test('--wait asks again after a node or its proxy was unavailable', async (t) =>
     stopping,
     { status: 502 },
     { status: 200, headers: json, body: verdict },
+    { status: 200, headers: json, body: JSON.stringify({ self: 'a', members: [] }) },
   ]
   const { url } = await node(() => replies.shift()!)
   isOneLine(t, await rotunda(['ok-to-stop', 'a', '--url', url]), 1, /NOT_READY/)

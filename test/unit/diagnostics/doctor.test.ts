@@ -8,7 +8,7 @@ import type {
   MemberJson,
 } from '../../../src/common/status/cluster-json.js'
 import { exposure } from '../../../src/config/node-config.js'
-import { findingsOf } from '../../../src/diagnostics/checks.js'
+import { findingsOf, unknownTopics } from '../../../src/diagnostics/checks.js'
 import {
   addresses,
   builds,
@@ -99,6 +99,27 @@ const problems = (found: readonly { readonly problem: string }[]) => found.map((
 
 test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
+})
+
+test('a backlog that is not measured yet is named, and is no finding', (t) => {
+  const started = survey(well('n1'), well('n2', { unknownBacklogs: ['hints'] }))
+  t.deepEqual(
+    [findingsOf(started), unknownTopics(started)],
+    [[], [{ topic: 'hinted handoff', members: ['n2'] }]],
+  )
+})
+
+test('refusals for overload are urgent unless they only slow a lone caller down', (t) => {
+  const isUrgent = (isAlone: boolean, refused: number, code = 'OVERLOADED') => {
+    const causes = [{ code, requests: refused }]
+    const clients = [{ kind: 'write', requests: 100, causes, lastFailedSeconds: 0, servedSince: 0 } as const]
+    const floods = [{ caller: 'token job', refused, underWay: 90, isAlone, lastRefusedSeconds: 0 }]
+    return findingsOf(survey(well('n1', { clients, floods }))).some(({ urgency }) => urgency === 'now')
+  }
+  t.deepEqual(
+    [isUrgent(true, 60), isUrgent(false, 60), isUrgent(true, 100), isUrgent(true, 60, 'TIMEOUT')],
+    [false, true, true, true],
+  )
 })
 
 test('the removal of dead new nodes comes before its effects, and only while they own nothing', (t) => {

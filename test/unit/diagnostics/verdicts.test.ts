@@ -13,7 +13,7 @@ const FOUND = [
 
 for (const [what, seed, faults] of FOUND)
   test.serial(`the verdicts are right about ${what}`, async (t) => {
-    const { story, errors } = await judge(seed)
+    const { story, errors } = await judge(seed, false)
     t.regex(story.join('; '), faults)
     t.deepEqual(errors, [])
   })

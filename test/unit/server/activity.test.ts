@@ -109,15 +109,17 @@ test('a hot spot needs a busy process, a notable load that goes on, and a caller
 })
 
 test('a process that is short of CPU is a hot spot, although it gets little done', (t) => {
-  const spot = (lateMs: number, ms: number, tokens = 1) => {
+  const spot = (lateMs: number, ms: number, tokens = 1, requests = 600) => {
     const { recorder, get } = recording()
-    for (let at = 0; at < 300; at++) get(`t${at % tokens}`, `k${at}`, { ms })
+    for (let at = 0; at < requests; at++) get(`t${at % tokens}`, `k${at}`, { ms })
     return recorder.hotSpot({ busyPercent: 30, lateMs })
   }
   t.like(spot(10, 80), { caller: { token: 't0' } })
   t.is(spot(10, 5), undefined, 'its clients hardly wait')
   t.is(spot(1, 400), undefined, 'slow requests of a light load may just have far to go')
   t.is(spot(10, 80, 9), undefined)
+  t.is(spot(10, 80, 1, 280), undefined, '14 requests a second are not the cause')
+  t.like(spot(10, 400, 1, 280), { member: 'n1', caller: undefined })
   const members = [{ name: 'n1', report: { condition: { storage: {}, hotSpot: spot(10, 400, 9) } } }]
   t.regex(hotSpots({ members } as unknown as Survey)[0]!.problem, /^n1 is busy: many requests are slow/)
 })

@@ -75,7 +75,9 @@ const TABLES = {
 
 const STORAGE = object({
   state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
-  stalledSeconds: described(COUNT, 'How long an overdue write has been in progress.'),
+  stalledSeconds: described(COUNT, 'How long an overdue read or write has been in progress.'),
+  stalledIn: { type: ['string', 'null'], description: '`read` or `write`, while one is overdue.' },
+  unmeasured: { type: ['string', 'null'], description: 'Which measurement of the disk fails, and why.' },
   slowMs: described(
     AMOUNT,
     'How long a write takes; 0 unless the disk is slow. null: its build does not tell.',
@@ -314,6 +316,12 @@ const CONDITION = new NamedSchema(
       object({ id: TEXT, trouble: { enum: Object.keys(LINK_TROUBLES) } }),
       'Members whose links to it keep breaking or take over a second for a round trip, or whose clocks run much slower than its own.',
     ),
+    sickness: {
+      ...object({ pauses: COUNT, pausedMs: COUNT }),
+      type: ['object', 'null'],
+      description:
+        'Set while it keeps pausing, with the pauses of the last 30 s. Both are 0 if it stays sick for a reason that no other field shows.',
+    },
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
     unsyncedLoss: {

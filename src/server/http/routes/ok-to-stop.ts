@@ -13,12 +13,15 @@ import { clusterJson } from './cluster.js'
 
 const VERDICT = new NamedSchema(
   'StopVerdict',
-  object<keyof StopVerdictJson>({
-    okToStop: FLAG,
-    members: listOf(TEXT, 'The names of the members that were asked about.'),
-    reasons: listOf(TEXT, 'Why they may not stop.'),
-    waitingHelps: { ...FLAG, description: 'False: they could not stop even if all others were settled.' },
-  }),
+  object<Exclude<keyof StopVerdictJson, 'warnings'>>(
+    {
+      okToStop: FLAG,
+      members: listOf(TEXT, 'The names of the members that were asked about.'),
+      reasons: listOf(TEXT, 'Why they may not stop.'),
+      waitingHelps: { ...FLAG, description: 'False: they could not stop even if all others were settled.' },
+    },
+    { warnings: listOf(TEXT, 'Why a yes is less certain than usual.') },
+  ),
 )
 
 export const showOkToStop = defineRoute({
@@ -31,7 +34,7 @@ export const showOkToStop = defineRoute({
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
-    majorityOnly: flag('Ignore the quorums of buckets, indexes, slow disks and durability `os`.'),
+    majorityOnly: flag('Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`.'),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(VERDICT) } },

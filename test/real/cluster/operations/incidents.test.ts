@@ -52,15 +52,15 @@ async function play(t: ExecutionContext, incident: Incident): Promise<void> {
   })
   for (const { lines } of nodes) lines.length = 0
 
+  const scrapes = [await scrape(targets, () => true)]
   const end = await incident.begin({ t, n1, n2, n3 })
   await check(t, incident.logs, logs)
   await check(t, incident.doctor, command('doctor'))
   await check(t, incident.status, command('status'))
-  const before = await metrics()
+  scrapes.push(await metrics())
   for (let calls = 0; calls < 10; calls++) await call()
-  // One sample of the queue delay tells only how busy the machine of this test is.
-  const during = new Map([...(await metrics())].filter(([series]) => !series.includes('queue_delay')))
-  t.deepEqual(firingAlerts(before, during, directory), incident.alerts)
+  scrapes.push(await metrics())
+  t.deepEqual(firingAlerts(scrapes, directory), incident.alerts)
   await check(t, incident.logs, logs)
 
   if (incident.afterwards === undefined) return

@@ -38,9 +38,15 @@ test('ConditionLog leaves out a short condition unless a call fails', (t) => {
   )
 })
 
-test('SlowDisk goes by most of the recent commits, and forgets them after an idle minute', (t) => {
-  const guard = { batchMs: 0, stats: { commits: 0 } as GuardStats }
-  const disk = new SlowDisk(guard)
+test('SlowDisk begins with most of the recent commits, and ends only when all are clearly faster', (t) => {
+  const guard = {
+    batchMs: 0,
+    stats: { commits: 0 } as GuardStats,
+    isWriting: true,
+    refusal: () => undefined,
+    write() {},
+  }
+  const disk = new SlowDisk({ guard, sickness: { longestPauseMs: () => 0 }, peers: { ids: [] } })
   const after = (...commitsMs: number[]) => {
     for (const ms of commitsMs) {
       guard.batchMs = ms
@@ -50,11 +56,12 @@ test('SlowDisk goes by most of the recent commits, and forgets them after an idl
     return disk.commitMs
   }
   t.deepEqual(
-    [after(900, 900, 900), after(900), after(1, 1, 1), after(1), after(300, 300, 300, 300)],
+    [after(900, 900, 900), after(900), after(1, 1, 1, 1, 1, 1), after(1), after(300, 300, 300, 300)],
     [0, 900, 900, 0, 300],
   )
-  disk.tick(61_000)
-  t.is(disk.commitMs, 0)
+  t.is(after(240, 230, 190, 245, 210, 240, 235, 220), 300)
+  disk.tick(3_600_000)
+  t.is(disk.commitMs, 300)
 })
 
 test('PoorLinks tells a fast clock from a slewed one, a jump and uneven delays', (t) => {

@@ -15,6 +15,7 @@ function started(freeBytes: number, sizes: { compactionBytes?: number; reserveBy
   const [stats, logged] = [{} as GuardStats, [] as string[]]
   const note = (event: string) => void logged.push(event)
   const space = new FreeSpace({
+    clock: { monotonicMs: () => 0 },
     space: {
       ...sizes,
       measure(done) {

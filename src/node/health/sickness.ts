@@ -1,0 +1,62 @@
+/**
+ * Decides when operators hear that this node is sick. Calls turn away after two slow probes, which any busy machine
+ * causes now and then. So a report needs more: repeated pauses of the process, or a sickness that lasts.
+ */
+import { LONGEST_PROBATION_MS } from '../../common/health-judge.js'
+import type { SicknessJson } from '../../common/status/cluster-json.js'
+import type { Service } from '../service.js'
+
+/** A tick that is this late may have spoilt a measurement of the disk or of a link. */
+const LATE_MS = 50
+/** From here on it counts as a pause. */
+const PAUSE_MS = 250
+const KEPT_MS = 30_000
+const MIN_PAUSES = 3
+/** What the pauses must add up to. A node is not sick if it is alone, or if all members pause. */
+const MIN_PAUSED_MS = { sick: KEPT_MS / 10, otherwise: KEPT_MS / 3 }
+/** The probation after a fault that is over ends sooner. */
+const LASTING_MS = LONGEST_PROBATION_MS + 10_000
+/** A measurement is taken at the next tick, so this much later at most. */
+const TICK_MS = 250
+
+interface SicknessDeps {
+  isSick(): boolean
+  /** True while another condition is reported that makes a node sick. */
+  isExplained(): boolean
+}
+
+export class Sickness implements Service {
+  readonly #deps: SicknessDeps
+  /** Oldest first. */
+  readonly #lateTicks: { readonly atMs: number; readonly ms: number }[] = []
+  #nowMs = 0
+  #unexplainedSinceMs: number | undefined
+  report: SicknessJson | undefined
+
+  constructor(deps: SicknessDeps) {
+    this.#deps = deps
+  }
+
+  /** The longest time for which the process stood still during a measurement that has just taken `spanMs`. */
+  longestPauseMs(spanMs: number): number {
+    const sinceMs = this.#nowMs - spanMs - TICK_MS
+    return this.#lateTicks.reduce((most, { atMs, ms }) => (atMs < sinceMs ? most : Math.max(most, ms)), 0)
+  }
+
+  tick(nowMs: number, lateMs: number): void {
+    const [late, isSick] = [this.#lateTicks, this.#deps.isSick()]
+    this.#nowMs = nowMs
+    if (lateMs >= LATE_MS) late.push({ atMs: nowMs, ms: Math.round(lateMs) })
+    while (late.length > 0 && nowMs - late[0]!.atMs > KEPT_MS) late.shift()
+    const pauses = late.filter(({ ms }) => ms >= PAUSE_MS)
+    const pausedMs = pauses.reduce((sum, { ms }) => sum + ms, 0)
+    const keepsPausing = this.report?.pauses
+      ? pauses.length >= MIN_PAUSES - 1 && pausedMs >= MIN_PAUSED_MS.sick / 2
+      : pauses.length >= MIN_PAUSES && pausedMs >= MIN_PAUSED_MS[isSick ? 'sick' : 'otherwise']
+    if (!isSick || keepsPausing || this.#deps.isExplained()) this.#unexplainedSinceMs = undefined
+    else this.#unexplainedSinceMs ??= nowMs
+    const hasLasted = nowMs - (this.#unexplainedSinceMs ?? nowMs) >= LASTING_MS
+    if (keepsPausing) this.report = { pauses: pauses.length, pausedMs }
+    else this.report = hasLasted ? { pauses: 0, pausedMs: 0 } : undefined
+  }
+}
