@@ -195,7 +195,7 @@ export class CoreProcesses {
     // Ctrl-C must reach only the primary, which stops the workers.
     const child = fork(LAUNCHER, ['core', name], {
       detached: process.platform !== 'win32',
-      execArgv: execArgvWithV8Flags(),
+      execArgv: withoutEnvFiles(execArgvWithV8Flags()),
       serialization: 'advanced',
     })
     const handoff = new HandoffChannel(child)
@@ -319,4 +319,10 @@ export function coreConfig(config: NodeConfig, number: number): NodeConfig {
     drainMs: 0,
     stopWithParent: false,
   }
+}
+
+/** A worker inherits their variables, and such a file may be a pipe that can be read only once. */
+function withoutEnvFiles(options: readonly string[]): string[] {
+  const isFlag = (word = '') => word === '--env-file' || word === '--env-file-if-exists'
+  return options.filter((word, at) => !isFlag(word.split('=')[0]) && !isFlag(options[at - 1]))
 }

@@ -32,6 +32,7 @@ async function started(t: ExecutionContext, line: string, count = 1) {
   symlinkSync(LAUNCHER, join(cwd, 'bin', 'rotunda'))
   writeFileSync(join(cwd, 'secret'), crypto.randomUUID(), { mode: 0o600 })
   writeFileSync(join(cwd, 'wrapper.cjs'), `require(${JSON.stringify(LAUNCHER)})`)
+  writeFileSync(join(cwd, 'preload.cjs'), `console.log('preloaded')`)
   const [port, peerPort] = await freePorts(2)
   const env = cleanEnvironment({
     PATH: [join(cwd, 'bin'), dirname(process.execPath), process.env.PATH].join(':'),
@@ -51,7 +52,7 @@ async function started(t: ExecutionContext, line: string, count = 1) {
   const pids = () => [...output.stdout.matchAll(/"ready".*"pid":(\d+),/g)].map(([, pid]) => Number(pid))
   await until('it is ready', () => pids().length === count || output.stderr !== '', 90_000)
   t.is(output.stderr, '')
-  return { pid: child.pid!, pids: pids(), stop }
+  return { pid: child.pid!, pids: pids(), stop, output }
 }
 
 onLinux('start relaunches itself where Node can, and its workers always get the flags', async (t) => {
@@ -71,6 +72,24 @@ onLinux('start keeps the descriptors that it has inherited', async (t) => {
 
 onLinux('a program that loads the launcher is not run twice', async (t) => {
   t.deepEqual(optionsOf((await started(t, 'node wrapper.cjs start $SETTINGS')).pid), [])
+})
+
+onLinux('a preload runs once', async (t) => {
+  for (const node of ['node -r ./preload.cjs', 'env NODE_OPTIONS=--require=./preload.cjs node']) {
+    const { output } = await started(t, `${node} bin/rotunda start $SETTINGS`)
+    t.is(output.stdout.match(/preloaded/g)?.length, 1, node)
+  }
+})
+
+onLinux('a Node that ld.so has started is not relaunched', async (t) => {
+  const [loader] = /\/\S+\/ld-\S+/.exec(readFileSync('/proc/self/maps', 'utf8'))!
+  const { pid, pids } = await started(t, `${loader} ${process.execPath} bin/rotunda start $SETTINGS`)
+  t.deepEqual(pids, [pid])
+})
+
+onLinux('an --env-file on a pipe is read once, also with workers', async (t) => {
+  const line = 'mkfifo env; echo A=1 > env & exec node --env-file env bin/rotunda start $SETTINGS'
+  t.is((await started(t, `sh -c '${line}'`, 2)).pids.length, 2)
 })
 
 onLinux("the unit's command starts a node with the flags, as its main process", async (t) => {
