@@ -1,7 +1,7 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
 import { prepareForHangup } from './cli/hangup.js'
-import { print, printError, syncOutput } from './cli/terminal.js'
+import { markAsVerdict, print, printError, syncOutput } from './cli/terminal.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
 import type { Invocation } from './config/settings.js'
@@ -81,6 +81,7 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
     (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
   if (command.settings.includes('tokenFile'))
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
+  if (command.isVerdict) markAsVerdict()
   const run = await command.load()
   const readsFiles = invocation.given.has('data') || invocation.given.has('from')
   const asksNode = command.settings.includes('cluster') && invocation.settings.urls.length > 1 && !readsFiles

@@ -1,23 +1,30 @@
-/** Notices that the reader of standard output has gone, for commands that may not write again for a long time. */
+/** Notices that the reader of an output has gone, for commands that may not write again for a long time. */
 import { fstatSync } from 'node:fs'
 
-const STDOUT = 1
 const CHECK_MS = 200
 
+export function isPipe(descriptor: number): boolean {
+  const file = fstatSync(descriptor)
+  return file.isFIFO() || file.isSocket()
+}
+
 /**
- * Resolves when standard output is a pipe that its reader has closed, as after `| grep -m1`. It keeps no process alive.
- * Without the native core it never resolves, and the next write finds out.
+ * Resolves when one of the descriptors is a pipe that its reader has closed, as after `| grep -m1`. It keeps no process
+ * alive. It never resolves after `withinMs`, nor without the native core.
  */
-export async function untilPipeCloses(): Promise<void> {
-  const output = fstatSync(STDOUT)
-  const kernel =
-    output.isFIFO() || output.isSocket() ? await import('../kernel/index.js').catch(withoutCore) : undefined
+export async function untilPipeCloses(
+  descriptors: readonly number[],
+  withinMs = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  const pipes = descriptors.filter(isPipe)
+  const kernel = pipes.length > 0 ? await import('../kernel/index.js').catch(withoutCore) : undefined
+  const untilMs = performance.now() + withinMs
   await new Promise<void>((resolve) => {
     if (kernel === undefined) return
     const timer = setInterval(() => {
-      if (!kernel.isReaderGone(STDOUT)) return
-      clearInterval(timer)
-      resolve()
+      const isClosed = pipes.some((pipe) => kernel.isReaderGone(pipe))
+      if (isClosed || performance.now() > untilMs) clearInterval(timer)
+      if (isClosed) resolve()
     }, CHECK_MS).unref()
   })
 }

@@ -373,7 +373,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     settings: ['noWait', 'lockTimeout', 'lease', 'label', 'key64', 'url', 'config'],
     notes: [
       'The command gets the fencing token in ROTUNDA_LOCK_VERSION. It runs in a process group of its own, without a controlling terminal, and signals are passed on to that group. It inherits all open file descriptors.',
-      'Under nohup, or wherever no output goes to a terminal, a hangup ends neither the command nor the wait for the lock. In a service, SIGHUP is passed on to a command that handles it.',
+      'A hangup ends the command, or the wait for the lock, only if output goes to the terminal or into a pipe that ends with it. So nohup works. In a service, SIGHUP is passed on to a command that handles it.',
       'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease expires. The same happens if this process is killed. Processes that outlive the command, such as a filter of its log, get 10 s to finish under the lock.',
       'On Windows a job object holds the processes, and they are ended at once, without a signal. The command may be a .cmd or .bat file, such as npm.',
       "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 1, the token is refused; 126 or 127, it cannot be started.",
@@ -462,6 +462,8 @@ export interface Command {
   readonly examples: readonly string[]
   /** Its standard output is a log, which also gets the warnings. */
   readonly logs?: true
+  /** Its exit code is its result, also if its output cannot be written. */
+  readonly isVerdict?: true
   readonly load: () => Promise<Run>
 }
 
@@ -533,6 +535,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'doctor',
+    isVerdict: true,
     synonyms: ['check', 'diagnose', 'problems'],
     summary: 'Report present and coming problems, and how to fix them.',
     operands: [],
@@ -543,6 +546,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'ok-to-stop',
+    isVerdict: true,
     synonyms: ['safe-to-stop', 'can-stop', 'settled'],
     summary: 'Tell whether the cluster can do without some members now.',
     operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
@@ -773,10 +777,12 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'token list',
-    summary: 'Show the API tokens: names, scopes and expiry.',
+    summary: 'Show the API tokens: names, scopes, expiry and last use.',
     operands: [],
     settings: ['json', 'url', 'timeout', 'config'],
-    notes: [],
+    notes: [
+      'Times are in UTC. LAST USED is rounded down to the hour, and "unknown" if no member has recorded a use.',
+    ],
     examples: ['rotunda token list'],
     load: async () => (await import('./commands/token.js')).listTokens,
   },

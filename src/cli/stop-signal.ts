@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { ENDS_AT_HANGUP } from './hangup.js'
+import { endsAtHangup } from './hangup.js'
 
 /** Under npm one Ctrl-C arrives twice, from the terminal and from npm. A real second press comes later than this. */
 const SAME_PRESS_MS = 300
@@ -18,7 +18,7 @@ export function onStopSignals(stop: (signal: NodeJS.Signals) => void, atOnce: ()
   }
   process.on('SIGTERM', heard).on('SIGINT', heard)
   // One closed terminal may send it twice, from the shell and from the kernel.
-  if (ENDS_AT_HANGUP) process.on('SIGHUP', (signal) => first === undefined && heard(signal))
+  process.on('SIGHUP', (signal) => endsAtHangup() && first === undefined && heard(signal))
 }
 
 /** Calls `stop` when the process that started this one is gone: its end of our standard input is then closed. */

@@ -13,9 +13,17 @@ export function lastChanceMs(): number {
 }
 
 let hasPrintedToFile = false
+let isOutputLost = false
+let isVerdict = false
 
-/** Resolves once written. A closed pipe (| head) ends the command with exit code 0. */
+/** For a command whose result is its exit code. Not even a full disk under its output then changes that. */
+export function markAsVerdict(): void {
+  isVerdict = true
+}
+
+/** Resolves once written. After a closed pipe (| head) it prints nothing, and the command goes on to its own exit code. */
 export async function print(content: string | Uint8Array): Promise<void> {
+  if (isOutputLost) return
   try {
     // For a file, process.stdout reports success when the disk took only a part.
     if (fstatSync(1).isFile()) {
@@ -27,16 +35,24 @@ export async function print(content: string | Uint8Array): Promise<void> {
     })
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    if (code === 'EPIPE') process.exit(0)
+    isOutputLost = true
+    // A parent that runs on Node gives a socket for a pipe.
+    if (code === 'EPIPE' || code === 'ECONNRESET') return
     printError(systemErrorText(withPath(error, 'standard output')) ?? `standard output failed: ${message}`)
-    process.exit(1)
+    if (!isVerdict) process.exit(1)
   }
+}
+
+/** For long output that is the command's only job. A closed pipe ends the command with exit code 0. */
+export async function printOrExit(content: string | Uint8Array): Promise<void> {
+  await print(content)
+  if (isOutputLost) process.exit(0)
 }
 
 /** Syncs the file that standard output is redirected to. It may hold an export, or the only copy of a token. */
 export function syncOutput(): void {
   try {
-    if (hasPrintedToFile) fsyncSync(1)
+    if (hasPrintedToFile && !isVerdict) fsyncSync(1)
   } catch (error) {
     // Some file systems cannot sync.
     if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw withPath(error, 'standard output')

@@ -13,7 +13,7 @@ import { jsonOrUndefined, plainJson } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64, rangeText, refuseOldNode } from '../remote/keys.js'
 import { warnOfOtherKind } from '../remote/other-kind.js'
-import { isInteractive, print, printError } from '../terminal.js'
+import { isInteractive, print, printError, printOrExit } from '../terminal.js'
 
 /** A key in a response: text, or base64url if it is binary. */
 type Key = string | { readonly key64: string }
@@ -136,7 +136,7 @@ async function printAll<Item>(
   let isEmpty = true
   for await (const items of pages(listing, settings)) {
     const entries = items.map(listing.shown)
-    await print(
+    await printOrExit(
       settings.json ? `${isEmpty ? opening : ','}\n${entries.join(',\n')}` : `${entries.join('\n')}\n`,
     )
     isEmpty = false

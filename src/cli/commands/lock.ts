@@ -1,5 +1,4 @@
 /** `rotunda lock BUCKET KEY -- COMMAND…`: runs a command while it holds a lock. */
-import { closeSync, openSync } from 'node:fs'
 import { constants, hostname } from 'node:os'
 import type { AtomicBucket } from '../../client/atomic/atomic.js'
 import type { Lock } from '../../client/atomic/lock.js'
@@ -8,7 +7,7 @@ import { DEFAULT_LEASE_MS } from '../../common/values/lock-value.js'
 import { Fault } from '../../config/errors.js'
 import { type Invocation, LOCK_VERSION_VARIABLE } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
-import { ENDS_AT_HANGUP } from '../hangup.js'
+import { endsAtHangup, hasControllingTerminal } from '../hangup.js'
 import { inheritedDescriptors } from '../inherited-descriptors.js'
 import { ProcessGroup } from '../process-group.js'
 import { connectClient, faultOf } from '../remote/client.js'
@@ -79,13 +78,8 @@ export async function lock(invocation: Invocation): Promise<number> {
  * a service, the signal asks a command that handles it to reload.
  */
 function hangupRule(): (group: ProcessGroup | undefined) => boolean {
-  if (ENDS_AT_HANGUP) return () => true
-  try {
-    closeSync(openSync('/dev/tty', 'r'))
-    return () => false
-  } catch {
-    return (group) => group?.mayHandleHangup === true
-  }
+  const isService = !hasControllingTerminal()
+  return (group) => endsAtHangup() || (isService && group?.mayHandleHangup === true)
 }
 
 /** A first request that does not wait finds out whether the cluster can serve the lock at all. */

@@ -30,7 +30,7 @@ import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
-import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, table } from '../terminal.js'
+import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, printOrExit, table } from '../terminal.js'
 
 const WATCH_MS = 2_000
 /** Other members get this long to tell their time. */
@@ -53,9 +53,9 @@ async function watch(settings: Settings): Promise<never> {
       (error: Error) => `rotunda: ${oneLine(error.message)}`,
     )
     const time = new Date().toISOString().slice(11, 19)
-    if (settings.json) await printLine(text)
+    if (settings.json) await printOrExit(`${text}\n`)
     else if (isInteractive()) await print(`${CLEAR}${time} UTC  ${text}\n`)
-    else await printLine(`${time} UTC  ${text}\n`)
+    else await printOrExit(`${time} UTC  ${text}\n\n`)
     await sleep(WATCH_MS)
   }
 }

@@ -11,7 +11,7 @@ import { untilPipeCloses } from '../closed-pipe.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64 } from '../remote/keys.js'
 import { onStopSignals } from '../stop-signal.js'
-import { isInteractive, oneLine, printError, printLine } from '../terminal.js'
+import { isInteractive, oneLine, printError, printOrExit } from '../terminal.js'
 
 /** A terminal shows this many characters of a value. */
 const SHOWN_CHARS = 200
@@ -31,7 +31,7 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   const printAll = async (): Promise<void> => {
     for await (const event of events) {
       isPrinting = true
-      await printLine(typeof event === 'string' ? event : markLine(event))
+      await printOrExit(`${typeof event === 'string' ? event : markLine(event)}\n`)
       isPrinting = false
     }
   }
@@ -39,7 +39,11 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
     // A signal must not wait for a reader that has stopped reading.
     const stopped = new Promise((stop) => onStopSignals(stop, () => process.exit(0)))
     // A reader that has what it waited for needs no cursor.
-    await Promise.race([printAll(), stopped, untilPipeCloses().then(() => process.exit(0))])
+    await Promise.race([
+      printAll(),
+      stopped,
+      untilPipeCloses([process.stdout.fd]).then(() => process.exit(0)),
+    ])
   } catch (error) {
     throw faultOf(error)
   } finally {

@@ -6,7 +6,7 @@ import type { ClusterJson } from '../../../common/status/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import type { Settings } from '../../../config/settings.js'
 import { isAway } from '../../../diagnostics/members.js'
-import { ENDS_AT_HANGUP } from '../../hangup.js'
+import { endsAtHangup } from '../../hangup.js'
 import { chooseUrl } from '../../remote/choose-url.js'
 import { ask, json } from '../../remote/http.js'
 import { printError } from '../../terminal.js'
@@ -45,7 +45,7 @@ async function awaitedAt(url: URL): Promise<string> {
 /** False if the command has failed. Its output goes to standard error, so that --json stays readable. */
 export async function upload({ upload: command }: Settings): Promise<boolean> {
   if (command === undefined) return true
-  const script = ENDS_AT_HANGUP ? command : `trap '' HUP; ${command}`
+  const script = endsAtHangup() ? command : `trap '' HUP; ${command}`
   const [code, signal] = await once(spawn(script, { shell: true, stdio: ['ignore', 2, 2] }), 'exit')
   if (code !== 0)
     printError(

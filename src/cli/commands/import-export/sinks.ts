@@ -7,7 +7,7 @@ import { createGzip } from 'node:zlib'
 import { Fault, withPath } from '../../../config/errors.js'
 import { Draft } from '../../../io/durable-file.js'
 import { makeDirectory, syncDirectory } from '../../../io/files.js'
-import { print } from '../../terminal.js'
+import { printOrExit } from '../../terminal.js'
 import { type Entry, hasMoreThan, InvalidEntry, lineOf, USUAL_TYPE, type Version } from './entry.js'
 import { typeOf } from './file-types.js'
 
@@ -28,7 +28,7 @@ export interface Sink {
 const BATCH_LENGTH = 64 * 1024
 
 export async function toLines(to: string): Promise<Sink> {
-  const write = to === '-' ? { write: print, end: async () => {}, abandon: () => {} } : await file(to)
+  const write = to === '-' ? { write: printOrExit, end: async () => {}, abandon: () => {} } : await file(to)
   let batch = ''
   const flush = async () => {
     const full = batch

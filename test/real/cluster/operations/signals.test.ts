@@ -96,6 +96,23 @@ withTerminal('a node that logs to a terminal stops cleanly when that is closed',
   t.is(await terminal.lineOf('code'), '0')
 })
 
+/** Keeps the exit code of the command, which the pipeline would hide. */
+const piped = (command: string, reader: string) =>
+  `(trap : HUP; ${command} 2>&1; echo $? > piped) | ${reader}`
+
+withTerminal('a node stops cleanly when the reader of its log exits with the terminal', async (t) => {
+  const { terminal } = await nodeInTerminal(t, (start) => piped(start, 'tee log'))
+  await terminal.close()
+  t.is(await terminal.lineOf('piped'), '0')
+})
+
+withTerminal('a node outlives its terminal if the reader of its log does', async (t) => {
+  const { node, terminal } = await nodeInTerminal(t, (start) => piped(start, 'nohup cat > log'))
+  await terminal.close()
+  await sleep(1_000)
+  t.true(await node.isReady())
+})
+
 withTerminal('a hangup does not cut a stop short', async (t) => {
   const { terminal, pid } = await nodeInTerminal(t, (start) => `${start} --drain 2s > log`)
   process.kill(pid, 'SIGTERM')
@@ -150,5 +167,11 @@ withTerminal('a hangup ends other commands only if their output goes to the term
     await terminal.close()
     terminal.write('go')
     t.is(await terminal.lineOf('code'), code, line)
+  }
+  for (const line of [`rotunda import b - < ${records}`, `rotunda lock b k -- sh -c '${pause}'`]) {
+    const terminal = inTerminal(t, piped(`ROTUNDA_URL=${url} ${line}`, 'cat'))
+    await terminal.lineOf('began')
+    await terminal.close()
+    t.is(await terminal.lineOf('piped'), '129', line)
   }
 })
