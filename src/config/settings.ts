@@ -5,6 +5,7 @@
  * Precedence: flag, environment, configuration file, default.
  */
 
+import { DEFAULT_PLACE } from '../common/default-place.js'
 import { limits } from '../common/limits.js'
 import {
   bucketName,
@@ -220,14 +221,14 @@ export const SETTINGS = {
     shape: 'ZONE',
     help: 'The rack or data centre. Copies of a key are spread over zones. Counts when the node first joins.',
     parse: label,
-    fallback: 'default',
+    fallback: DEFAULT_PLACE.zone,
   },
   weight: {
     flag: 'weight',
     shape: 'NUMBER',
     help: "This node's share of the data, relative to the others.",
     parse: positive(1000),
-    fallback: '1',
+    fallback: `${DEFAULT_PLACE.weight}`,
   },
   cores: {
     flag: 'cores',

@@ -6,20 +6,23 @@
  * is close, because hashing spreads keys evenly, unless a few keys hold most of the bytes.
  */
 
+import { DEFAULT_PLACE } from '../../common/default-place.js'
 import { zoneCopies } from '../../common/status/zone-copies.js'
 import { type Act, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { areJoining, partitionsLosingMajority } from '../../protocol/atomic/removals.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { hashedId, withActs } from '../../protocol/membership/redirect.js'
+import { hashedId, withActs, withJoin } from '../../protocol/membership/redirect.js'
 import {
   type ClusterState,
   clusterAct,
   departed,
   factsOf,
+  nextChange,
   presentMembers,
   type Act as RecordedAct,
   weightAndZone,
+  withChange,
 } from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
@@ -62,9 +65,11 @@ export function plan(
   // No member records its own removal: another one would.
   const isOwn = gone.includes(ring.table.cores.hostOf(self))
   const author = isOwn ? (ring.table.hosts.find((id) => !gone.includes(id)) ?? self) : self
+  let changed: ClusterState
   let preview: ChangePreview
   try {
-    preview = previewChange(state.birth, state.changes, author, acts)
+    changed = withPlanned(state, acts.map(recorded), author)
+    preview = previewChange(state.birth, state.changes, changed.changes)
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return refused(error.message)
@@ -77,7 +82,7 @@ export function plan(
   const { after } = preview
   if (after.members.length === 0) return refused('The last member cannot leave or be removed')
   const losing = gone.length === 0 ? 0 : partitionsLosingMajority(membership, gone)
-  const demands = demandsOf(withActs(state, acts.map(recorded), author, 0))
+  const demands = demandsOf(changed)
   const shortage = shortageText(demands)
   const zones = zonesOf(membership, preview, nameOf)
   const shrinks = after.members.length < ring.table.hosts.length
@@ -106,6 +111,14 @@ export function plan(
 }
 
 const MAKE_ROOM = 'Add a node or free disk space first, or the move will stand still'
+
+/** Records the acts as the real change does. While partitions move, that decides which go where. */
+function withPlanned(state: ClusterState, acts: readonly RecordedAct[], author: string): ClusterState {
+  const first = acts[0]!
+  if (first.kind === 'join') return acts.reduce((before, act) => withJoin(before, act, author, 0), state)
+  if (first.kind === 'replace') return withChange(state, nextChange(state, author, first, 0))
+  return withActs(state, acts, author, 0)
+}
 
 function recorded(act: Act): RecordedAct {
   if (act.kind === 'split') return clusterAct('split', act.partitions)
@@ -222,7 +235,7 @@ function actOf(request: PlanRequest, membership: Membership, peers: Connected): 
   if (newcomer !== undefined && presentMembers(state).some(({ name }) => name === newcomer))
     return refused(`A member named ${newcomer} is there already`)
   if (request.kind === 'join') {
-    const { member, weight = 1, zone = '' } = request
+    const { member, weight = DEFAULT_PLACE.weight, zone = DEFAULT_PLACE.zone } = request
     return { kind: 'join', member: idOfNewcomer(member), weight, zone }
   }
   const known = resolveMember(request, membership, peers)

@@ -24,7 +24,7 @@ import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '..
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import { forecastLoss } from '../losses/losses.js'
 import type { Membership, MembershipEffect } from '../membership/membership.js'
-import { withActs } from '../membership/redirect.js'
+import { withJoin } from '../membership/redirect.js'
 import { NO_RING, noMajorityText, turnoutOf } from '../membership/removal-vote.js'
 import {
   alive,
@@ -392,10 +392,7 @@ export class Sponsor {
     const act = { kind: 'join', member: facts.id, weight, zone } as const
     const join = nextChange(state, self, act, wallMs)
     if (kind === 'new') return withFacts(withChangeWithoutTransfer(state, join), facts)
-    return withFacts(
-      isBeingAdded(state, zone) ? withChange(state, join) : withActs(state, [act], self, wallMs),
-      facts,
-    )
+    return withFacts(withJoin(state, act, self, wallMs), facts)
   }
 
   #giveUp(

@@ -28,6 +28,7 @@ import {
   withChange,
 } from './state.js'
 import { type Table, tableOf } from './table.js'
+import { isBeingAdded } from './zones.js'
 
 /** How many commands back the table is looked for that the rows are placed by. Each may cost a replay of all changes. */
 const COMMANDS_BACK = 4
@@ -60,6 +61,13 @@ export function withActs(
   return [plain, chained(state, origin.heads), chained(anchored, origin.heads), chained(anchored, [])].reduce(
     (best, other) => (copiesToMake(other) < copiesToMake(best) ? other : best),
   )
+}
+
+/** Records a join. Those that add a zone follow each other, and any other may redirect a move. */
+export function withJoin(state: ClusterState, act: Act, author: string, atMs: number): ClusterState {
+  return isBeingAdded(state, act.zone)
+    ? withChange(state, nextChange(state, author, act, atMs))
+    : withActs(state, [act], author, atMs)
 }
 
 /** An id that no node has. */

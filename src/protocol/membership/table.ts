@@ -7,7 +7,6 @@
  * places members, and `Cores` picks a process within each.
  */
 import {
-  type Act,
   type ChangeMark,
   encodeChanges,
   type Change as KernelChange,
@@ -72,20 +71,14 @@ export interface ChangePreview {
   readonly after: Placement
 }
 
-/** A dry run: the moves and the placement if `author` recorded these acts now. The result is not cached. */
+/** A dry run: the moves and the placement if the changes were `planned`. The result is not cached. */
 export function previewChange(
   birth: Birth,
   changes: readonly Change[],
-  author: string,
-  acts: readonly Act[],
+  planned: readonly Change[],
 ): ChangePreview {
-  const { checkpoint, table } = computed(birth, changes)
-  const stamp = changes.reduce((highest, one) => Math.max(highest, one.stamp), 0) + 1
-  const added = acts.map((act, at) => {
-    const after = at === 0 ? [...table.heads] : [{ stamp: stamp + at - 1, author }]
-    return { stamp: stamp + at, author, after, ...act }
-  })
-  const packed = encodeChanges([...changes.map(kernelChange), ...added])
+  const { checkpoint } = computed(birth, changes)
+  const packed = encodeChanges(planned.map(kernelChange))
   return { plan: checkpoint.plan(packed), after: checkpoint.after(packed).placement }
 }
 

@@ -483,7 +483,11 @@ export const showPlan = defineRoute({
     weight: text("The weight of a new member, or a member's new weight.", WEIGHT.schema, (weight, name) =>
       WEIGHT.read(weight.trim() === '' ? weight : Number(weight), name),
     ),
-    zone: text("The zone of a new member, or a member's new zone.", ZONE.schema, ZONE.read),
+    zone: text(
+      "The zone of a new member, or a member's new zone. Without it, a node joins the zone `default`, and a replacement keeps the zone.",
+      ZONE.schema,
+      ZONE.read,
+    ),
     partitions: number(
       'For a split: the new number of partitions. Default: double the present one.',
       1,

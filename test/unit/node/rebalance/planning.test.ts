@@ -126,7 +126,7 @@ test('a plan for existing members matches what happens when the change is record
 })
 
 test('a new host is planned its share from all others, and a replacement exactly the partitions of the dead member', (t) => {
-  const join = planned({ kind: 'join', member: 'n9', weight: 2 })
+  const join = planned({ kind: 'join', member: 'n9', weight: 2, zone: '' })
   t.deepEqual(
     join.moves.map(({ to }) => to),
     ['n9', 'n9', 'n9', 'n9'],
