@@ -220,6 +220,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'the CA of the clients of {{ $labels.instance }} expires in {{ $value | printf "%.2g" }} days'
+      - alert: RotundaTokenEnds
+        expr: max by (job, cluster, namespace, release) (rotunda_tokens_expiring) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: 'an API token in use expires soon, or just has; "rotunda doctor" names it'
+      - alert: RotundaTokenExpired
+        expr: sum by (job, cluster, namespace, release) (increase(rotunda_token_expired_refusals_total[2m])) > 0
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: 'calls keep failing because their API token has expired; "rotunda doctor" names it'
       - alert: RotundaAuditNotWritten
         expr: increase(rotunda_audit_lines_not_written_total[15m]) > 0
         labels: { severity: ticket }

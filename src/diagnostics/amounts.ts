@@ -8,6 +8,13 @@ export function duration(seconds: number): string {
   return whole < 7_200 ? `${Math.round(whole / 60)} min` : `${Math.round(whole / 3_600)} h`
 }
 
+const DAY_SECONDS = 86_400
+
+/** As `duration`, but in days from two days on. */
+export function longDuration(seconds: number): string {
+  return seconds < 2 * DAY_SECONDS ? duration(seconds) : `${Math.floor(seconds / DAY_SECONDS)} days`
+}
+
 /** `1 partition`, `2 partitions`. */
 export function count(number: number, what: string): string {
   return `${number} ${what}${number === 1 ? '' : 's'}`

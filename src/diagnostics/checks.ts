@@ -26,6 +26,7 @@ import {
   unknown,
 } from './cluster/reachability.js'
 import { restartLoops } from './cluster/restarts.js'
+import { expiringTokens, tokenMistakes } from './cluster/tokens.js'
 import { type Check, type Finding, foldAlike, URGENCIES } from './finding.js'
 import { antiEntropy, hints, tombstoneGc } from './jobs/background.js'
 import { deadJoiners, stalledJobs } from './jobs/stalls.js'
@@ -80,7 +81,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   'processor cores': [processor],
   'open files': [openFiles],
   certificates: [certificates, clientAuthorities],
-  access: [exposure],
+  access: [exposure, expiringTokens, tokenMistakes],
   'links between nodes': [links],
   clocks: [clocks],
   addresses: [addresses, duplicateNames, refusedNodes],

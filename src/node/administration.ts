@@ -13,6 +13,7 @@ import type {
   PlanJson,
   UsageJson,
 } from '../common/status/cluster-json.js'
+import type { TokenMistake } from '../common/status/tokens-json.js'
 import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { BackupNews } from '../protocol/backups/last-backup.js'
@@ -315,6 +316,17 @@ export interface Explained {
 /** Monotonic counters and gauges by Prometheus-style name without prefix. */
 export type Measurements = ReadonlyMap<Series, number>
 
+/** The server tells it how clients use API tokens. See tokens/token-monitor.ts. */
+export interface TokenObserver {
+  readonly lastUses: {
+    mark(token: TokenRecord): void
+    hourOf(token: TokenRecord): number | undefined
+    readonly unheard: readonly string[]
+  }
+  refused(hash: string): void
+  servedWithoutToken(mistake: TokenMistake | undefined, from: string): void
+}
+
 export interface Administration {
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void
   /** Undefined for a node that has no cluster yet. */
@@ -327,6 +339,8 @@ export interface Administration {
   indexes(): readonly IndexDefinition[] | undefined
   /** API tokens as this node knows them now. */
   readonly tokenBook: TokenSet
+  /** Undefined while the node starts. */
+  readonly tokenMonitor?: TokenObserver | undefined
   /** Adds an API token, or revokes one. Answered once it is on this node's disk; the others hear of it at once. */
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void
   /** The cluster as another member sees it. */

@@ -41,6 +41,7 @@ export function measurements(
   out.set('cluster_split', running.identity.isSplit ? 1 : 0)
   out.set('clones_refused', running.identity.conflicts.filter(({ why }) => why === 'clone').length)
   out.set('peers_in_the_clear', network.inTheClear?.().length ?? 0)
+  tokenMeasurements(running, out)
   out.set('peers_suspected', running.peers.suspected)
   out.set('members_late', running.peers.health.avoided)
   out.set('control_round_trip_seconds', running.peers.longestRoundTripMs / 1_000)
@@ -86,6 +87,14 @@ export function measurements(
   watchMeasurements(running, out)
   healthMeasurements(running, out)
   return out
+}
+
+function tokenMeasurements({ tokenMonitor }: NodeParts, out: Map<Series, number>): void {
+  const { expiring, counts } = tokenMonitor
+  out.set('tokens_expiring', expiring.length)
+  out.set('token_expired_refusals_total', counts.expired)
+  out.set('requests_without_token_total{reason="missing"}', counts.missing)
+  out.set('requests_without_token_total{reason="malformed"}', counts.malformed)
 }
 
 function storageMeasurements(guard: StorageGuard): Map<Series, number> {

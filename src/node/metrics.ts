@@ -65,6 +65,10 @@ export const METRICS = {
   peers_connected: 'Members that this node is connected to',
   cluster_split: '1 while this node meets a second cluster that has its id or its addresses',
   clones_refused: 'Members of which a second process was refused in the last ten minutes',
+  tokens_expiring: 'API tokens in use that expire soon, or just have',
+  token_expired_refusals_total: 'Requests refused because their API token has expired',
+  requests_without_token_total:
+    'Requests that --require-auth would refuse, for a missing or malformed token. Counted once a token exists',
   peers_in_the_clear: 'Members with unencrypted connections although this node encrypts',
   peers_suspected: 'Failure detection: members that are connected but do not answer',
   control_round_trip_seconds: 'The slowest round trip to another member',

@@ -96,6 +96,7 @@ import {
   StorageGuard,
 } from './storage/index.js'
 import { ClusterClock } from './time/cluster-clock.js'
+import type { TokenMonitor } from './tokens/token-monitor.js'
 import { NO_CLUSTER } from './view-codec.js'
 import { clusterView, conditionOf, explainPlacement, reasonsNotReady, ringView, warningsOf } from './views.js'
 import { type InnerPorts, type Lasting, lastingParts } from './wiring/base.js'
@@ -441,6 +442,10 @@ export class RotundaNode implements Database {
   get tokenBook(): TokenSet {
     const tokens = this.#running?.parts.tokens
     return tokens?.isLoaded ? tokens.book : this.#restart.tokens
+  }
+
+  get tokenMonitor(): TokenMonitor | undefined {
+    return this.#running?.parts.tokenMonitor
   }
 
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void {

@@ -97,6 +97,8 @@ export const OWN_RECORDS = {
   unsyncedLosses: { name: 'unsynced-losses', ...GOSSIPED },
   majorityLosses: { name: 'majority-losses', ...GOSSIPED },
   restarts: { name: 'restarts', ...DIAGNOSTIC },
+  /** When each API token was last used. */
+  tokenUses: { name: 'token-uses', ...DIAGNOSTIC },
   /** How far the scrub has come. */
   scrub: { name: 'scrub', ...DIAGNOSTIC },
   /** Never stored. A write to it completes once all earlier writes have. */

@@ -277,6 +277,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
     certificateWarningMs: ports.certificate?.warningMs,
     clientAuthoritiesWarningMs: ports.certificate?.clientAuthoritiesWarningMs,
+    tokens: running.tokenMonitor.report(),
     memoryShortage: running.options.memory?.shortage,
     means: ports.host?.resources(),
     busyPercent: trends.busy.percent,

@@ -4,7 +4,7 @@
  *
  * With --require-auth, only health checks work without credentials. Without it, requests that have no token are served
  * too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
- * they require them.
+ * they require them. What is no token at all may belong to a proxy: it is served, and reported.
  *
  * A valid client certificate only opens the connection, unless its name was given scopes. If the client also sends a
  * token, the token counts. An invalid certificate is always refused.
@@ -12,11 +12,13 @@
  * A narrow token (narrow-token.ts) passes only a check that names a bucket and keys. So a route that says nothing about
  * its keys is closed to it.
  */
+
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import { type ErrorReason, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
+import type { TokenMistake } from '../common/status/tokens-json.js'
 import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
@@ -76,6 +78,8 @@ interface Narrow extends NarrowTerms {
 export class Caller {
   hash: string | undefined = undefined
   narrow: Narrow | undefined = undefined
+  /** What it has sent in place of a token, where tokens are optional. */
+  mistake: TokenMistake | undefined = undefined
   readonly certificate: ClientCertificate | undefined
   /** True for the program that embeds this node. */
   readonly isOwner: boolean
@@ -107,7 +111,7 @@ export function proofOf(secret: Uint8Array, method: string, path: string, body: 
 }
 
 export interface AccessDeps {
-  readonly database: Pick<Administration & DataRequests, 'tokenBook'>
+  readonly database: Pick<Administration & DataRequests, 'tokenBook' | 'tokenMonitor'>
   readonly clock: Pick<Clock, 'wallMs'>
   readonly secrets: readonly Uint8Array[]
   readonly sealer: TokenSealer
@@ -175,6 +179,7 @@ export class Access {
     const [, token] = BEARER.exec(authorization) ?? []
     if (token !== undefined) this.authenticate(caller, token)
     else if (this.required) throw unauthenticated(NO_BEARER)
+    else caller.mistake = mistakeInHeader(authorization)
     const { narrow } = caller
     if (narrow !== undefined)
       remember(this.#verifiedNarrow, authorization.slice(-MAC_CHARS), { authorization, narrow })
@@ -188,6 +193,7 @@ export class Access {
     caller.narrow = undefined
     // A token that was read from a file has a line end.
     const token = shown.trim()
+    caller.mistake = token.startsWith(TOKEN_PREFIX) ? undefined : mistakeInToken(token)
     // If tokens are optional, a foreign one may belong to a proxy in front of the node.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
     if (token.startsWith(NARROW_PREFIX)) return this.#authenticateNarrow(caller, token)
@@ -197,7 +203,7 @@ export class Access {
     const record = hash && this.#find(hash)
     // After the lookup, compare the full hash in constant time.
     if (!record || !timingSafeEqual(Buffer.from(record.hash), Buffer.from(hash)))
-      throw this.#unrecognised(INVALID_TOKEN)
+      throw this.#refusalOf(hash, INVALID_TOKEN)
   }
 
   #authenticateNarrow(caller: Caller, token: string): void {
@@ -215,7 +221,7 @@ export class Access {
       throw error instanceof WireError ? this.#unrecognised(INVALID_NARROW) : error
     }
     caller.hash = parent.hash
-    if (!this.#isValid(caller.narrow)) throw this.#unrecognised(INVALID_NARROW)
+    if (!this.#validParent(caller.narrow)) throw this.#refusalOf(parent.hash, INVALID_NARROW)
   }
 
   /** Makes a narrow token for a caller that was authorized. Throws UNAUTHENTICATED or FORBIDDEN. */
@@ -280,14 +286,20 @@ export class Access {
     const scope = needs === 'operator' ? 'admin' : needs
     if (caller.hash !== undefined) {
       const record = this.#find(caller.hash)
-      if (record === undefined) throw this.#unrecognised(INVALID_TOKEN)
+      if (record === undefined) throw this.#refusalOf(caller.hash, INVALID_TOKEN)
+      this.#markUsed(record)
       if (allows(record, scope, bucket)) return
     } else {
       const records = this.#recordsOf(caller.certificate)
+      for (const record of records) this.#markUsed(record)
       if (records.some((record) => allows(record, scope, bucket))) return
       if (records.length === 0) {
         if (!this.required && needs !== 'operator') return
-        if (caller.certificate !== undefined) throw this.#unrecognised(NO_SCOPES, 'certificate-refused')
+        if (caller.certificate !== undefined) {
+          // At time 0 no record has expired, so this finds those that have.
+          const [expired] = this.#parts.database.tokenBook.ofCertificate(caller.certificate.name ?? '', 0)
+          throw this.#refusalOf(expired?.hash, NO_SCOPES, 'certificate-refused')
+        }
         // Where tokens are optional, a node that knows none has ignored the caller's.
         throw this.required ? unauthenticated(NO_TOKEN) : this.#unrecognised(NO_TOKEN)
       }
@@ -298,7 +310,9 @@ export class Access {
   }
 
   #authorizeNarrow(narrow: Narrow, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
-    if (!this.#isValid(narrow)) throw this.#unrecognised(INVALID_NARROW)
+    const parent = this.#validParent(narrow)
+    if (parent === undefined) throw this.#refusalOf(narrow.parent, INVALID_NARROW)
+    this.#markUsed(parent)
     if (bucket === undefined || keys === undefined || (needs !== 'read' && needs !== 'write'))
       throw new RotundaError(
         'FORBIDDEN',
@@ -331,7 +345,7 @@ export class Access {
     if (!this.required) return false
     return caller.narrow === undefined
       ? this.#credentialsOf(caller).length === 0
-      : !this.#isValid(caller.narrow)
+      : !this.#validParent(caller.narrow)
   }
 
   /** True if the caller may be told about members. */
@@ -362,6 +376,23 @@ export class Access {
     })
     if (!isGood)
       throw unauthenticated('The proof was not made with the secret of this cluster; nothing was done.')
+  }
+
+  /** Reports a request that --require-auth would refuse. Call it once for each request. */
+  reportIfAnonymous(caller: Caller, needs: Permission, from: string | null | undefined): void {
+    if (this.required || caller.hash !== undefined || caller.isOwner || needs === 'nothing') return
+    if (this.#hasNoTokens || this.#recordsOf(caller.certificate).length > 0) return
+    this.#parts.database.tokenMonitor?.servedWithoutToken(caller.mistake, from ?? 'an unknown address')
+  }
+
+  #markUsed(record: TokenRecord): void {
+    if (record !== ANONYMOUS) this.#parts.database.tokenMonitor?.lastUses.mark(record)
+  }
+
+  /** Reports the refusal of the token with this hash, and returns its error. */
+  #refusalOf(hash: string | undefined, message: string, reason?: ErrorReason): RotundaError {
+    if (hash !== undefined) this.#parts.database.tokenMonitor?.refused(hash)
+    return this.#unrecognised(message, reason)
   }
 
   /** A starting node cannot tell whether credentials are good. */
@@ -395,17 +426,35 @@ export class Access {
     return record === undefined ? [] : [record]
   }
 
-  #isValid({ parent, endsMs }: Narrow): boolean {
+  /** Undefined unless both the narrow token and its parent are valid. */
+  #validParent({ parent, endsMs }: Narrow): TokenRecord | undefined {
     const leftMs = endsMs - this.#parts.clock.wallMs()
     // A node that could not tell the time may have made it by a clock far ahead.
     const isInTime = leftMs > 0 && leftMs <= limits.narrowSeconds * 1_000 + limits.clockSkewMs
-    return isInTime && this.#parent(parent) !== undefined
+    return isInTime ? this.#parent(parent) : undefined
   }
 
   #parent(hash: string): TokenRecord | undefined {
     const { database, clock } = this.#parts
     return hash === ANONYMOUS.hash ? this.#anonymous : database.tokenBook.parent(hash, clock.wallMs())
   }
+}
+
+/** The bearer token of a proxy (RFC 6750), if it is long enough to be a secret. */
+const FOREIGN_TOKEN = /^[\w.~+/=-]{16,}$/
+const OTHER_SCHEME = /^[\w-]+ +\S/
+
+/** Undefined if the text may be meant for a proxy. */
+function mistakeInToken(text: string): TokenMistake | undefined {
+  if (text.includes(TOKEN_PREFIX)) return 'wrapped'
+  return FOREIGN_TOKEN.test(text) ? undefined : 'placeholder'
+}
+
+/** The same for a header that is not `Bearer` and one word. */
+function mistakeInHeader(header: string): TokenMistake | undefined {
+  if (/^bearer /i.test(header)) return mistakeInToken(header)
+  if (header.includes(TOKEN_PREFIX)) return 'no-bearer'
+  return OTHER_SCHEME.test(header) ? undefined : mistakeInToken(header)
 }
 
 function remember<Value>(cache: Map<string, Value>, key: string, value: Value): void {

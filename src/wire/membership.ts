@@ -12,6 +12,7 @@ import {
   fixed,
   flag,
   record,
+  repeated,
   rest,
   text,
   u16,
@@ -134,6 +135,21 @@ export interface TokensProposed {
   readonly tokens: Uint8Array
 }
 
+/** A token's id, and the wall time of its last use. */
+export interface TokenUse {
+  readonly id: string
+  readonly atMs: number
+}
+
+export const TOKEN_USES = repeated(record<TokenUse>({ id: text(16), atMs: u53 }))
+
+/** The last uses of some or all API tokens. Wire version 18. */
+export interface TokensUsed {
+  readonly type: 'tokensUsed'
+  readonly id: number
+  readonly uses: readonly TokenUse[]
+}
+
 /** Records of API tokens: all that are known, or some that are new. Wire version 6. */
 export interface TokensKnown {
   readonly type: 'tokensKnown'
@@ -211,6 +227,7 @@ export type MembershipMessage =
   | TokensDigest
   | TokensProposed
   | TokensKnown
+  | TokensUsed
   | LossesKnown
   | ProgressMade
   | ProgressKnown
@@ -271,6 +288,7 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   birth: { word: choice('ask', 'yes', 'no', 'withdrawn'), place: u16, reason: sentence },
   tokensDigest: { digest: fixed(16) },
   tokensProposed: { tokens: rest },
+  tokensUsed: { uses: TOKEN_USES },
   tokensKnown: { asks: flag, tokens: rest },
   lossesKnown: { losses: rest },
   progressMade: { progress: PROGRESS },

@@ -98,6 +98,7 @@ const CODECS: readonly Codec[] = [
     tokensDigest: 30,
     tokensKnown: 31,
     tokensProposed: 75,
+    tokensUsed: 76,
     lossesKnown: 110,
     progressMade: 160,
     progressKnown: 161,

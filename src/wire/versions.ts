@@ -69,12 +69,15 @@ export interface SupportedVersions {
  * - 17: that of release 0.7.0. Reads and listings may carry `leaves`, which later releases ignore.
  * - 18: that of release 0.9.0. Members probe each other's health (messages 230 and 231). Pairwise.
  *   An answer about the clock tells of the sender's pauses (message 191). Pairwise.
+ *   Members tell when API tokens were last used (message 76). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 18 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
 export const WIRE_OF_HEALTH_PROBES = 18
+
+export const WIRE_OF_TOKEN_USES = 18
 
 /** From this wire version on members can place keys by their group (messages 226 to 228). */
 export const WIRE_OF_GROUPS = 16

@@ -19,6 +19,7 @@ interface Token {
   readonly endsAt: string | null
   /** Earlier builds do not say it. */
   readonly byCertificate?: boolean
+  readonly lastUsedAt?: string | null
 }
 
 interface MadeToken extends Token {
@@ -110,14 +111,23 @@ function secretIn(file: string | undefined): string | undefined {
 export async function listTokens({ settings }: Invocation): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const answer = await ask(url, { method: 'GET', path: PATH, timeoutMs })
-  const { tokens } = json<{ readonly tokens: readonly Token[] }>(answer, url, ['tokens'])
-  const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, byCertificate = false }) => [
+  const { tokens, unheard } = json<{
+    readonly tokens: readonly Token[]
+    readonly unheard?: readonly string[]
+  }>(answer, url, ['tokens'])
+  const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, lastUsedAt, byCertificate = false }) => [
     ...[id, name, byCertificate ? 'certificate' : 'token', scopes.join(' '), day(madeAt)],
     endsAt === null ? 'never' : day(endsAt),
     scopesInWords(scopes),
+    lastUsedAt == null ? 'unknown' : day(lastUsedAt),
   ])
   if (settings.json) await printJson(tokens)
-  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'EXPIRES', 'ACCESS'], rows))
+  else
+    await printLine(
+      table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'EXPIRES', 'ACCESS', 'LAST USED'], rows),
+    )
+  if (unheard !== undefined)
+    printError(`warning: later uses at ${unheard.join(', ')} are unknown: unreachable, or not upgraded`)
   return 0
 }
 

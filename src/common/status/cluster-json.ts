@@ -4,6 +4,7 @@
  *
  * Unless noted, a field is optional because earlier builds do not send it. Null means unknown or not applicable.
  */
+import type { TokensJson } from './tokens-json.js'
 import type { ZoneCopies } from './zone-copies.js'
 
 export interface ClusterJson {
@@ -261,6 +262,7 @@ export interface ConditionJson {
   /** How long before these two ends a warning is due. Nodes before 0.5.0 do not say it. */
   readonly certificateWarningMs?: number | null
   readonly clientAuthoritiesWarningMs?: number | null
+  readonly tokens?: TokensJson | null
   /** The resources of the process. Null for a node without a host of its own. */
   readonly means: {
     readonly openFilesLimit: number | null

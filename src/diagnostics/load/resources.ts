@@ -3,7 +3,7 @@
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import { type ConditionJson, sicknessText } from '../../common/status/cluster-json.js'
-import { bytesText, duration } from '../amounts.js'
+import { bytesText, duration, longDuration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
 import { refillOf, refillText } from '../jobs/refill.js'
 import { joinNames, processesByHost } from '../members.js'
@@ -243,8 +243,6 @@ export const sickMembers = perHost(({ name }, { sickness }) => {
   }
 })
 
-const DAY_MS = 24 * 3_600_000
-
 /** Judged by the member's clock, although clients use their own. */
 export const certificates = perHost(({ name }, { certificateEndsMs, certificateWarningMs, wallMs }) => {
   if (certificateEndsMs === null) return false
@@ -256,7 +254,7 @@ export const certificates = perHost(({ name }, { certificateEndsMs, certificateW
   return (
     leftMs < (certificateWarningMs ?? limits.certificateWarningMs) && {
       urgency: 'soon',
-      problem: `${name}'s certificate expires in ${textOf(leftMs)}`,
+      problem: `${name}'s certificate expires in ${longDuration(leftMs / 1_000)}`,
       remedy,
     }
   )
@@ -277,13 +275,9 @@ export const clientAuthorities = perHost(
     return (
       leftMs < (clientAuthoritiesWarningMs ?? limits.certificateWarningMs) && {
         urgency: 'soon',
-        problem: `the CA of ${name}'s clients expires in ${textOf(leftMs)}`,
+        problem: `the CA of ${name}'s clients expires in ${longDuration(leftMs / 1_000)}`,
         remedy,
       }
     )
   },
 )
-
-function textOf(leftMs: number): string {
-  return leftMs < 2 * DAY_MS ? duration(leftMs / 1_000) : `${Math.floor(leftMs / DAY_MS)} days`
-}

@@ -23,6 +23,7 @@ import { RevokedTokens } from '../../protocol/tokens/revoked-tokens.js'
 import {
   decodeTokens,
   encodeTokens,
+  hasEnded,
   isRetired,
   isSameToken,
   mergeTokens,
@@ -81,6 +82,7 @@ export class TokenService implements Service {
   readonly #deps: TokenServiceDeps
   /** All records, as on the disk. */
   #stored: readonly TokenRecord[] = []
+  #storedByHash: ReadonlyMap<string, TokenRecord> | undefined
   /** The records that are not retired. */
   #book = new TokenSet()
   #digest: Uint8Array = digestOf(encodeTokens([]))
@@ -117,6 +119,13 @@ export class TokenService implements Service {
 
   get book(): TokenSet {
     return this.#book
+  }
+
+  /** The record with this hash if it has expired and is not revoked, even a retired one. */
+  expired(hash: string): TokenRecord | undefined {
+    this.#storedByHash ??= new Map(this.#stored.map((record) => [record.hash, record]))
+    const record = this.#storedByHash.get(hash)
+    return record?.revoked === false && hasEnded(record, this.#deps.clock.wallMs()) ? record : undefined
   }
 
   /** Calls back once the change is on this node's disk. */
@@ -277,6 +286,7 @@ export class TokenService implements Service {
     const merged = mergeTokens(this.#stored, records)
     if (merged === this.#stored) return
     this.#stored = pruneRetired(merged, this.#deps.clock.wallMs())
+    this.#storedByHash = undefined
     this.#updateBook()
     this.#record.changed()
   }

@@ -14,6 +14,8 @@ import { KeyLister } from '../listing/key-lister.js'
 import { Listing } from '../listing/listing.js'
 import { SpareMembers } from '../listing/spare-members.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
+import { LastUses } from '../tokens/last-uses.js'
+import { TokenMonitor } from '../tokens/token-monitor.js'
 import { TokenService } from '../tokens/tokens.js'
 import type { Base } from './base.js'
 import type { Cluster } from './cluster.js'
@@ -45,6 +47,8 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     wireWith,
     wireInUse,
   })
+  const lastUses = new LastUses({ clock, guard, peers, membership, tokens, wireWith, send: base.send })
+  const tokenMonitor = new TokenMonitor(clock, tokens, lastUses)
   const groups = new GroupsFirstUse({
     clock,
     guard,
@@ -55,7 +59,7 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     send: base.send,
   })
   const largeGroups = new LargeGroups({ guard, membership, trees: base.started.trees })
-  return { buckets, tokens, groups, largeGroups }
+  return { buckets, tokens, tokenMonitor, groups, largeGroups }
 }
 
 export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith }: Cluster, later: Later) {

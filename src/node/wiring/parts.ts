@@ -109,6 +109,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.keyLister,
     parts.buckets,
     parts.tokens,
+    parts.tokenMonitor.lastUses,
     parts.clientOutcomes,
     parts.replicaAnswers,
     parts.restarts,

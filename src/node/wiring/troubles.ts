@@ -1,13 +1,15 @@
 /** The conditions that a node logs. They come from the facts that it reports to the doctor (docs/monitoring.md). */
 import { ABSENCES, LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
+import { TOKEN_MISTAKES } from '../../common/status/tokens-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Trouble } from '../health/condition-log.js'
 import { partitionsWithoutMajority } from '../health/quorum-reach.js'
 import type { Base } from './base.js'
+import type { Settings } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Health } from './health.js'
 
-type Parts = Base & Cluster & Health
+type Parts = Base & Cluster & Health & Settings
 
 /** By condition: its detail, or true if it has none. Anything falsy if it does not hold. */
 type Conditions = Readonly<Record<string, string | boolean | undefined>>
@@ -30,7 +32,18 @@ export function troublesOf(parts: Parts): Trouble[] {
       'hints-waiting': requests.replica.hints.count.hintsFor(id) > 0,
     })
   })
-  return [...ofPeers, ...holding(membership.own.name, ownConditions(parts))]
+  return [...ofPeers, ...holding(membership.own.name, { ...ownConditions(parts), ...tokenConditions(parts) })]
+}
+
+function tokenConditions({ tokenMonitor }: Parts): Conditions {
+  const { expiring, mistakes } = tokenMonitor.report()
+  return {
+    'token-expiring': expiring.map(({ name }) => name).join(', '),
+    'token-expired': expiring.flatMap(({ name, isRefused }) => (isRefused ? name : [])).join(', '),
+    'token-malformed': mistakes
+      .map(({ mistake, from }) => `${from} sends ${TOKEN_MISTAKES[mistake]}`)
+      .join('; '),
+  }
 }
 
 function ownConditions(parts: Parts): Conditions {

@@ -289,7 +289,7 @@ export class TokenSet {
   }
 }
 
-function hasEnded({ endsMs }: TokenRecord, wallMs: number): boolean {
+export function hasEnded({ endsMs }: TokenRecord, wallMs: number): boolean {
   return endsMs > 0 && endsMs <= wallMs
 }
 

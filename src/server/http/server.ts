@@ -322,6 +322,7 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   }
   const caller = access.callerBy(certificate, authorization)
   exchange.caller = caller
+  access.reportIfAnonymous(caller, needs, request.socket.remoteAddress)
   // Record the caller now, because the request may revoke its own token.
   if (audited !== undefined) audited.by = access.principalOf(caller)
   const isOfBucket = caller.isNamed && target.path.includes('{bucket}')

@@ -158,7 +158,10 @@ export function perform(
     served.operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     isAudited = op.operation === 'clear' || op.needs === 'admin'
     refuseUnknown(fields, op.fields)
-    if (!server.access.isOpenTo(caller.certificate)) authorizeOp(server, caller, op, fields)
+    if (!server.access.isOpenTo(caller.certificate)) {
+      server.access.reportIfAnonymous(caller, op.needs, link.from)
+      authorizeOp(server, caller, op, fields)
+    }
     op.run({ server, caller, fields, startMs, link, served, answer: answerOnce })
   } catch (error) {
     answerOnce(thrown(server, fields.op, error))

@@ -198,6 +198,26 @@ tests:
             exp_annotations: { summary: 'the certificate of a expires in 0.2 days' }
           - exp_labels: { severity: ticket, instance: old }
             exp_annotations: { summary: 'the certificate of old expires in 13 days' }
+  - name: a token in use expires, and one stray call with it pages nobody
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_tokens_expiring{instance="a"}', values: 0 1x20 }
+      - { series: 'rotunda_tokens_expiring{instance="b"}', values: 0 1x20 }
+      - { series: 'rotunda_token_expired_refusals_total{instance="a"}', values: 0 1x9 1+50x10 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: RotundaTokenEnds }
+      - eval_time: 1m
+        alertname: RotundaTokenEnds
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: 'an API token in use expires soon, or just has; "rotunda doctor" names it' }
+      - { eval_time: 1m, alertname: RotundaTokenExpired }
+      - { eval_time: 4m, alertname: RotundaTokenExpired }
+      - eval_time: 16m
+        alertname: RotundaTokenExpired
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: 'calls keep failing because their API token has expired; "rotunda doctor" names it' }
   - name: watches are refused
     interval: 1m
     input_series:

@@ -279,6 +279,11 @@ export const message = fc.oneof(
   of('gossipSummary', { summary: bytes(200) }),
   of('gossipNews', { summary: bytes(200), news: bytes(200) }),
   of('tokensDigest', { digest: bytes(16, 16) }),
+  of('tokensUsed', {
+    uses: fc.array(
+      fc.record({ id: fc.string({ maxLength: 16 }), atMs: fc.maxSafeNat() }, { noNullPrototype: true }),
+    ),
+  }),
   of('tokensProposed', { tokens: bytes(200) }),
   of('tokensKnown', { asks: fc.boolean(), tokens: bytes(200) }),
   of('progressMade', { progress: fc.record({ since: u32, rounds: u32, boot: u32, commit: u32 }) }),

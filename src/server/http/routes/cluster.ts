@@ -51,6 +51,7 @@ import { HOT_SPOT } from './activity.js'
 import { BUILD_FIELDS, GROUPED_FIELD } from './indexes.js'
 import { PACE_SHOWN } from './pace.js'
 import { mayListBucket } from './space.js'
+import { TOKEN_TROUBLES } from './tokens.js'
 
 function described(schema: Json, description: string): Json {
   return { ...schema, description }
@@ -276,6 +277,7 @@ const CONDITION = new NamedSchema(
     ),
     certificateWarningMs: described(AMOUNT, 'With less time left, the certificate should have been renewed.'),
     clientAuthoritiesWarningMs: described(AMOUNT, 'The same for that CA.'),
+    tokens: TOKEN_TROUBLES,
     means: RESOURCES,
     memoryShortage: {
       type: ['string', 'null'],

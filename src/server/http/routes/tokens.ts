@@ -6,6 +6,7 @@
 import { beginsWithDay } from '../../../common/encoding/iso-time.js'
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
+import { TOKEN_MISTAKES, type TokensJson } from '../../../common/status/tokens-json.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,
@@ -102,7 +103,39 @@ const SHOWN = object(
   },
   {},
 )
-const TOKEN = new NamedSchema('Token', SHOWN)
+const TOKEN = new NamedSchema(
+  'Token',
+  object(
+    { ...SHOWN.properties },
+    {
+      lastUsedAt: {
+        type: ['string', 'null'],
+        format: 'date-time',
+        description: 'Only in the list: the start of the hour of its last use. null: no use is known.',
+      },
+    },
+  ),
+)
+
+const UNHEARD = listOf(
+  TEXT,
+  'Members that are unreachable or run a release before 0.9.0. Their clients may have used a token later.',
+)
+
+/** A part of a node's condition. */
+export const TOKEN_TROUBLES = {
+  ...object<keyof TokensJson>({
+    expiring: listOf(
+      object({ id: TEXT, name: TEXT, leftSeconds: { type: 'integer' }, isRefused: FLAG }),
+      'Up to ten tokens in use that expire soon or have expired, and whether one was refused for that in the last minute.',
+    ),
+    mistakes: listOf(
+      object({ mistake: { enum: Object.keys(TOKEN_MISTAKES) }, from: TEXT }),
+      'Malformed tokens of the last minute that --require-auth would refuse, each with the address of its latest sender.',
+    ),
+  }),
+  type: ['object', 'null'],
+}
 
 const MADE = new NamedSchema(
   'TokenMade',
@@ -147,11 +180,20 @@ export const listTokens = defineRoute({
   operation: 'cluster',
   needs: 'operator',
   summary: 'The API tokens that were not revoked',
-  answers: { 200: { content: inJson(object({ tokens: listOf(TOKEN) })) } },
+  answers: { 200: { content: inJson(object({ tokens: listOf(TOKEN) }, { unheard: UNHEARD })) } },
   work({ exchange }) {
     const { live } = exchange.server.database.tokenBook
     const byName = withUniqueNames(live).sort((one, other) => (one.name < other.name ? -1 : 1))
-    sendJson(exchange, { tokens: byName.map(tokenJson) })
+    const lastUses = exchange.server.database.tokenMonitor?.lastUses
+    const tokens = byName.map((record) => {
+      const hourMs = lastUses?.hourOf(record)
+      return {
+        ...tokenJson(record),
+        lastUsedAt: hourMs === undefined ? null : new Date(hourMs).toISOString(),
+      }
+    })
+    const unheard = lastUses?.unheard ?? []
+    sendJson(exchange, { tokens, ...(unheard.length > 0 && { unheard }) })
   },
 })
 
