@@ -91,7 +91,8 @@ const matches = test.macro((t, zones: string, request: PlanRequest, earlier?: Pl
     const planned = plan.moves.reduce((sum, { to, partitions }) => sum + (to === name ? partitions : 0), 0)
     isNear(`${name} receives`, planned, gained.filter((one) => one === name).length)
   }
-  if (zones === '' && !('zone' in request)) t.like(plan, { zones: undefined, warnings: undefined })
+  if (zones === '' && !('zone' in { ...earlier, ...request }))
+    t.like(plan, { zones: undefined, warnings: undefined })
 })
 
 for (const zones of ['', 'aabbc']) {
@@ -99,9 +100,6 @@ for (const zones of ['', 'aabbc']) {
     `the plan of ${Object.values(request).join(' ')} matches its result, ${zones ? 'with' : 'without'} zones`
   for (const request of Object.values(CHANGES).flat()) test(title(request), matches, zones, request)
   for (const request of [...CHANGES.remove, ...CHANGES.replace])
-    test(`${title(request)}, during a move`, matches, zones, request, {
-      kind: 'weight',
-      member: 'n2',
-      weight: 3,
-    })
+    for (const earlier of [...CHANGES.zone, { kind: 'weight', member: 'n3', weight: 0.3 } as const])
+      test(`${title(request)}, during the move to a new ${earlier.kind}`, matches, zones, request, earlier)
 }
