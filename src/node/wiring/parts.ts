@@ -143,12 +143,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.tombstoneGc,
     parts.expiryBacklog,
     parts.settling,
-    new ConditionLog({
-      log: parts.ports.log,
-      episodes: parts.episodes,
-      troubles: () => troublesOf(parts),
-      failedCalls: () => parts.clientOutcomes.failed,
-    }),
+    conditionLogOf(parts),
     parts.backups,
     parts.spaceReports,
     parts.compaction,
@@ -161,4 +156,13 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]
+}
+
+function conditionLogOf(parts: Omit<NodeParts, 'services' | 'trends'>): ConditionLog {
+  return new ConditionLog({
+    log: parts.ports.log,
+    episodes: parts.episodes,
+    troubles: () => troublesOf(parts),
+    failedCalls: () => parts.clientOutcomes.failed,
+  })
 }
