@@ -10,6 +10,10 @@ import type { Service } from '../service.js'
 const LATE_MS = 50
 /** From here on it counts as a pause. */
 const PAUSE_MS = 250
+/** Under overload all members are late. So a shorter pause counts only if it is twice as long as those of the others. */
+const LONG_PAUSE_MS = 2_000
+/** The others tell of their pauses within this time. */
+const TOLD_MS = 6_000
 const KEPT_MS = 30_000
 const MIN_PAUSES = 3
 /** What the pauses must add up to. A node is not sick if it is alone, or if all members pause. */
@@ -23,12 +27,13 @@ interface SicknessDeps {
   isSick(): boolean
   /** True while another condition is reported that makes a node sick. */
   isExplained(): boolean
+  peersPauseMs(): number
 }
 
 export class Sickness implements Service {
   readonly #deps: SicknessDeps
   /** Oldest first. */
-  readonly #lateTicks: { readonly atMs: number; readonly ms: number }[] = []
+  readonly #lateTicks: { readonly atMs: number; readonly ms: number; isPause: boolean }[] = []
   #nowMs = 0
   #unexplainedSinceMs: number | undefined
   report: SicknessJson | undefined
@@ -46,14 +51,18 @@ export class Sickness implements Service {
   tick(nowMs: number, lateMs: number): void {
     const [late, isSick] = [this.#lateTicks, this.#deps.isSick()]
     this.#nowMs = nowMs
-    if (lateMs >= LATE_MS) late.push({ atMs: nowMs, ms: Math.round(lateMs) })
+    if (lateMs >= LATE_MS) late.push({ atMs: nowMs, ms: Math.round(lateMs), isPause: lateMs >= PAUSE_MS })
     while (late.length > 0 && nowMs - late[0]!.atMs > KEPT_MS) late.shift()
-    const pauses = late.filter(({ ms }) => ms >= PAUSE_MS)
+    const usualMs = late.length === 0 ? 0 : this.#deps.peersPauseMs()
+    for (const one of late)
+      if (nowMs - one.atMs < TOLD_MS && one.ms < Math.min(2 * usualMs, LONG_PAUSE_MS)) one.isPause = false
+    const pauses = late.filter(({ isPause }) => isPause)
     const pausedMs = pauses.reduce((sum, { ms }) => sum + ms, 0)
     const keepsPausing = this.report?.pauses
       ? pauses.length >= MIN_PAUSES - 1 && pausedMs >= MIN_PAUSED_MS.sick / 2
       : pauses.length >= MIN_PAUSES && pausedMs >= MIN_PAUSED_MS[isSick ? 'sick' : 'otherwise']
-    if (!isSick || keepsPausing || this.#deps.isExplained()) this.#unexplainedSinceMs = undefined
+    if (!isSick || keepsPausing || usualMs >= PAUSE_MS || this.#deps.isExplained())
+      this.#unexplainedSinceMs = undefined
     else this.#unexplainedSinceMs ??= nowMs
     const hasLasted = nowMs - (this.#unexplainedSinceMs ?? nowMs) >= LASTING_MS
     if (keepsPausing) this.report = { pauses: pauses.length, pausedMs }

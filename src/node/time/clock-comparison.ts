@@ -77,6 +77,13 @@ export class ClockComparison implements Service {
     return [...this.#questions].some(([peer, { isOpen }]) => isOpen && this.#deps.peers.isUp(peer))
   }
 
+  /** The median of the longest recent pauses of other members' processes. */
+  get peersPauseMs(): number {
+    const self = this.#memberOf.get(this.#deps.membership.self)
+    const told = [...this.#pausedMs].flatMap(([peer, ms]) => (this.#memberOf.get(peer) === self ? [] : ms))
+    return told.sort((one, other) => other - one)[told.length >> 1] ?? 0
+  }
+
   adopted(): void {
     const { state } = this.#deps.membership
     const present = presentMembers(state)
@@ -99,7 +106,8 @@ export class ClockComparison implements Service {
     this.#ask(peer)
   }
 
-  away({ to }: PeerUnavailable): void {
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind === 'lost') this.#pausedMs.delete(to)
     this.#forget(to)
   }
 
@@ -132,7 +140,6 @@ export class ClockComparison implements Service {
 
   #forget(peer: string): void {
     this.#questions.delete(peer)
-    this.#pausedMs.delete(peer)
     this.#deps.clock.time.forget(peer)
   }
 
@@ -158,8 +165,7 @@ export class ClockComparison implements Service {
 
   #answered(from: string, answer: TimeAnswer): void {
     const { clock, peers } = this.#deps
-    if (answer.pausedMs === undefined) this.#pausedMs.delete(from)
-    else this.#pausedMs.set(from, answer.pausedMs)
+    this.#pausedMs.set(from, answer.pausedMs ?? 0)
     // Reading the clock notices a jump, which replaces all open questions.
     const clusterMs = clock.wallMs()
     const question = this.#questions.get(from)

@@ -36,6 +36,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const healthProbes = new HealthProbes({ clock, guard, membership, peers, wireWith, reply })
   const sickness: Sickness = new Sickness({
     isSick: () => healthProbes.isSick,
+    peersPauseMs: () => clocks.peersPauseMs,
     isExplained: () =>
       guard.refusal(false) !== undefined ||
       slowDisk.commitMs > 0 ||

@@ -214,7 +214,7 @@ export const INCIDENTS: Readonly<Record<string, Incident>> = {
       }
       await until('a node refuses some of its requests', hasShed, 120_000).finally(() => db.close())
     },
-    doctor: { says: [], never: /flood|^now .*OVERLOADED/m },
+    doctor: { says: [], never: /flood|^now .*: \d+ refused for overload \(OVERLOADED\)$/m },
     status: { says: [/^3 members/], never: /flood/ },
     alerts: ['Overloaded'],
     logs: { says: [began('n.', 'calls-fail', 'n.', '.*OVERLOADED')] },

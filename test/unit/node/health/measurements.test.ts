@@ -87,6 +87,13 @@ for (const [pauseMs, runMs] of [
     t.deepEqual(await said(), WELL)
   })
 
+test.serial('no member is sick if all are equally late', async (t) => {
+  const { cluster, said, conditions } = stage()
+  for (const { clock } of cluster.hosts) clock.lateMs = 600
+  cluster.wait(45_000)
+  t.deepEqual([await said(), conditions()], [WELL, []])
+})
+
 test.serial('a freeze is no stall and no sickness, but hung reads are a stall', async (t) => {
   const { cluster, n3, said } = stage()
   const held: (() => void)[] = []

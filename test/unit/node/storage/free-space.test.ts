@@ -10,12 +10,12 @@ const FLOOR = 800
 
 function started(freeBytes: number, sizes: { compactionBytes?: number; reserveBytes?: number } = {}) {
   const timeline = new Timeline()
-  const disk = { freeBytes, measurements: 0, holds: 0, isBroken: false }
+  const disk = { freeBytes, measurements: 0, holds: 0, isBroken: false, nowMs: 0 }
   const error = () => (disk.isBroken ? new EngineError('io', 'broken') : undefined)
   const [stats, logged] = [{} as GuardStats, [] as string[]]
   const note = (event: string) => void logged.push(event)
   const space = new FreeSpace({
-    clock: { monotonicMs: () => 0 },
+    clock: { monotonicMs: () => disk.nowMs },
     space: {
       ...sizes,
       measure(done) {
@@ -37,6 +37,16 @@ function started(freeBytes: number, sizes: { compactionBytes?: number; reserveBy
   const pass = (intervals: number) => timeline.advance(intervals * limits.storageMeasureMs)
   return { space, disk, stats, logged, pass }
 }
+
+test('FreeSpace reports a measurement that hangs, until one ends', (t) => {
+  const { space, disk, pass } = started(FLOOR)
+  space.measureNow()
+  t.is(space.failure, undefined)
+  disk.nowMs += 31_000
+  t.regex(space.failure!, /does not answer/)
+  pass(1)
+  t.is(space.failure, undefined)
+})
 
 test('FreeSpace refuses rows below the floor, deletes below a quarter, and recovers an eighth above it', (t) => {
   const { space, disk, logged, pass } = started(FLOOR)

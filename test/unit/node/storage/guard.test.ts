@@ -70,6 +70,18 @@ test('all writes of a turn form one batch with one sync, and later writes form t
   t.is(world.guard.stats.commits, 2)
 })
 
+test('a test read that fails is reported, and repeated until it works', (t) => {
+  const { guard, engine, timeline } = opened()
+  engine.brokenKeys.has = () => true
+  guard.probeRead()
+  timeline.run()
+  t.is(guard.unmeasured, 'a test read fails (block)')
+  engine.brokenKeys.has = () => false
+  guard.checkHealth()
+  timeline.run()
+  t.is(guard.unmeasured, undefined)
+})
+
 test('a stalled disk takes no new rows, keeps the admitted ones, and resumes when it recovers', (t) => {
   const world = opened()
   world.engine.holdBatches = true
