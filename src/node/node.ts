@@ -247,7 +247,7 @@ export class RotundaNode implements Database {
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
   stop(done: () => void): void {
-    this.#restart.isPending = false
+    this.#restart.callOff(this.#running)
     this.#endRun(done)
   }
 
@@ -876,7 +876,7 @@ export class RotundaNode implements Database {
 
   #fatal(failure: StartFailure): void {
     if (this.#life.phase === 'ended' && !(this.#restart.isPending && failure.kind === 'stuck')) return
-    this.#restart.isPending = false
+    this.#restart.callOff(this.#running)
     this.#on('end')
     this.#running?.stop()
     this.#ports.log[failure.kind === 'left' && !failure.unmerged ? 'info' : 'error']('must-stop', {

@@ -30,7 +30,7 @@ interface RestartDeps extends Pick<InnerPorts, 'clock' | 'scheduler'> {
 }
 
 export class Restart {
-  /** The run is being closed. A stop or a failure clears this, which calls the next start off. */
+  /** The run is being closed, and another will start. */
   isPending = false
   /** In force until the next run has read its own. */
   tokens = UNKNOWN_TOKENS
@@ -59,6 +59,12 @@ export class Restart {
   lastKnown(running: RunningNode | undefined): LastKnown | undefined {
     if (this.#lastKnown && running && !this.#deps.isOver() && running.phase !== 'greeting') this.forget()
     return this.#lastKnown
+  }
+
+  /** Before a stop or a failure. After it, a restart that is long over could not be told from one in progress. */
+  callOff(running: RunningNode | undefined): void {
+    this.isPending = false
+    this.lastKnown(running)
   }
 
   forget(): void {

@@ -114,3 +114,11 @@ test('a stop answers the requests that wait for a restart', (t) => {
   cluster.wait(20)
   t.deepEqual(answers, all('NOT_READY'))
 })
+
+test('a stop long after a restart does not show the cluster from before it', (t) => {
+  const { cluster, frail } = restarting()
+  const node = frail.node!
+  cluster.wait(20_000)
+  frail.stop(() => {})
+  t.deepEqual(node.cluster().condition!.reasons, ['the node is stopping'])
+})
