@@ -49,6 +49,7 @@ export class BucketList {
       const hasMore = pages.some(({ cursor }) => cursor !== null) || this.all.length < names.flat().length
       this.#note = hasMore && 'There are more. Search by prefix, or run "rotunda list".'
     } catch (error) {
+      if (load !== this.#loads) return
       this.#note = `The buckets cannot be listed: ${(error as Error).message}`
     }
     this.#changed()
