@@ -107,7 +107,7 @@ const COMMANDS_PAGE = `# Commands
 
 <!-- Made from the table in src/cli/command-table.ts by test/unit/config/config.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
 
-\`rotunda COMMAND --help\` explains each flag, with examples. The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments.
+\`rotunda COMMAND --help\` explains each flag, with examples. The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments. A closed pipe, as after \`| head -1\`, does not change it: the command finishes without output. Only \`list\`, \`watch\`, \`status --watch\` and \`export BUCKET -\` stop there, with 0.
 
 TABLE
 
