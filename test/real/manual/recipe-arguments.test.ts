@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import test from 'ava'
+import { transform } from 'esbuild'
 import { z } from 'zod'
 import { connect, type Database } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
@@ -36,6 +37,9 @@ const SCHEMAS: Record<string, z.ZodType> = {
       .default([]),
     orderNumber: z.number().optional(),
   }),
+  products: z.object({ title: z.unknown().optional(), price: z.number().default(0) }),
+  feeds: z.object({ cursor: text, generation: text }),
+  reports: z.object({ fence: z.number(), report: text }),
   names: text,
   links: text,
   payments: z.object({ status: text, receipt: z.number().optional() }),
@@ -44,6 +48,8 @@ const SCHEMAS: Record<string, z.ZodType> = {
 interface Recipe {
   /** By function, its ordinary arguments. */
   readonly calls: Record<string, unknown[]>
+  /** For a recipe that takes its input in another way: a text of its code, and that code with a function to call. */
+  readonly framed?: [text: string, (code: string) => string]
   prepare?(app: Any, raw: Any): Promise<unknown>
   /** Asserts the promise. `done` has the arguments of a call that resolved. */
   check(app: Any, raw: Any, done?: Any[]): Promise<void>
@@ -84,6 +90,14 @@ const RECIPES: Recipe[] = [
   {
     calls: { setEmail: ['ada', 'free'] },
     ...unique('users', (app, id, email) => app.setEmail(id, email), emailFaults),
+  },
+  {
+    calls: { findByEmail: ['ann'] },
+    prepare: (app) => app.users.create('bob', {}).then(() => app.setEmail('bob', 'Ann')),
+    async check(app, _, done) {
+      assert.ok(done, 'a search rejects')
+      assert.equal((await app.findByEmail(done[0]))?.id, /ann/i.test(done[0]) ? 'bob' : undefined)
+    },
   },
   {
     calls: { setUnique: ['ada', { email: 'free', handle: 'h' }] },
@@ -184,6 +198,54 @@ const RECIPES: Recipe[] = [
       assert.equal(app.addressOf((await app.customers.get('ada')).value).city, done?.[1].city ?? 'Bonn'),
   },
   {
+    calls: { addProduct: ['gum', { title: 'Gum', price: 5 }] },
+    framed: [
+      'function feedIndex',
+      (code) => `${code}\nconst addProduct = (key, set) => products.change(key, { set }, { create: true })`,
+    ],
+    prepare: (app) => app.products.set('tea', { title: 'Tea' }),
+    async check(app) {
+      const [indexed, stop] = [new Map(), new AbortController()]
+      const index = {
+        put: (key: string, value: unknown) => indexed.set(key, value),
+        remove: (key: string) => indexed.delete(key),
+        removeOtherGenerations: () => stop.abort(),
+      }
+      await app.feedIndex(index, stop.signal).catch((error: Error) => assert.equal(error, stop.signal.reason))
+      assert.deepEqual(indexed, new Map(await all<Any>(app.products.entries({ onError() {} }))))
+      assert.ok(indexed.has('tea') && (await app.feeds.get('search')).found)
+    },
+  },
+  {
+    calls: { publish: ['new'] },
+    framed: [
+      'function publishReport',
+      (code) => `${code}\nconst publish = (report) => publishReport(() => report)`,
+    ],
+    prepare: (app) => app.publish('old'),
+    async check(app, raw, done) {
+      const latest = async () => (await raw.atomic('reports').get('latest')).value
+      const { fence, report } = await latest()
+      assert.deepEqual(
+        [report, await raw.atomic('locks').holder('report')],
+        [done ? done[0] : 'old', undefined],
+      )
+      assert.ok((await app.publish('next').then(latest)).fence > fence)
+    },
+  },
+  {
+    calls: { campaign: ['host-1'] },
+    framed: [
+      ".lock('leader'",
+      (code) =>
+        `const terms = []\nconst lead = (_, version) => terms.push(version)\nasync function campaign(label) {${code.replace('while (true)', 'for (const _ of [1, 2])')}}`,
+    ],
+    async check({ terms }, raw, done) {
+      assert.equal(await raw.atomic('locks').holder('leader'), undefined)
+      assert.ok(done ? terms[1] > terms[0] : terms.length === 0)
+    },
+  },
+  {
     calls: { claimName: ['ann', 'u1'] },
     check: async (app, _, done) => assert.equal(await app.claimName(done?.[0] ?? 'ann', 'u2'), !done),
   },
@@ -232,11 +294,12 @@ function bucketsOf(prefix: string, schemas: typeof SCHEMAS = {}): Database {
 
 db.warnings.warn = () => {}
 
-for (const { calls, prepare, check } of RECIPES)
+for (const { calls, framed, prepare, check } of RECIPES)
   test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {
-    const { code } = samplesOf('docs/recipes.md').find((one) =>
-      one.code.includes(`function ${Object.keys(calls)[0]}(`),
-    )!
+    const [mark, frame] = framed ?? [`function ${Object.keys(calls)[0]}(`]
+    const sample = samplesOf('docs/recipes.md').find((one) => one.code.includes(mark))!
+    // Node 20 lacks `await using`.
+    const { code } = frame ? await transform(frame(sample.code), { target: 'node20' }) : sample
     const faults: string[] = []
     for (const [name, ordinary] of Object.entries(calls))
       for (const [at, given] of [ordinary, ...variants(ordinary)].entries())
@@ -271,6 +334,13 @@ test.serial('a rush of 100 buyers costs 14 requests for each, and sells exactly 
   )
   t.true(call.mock.callCount() <= 1_400, `${call.mock.callCount()}`)
   t.deepEqual([sold.filter(Boolean).length, await accountFaults(client)], [90, []])
+})
+
+test.serial('setUnique takes both Unicode forms of a letter as one value', async (t) => {
+  const raw = bucketsOf(await newBucket())
+  for (const id of ['a', 'b']) await raw.atomic('profiles').create(id, {})
+  await load(raw).setUnique('a', { handle: 'zo\u00eb' })
+  t.is(await load(raw).setUnique('b', { handle: 'zoe\u0308' }), 'handle')
 })
 
 test.serial('finishHeldMoves goes on after a move that fails', async (t) => {
