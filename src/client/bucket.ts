@@ -169,6 +169,8 @@ type Key = string | Uint8Array
 
 /** What a bucket gets from its client, beside the program's options. */
 export interface OfClient {
+  readonly r?: Quorum | undefined
+  readonly w?: Quorum | undefined
   /** The default of `rerun`. */
   readonly rerun?: boolean
   /** For a plain bucket: the same keys as documents. */

@@ -185,7 +185,8 @@ export class Client implements Caller {
     options?: DocumentsOptions<Document, Input>,
   ): Documents<Document, Declared<Input>>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
-    return new DocumentBucket(this, name, options, { rerun: this.#options.rerun === true })
+    const { r, w, rerun } = this.#options
+    return new DocumentBucket(this, name, options, { r, w, rerun: rerun === true })
   }
 
   /** A bucket of atomic keys, with conditional writes. It is separate from the plain bucket of the same name. */

@@ -53,9 +53,12 @@ export class Deadline {
     return deadline
   }
 
-  /** For an optional request of an admitted call, which may take this share of the time left. */
+  /**
+   * For an optional request of an admitted call, which may take this share of the time left. A call that has waited gives
+   * less, or the requests of a few calls would use up the time of all that are queued behind them.
+   */
   share(share: number): Deadline {
-    const endMs = this.endMs - this.leftMs * (1 - share)
+    const endMs = this.endMs - this.leftMs * (1 - (share * this.leftMs) / this.timeoutMs)
     return Object.assign(this.withSignal(this.signal, endMs), { isOptional: true })
   }
 

@@ -1,5 +1,6 @@
 /** The codec and the schema of one bucket. Each failure is a CodecError that names the key. */
 
+import { keepsValue } from '../common/values/same-value.js'
 import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
@@ -141,7 +142,7 @@ export class ValueCoder<Value> {
           ? await this.#found(key, this.#normalized(write, own, normalize), deadline)
           : own
       const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
-      this.#noteRead(key, all.bytes, written, all.value)
+      this.#noteRead(key, all.bytes, written, all.value, !!normalize && all === own)
       this.#warnOfInputs(written, all.value, inputs)
       const place = {
         stored: edited,
@@ -185,30 +186,35 @@ export class ValueCoder<Value> {
         )
   }
 
-  /** A value that the schema shows in another field is lost when an update edits the field that stores it. */
-  #warnOfMoves({ views: [view], returned, read }: Place): void {
-    const changed = differingFields(returned, read).filter(({ stored }) => stored !== undefined)
+  /** Where the schema moves values between fields, an update can lose its edit, or the value of another field. */
+  #warnOfMoves({ views: [view], stored: written, returned, read }: Place): void {
+    const converted = (from: unknown, to: unknown) =>
+      differingFields(from, to).filter(({ stored }) => stored !== undefined)
+    const changed = converted(returned, read)
     if (changed.length === 0) return
-    const old = differingFields(view!.stored, restored(view!.shown)).filter(
-      ({ stored }) => stored !== undefined,
-    )
-    const shown = new Set(old.map((one) => one.path + fingerprint(one.read)))
-    for (const { path, stored } of changed)
-      if (shown.has(path + fingerprint(stored)))
+    const old = converted(view!.stored, restored(view!.shown))
+    const shown = new Set(old.flatMap((one) => [one.path, one.path + fingerprint(one.read)]))
+    const inputs = new Set(converted(written, read).map((one) => one.path + fingerprint(one.stored)))
+    for (const { path, stored: wanted, read: got } of changed) {
+      const id = path + fingerprint(wanted)
+      const isLost = !keepsValue(wanted, got) && !inputs.has(id)
+      if (shown.has(isLost ? path : id))
         this.#caller.warnings.warn(
-          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and has changed with an update of other fields. Backfill first, and name these fields in normalize`,
-        )
-  }
-
-  /** Warns if one field both differs in a read and is touched by an operator, in either order. */
-  noteUses(use: number, fields: readonly { path: string }[]): void {
-    for (const path of new Set(fields.map((one) => one.path))) {
-      const field = noteUse(this.schema!, `${this.#bucket}`, path, use)?.slice(1)
-      if (field !== undefined)
-        this.#caller.warnings.warn(
-          `change acts on the stored value of ${field || 'documents'} in ${this.#bucket}, which reads show as something else. Use update, or backfill first with its option normalize`,
+          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
         )
     }
+  }
+
+  /** Warns, and returns true, if one field both differs in a read and is touched by an operator, in either order. */
+  noteUses(use: number, fields: readonly { path: string }[]): boolean {
+    const found = [...new Set(fields.map((one) => one.path))].flatMap(
+      (path) => noteUse(this.schema!, `${this.#bucket}`, path, use) ?? [],
+    )
+    for (const path of found)
+      this.#caller.warnings.warn(
+        `change acts on the stored value of ${path.slice(1) || 'documents'} in ${this.#bucket}, which a read has shown as something else. Use update, or backfill first with its option normalize`,
+      )
+    return found.length > 0
   }
 
   async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
@@ -270,8 +276,9 @@ export class ValueCoder<Value> {
 
   #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown, isBackfill = false): void {
     // A schema may have changed its input in place.
-    const differing = differingFields(this.codec === CODECS.json ? this.codec.decode(bytes) : input, output)
-    if (!isBackfill) this.noteUses(DIFFERS, differing)
+    const stored = this.codec === CODECS.json ? this.codec.decode(bytes) : input
+    if (this.codec === CODECS.json && isSame(stored, output)) return
+    if (!isBackfill) this.noteUses(DIFFERS, differingFields(stored, output))
     if (conversions(input, output).length > 0)
       ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }

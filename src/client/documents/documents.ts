@@ -37,11 +37,13 @@ import {
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText, wholeUpdateText } from './document-update.js'
+import { exactSamples, sampleOf } from './exact-documents.js'
 import {
   addsObjects,
   holdsRemoved,
   refusalOfFirst,
   refusalOfOutput,
+  staysExact,
   touchedBy,
   withStoredMembers,
 } from './schema-change.js'
@@ -68,6 +70,8 @@ export const MAX_CHANGE_BYTES = 1024 * 1024
 
 /** A read that a change can do without may take this share of the time. */
 const READ_SHARE = 0.25
+/** The same for the last try to find an element. Its write most likely waits for the same nodes. */
+const LAST_READ_SHARE = 0.75
 
 /** The result of a change. It is also `void`, as which earlier programs pass it on. */
 // biome-ignore lint/suspicious/noConfusingVoidType: see above
@@ -89,6 +93,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   readonly #caller: Caller
   readonly #name: Key
   readonly #schema: Schema | undefined
+  readonly #ofClient: OfClient | undefined
 
   static {
     traceMethods<DocumentBucket<object>>(DocumentBucket, ['change'], (bucket) => ({
@@ -105,10 +110,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     this.#caller = caller
     this.#name = name
     this.#schema = options.schema
+    this.#ofClient = ofClient
   }
 
   /**
-   * Applies the change whole or not at all. With a schema, `remove` and an `add` of objects read first. A first change creates the document, unless it
+   * Applies the change whole or not at all. With a schema, `remove` reads first, and an `add` of objects may. A first change creates the document, unless it
    * only removes or has `create: false`. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
    * have been applied: repeat it with the error's `operation`.
    */
@@ -338,22 +344,35 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   async #inStoredForm(
     key: Key,
     given: Fields,
-    { w, isCombined }: Fields,
+    { w = this.#ofClient?.w, isCombined }: Fields,
     deadline: Deadline,
   ): Promise<Fields> {
-    const schema = this.#schema!
-    this.coder.noteUses(TOUCHED, touchedBy(given))
-    const earlier = ConvertedReads.of(schema).find(this.coder.nameOf(key), undefined)
+    const [schema, name] = [this.#schema!, this.coder.nameOf(key)]
+    const differs = this.coder.noteUses(TOUCHED, touchedBy(given))
+    const [earlier, samples] = [ConvertedReads.of(schema).find(name, undefined), exactSamples(schema)]
+    const isExact = (stored: unknown) => stored && deadline.awaits(staysExact(schema, stored, given))
+    const needsRead =
+      given.remove ??
+      (addsObjects(given) && (differs || !(await isExact(JSON.parse(samples.get(name) ?? 'null')))))
+    if (needsRead) samples.delete(name)
     // A text or number to add can only be a converted one if an earlier read gave it.
     const remembered = earlier && given.add ? [jsonIn(earlier.bytes)] : []
-    const needsRead = given.remove ?? addsObjects(given)
+    const versions = needsRead ? await this.#storedVersions(key, given, w, deadline) : remembered
     let change = given
-    for (const stored of needsRead ? await this.#storedVersions(key, given, w, deadline) : remembered) {
-      const found = await deadline.awaits(withStoredMembers(schema, stored, change, !!isCombined))
-      if ('reason' in found) throw this.coder.refused(key, found)
-      if (stored && needsRead) this.coder.noteUses(DIFFERS, found.differing)
-      change = found.change
-    }
+    if (
+      needsRead &&
+      versions.length === 1 &&
+      holdsRemoved(versions[0], given) &&
+      (await isExact(versions[0]))
+    )
+      samples.set(name, sampleOf(versions[0]))
+    else
+      for (const stored of versions) {
+        const found = await deadline.awaits(withStoredMembers(schema, stored, change, !!isCombined))
+        if ('reason' in found) throw this.coder.refused(key, found)
+        if (stored && needsRead) this.coder.noteUses(DIFFERS, found.differing)
+        change = found.change
+      }
     if (!(given.replace ?? given.set ?? given.add)) return change
     const refusal = earlier && (await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change)))
     if (refusal) throw this.coder.refused(key, refusal)
@@ -362,27 +381,26 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
 
   /**
    * One node may answer for an `add`, and may confirm that elements are stored as given. Any other element is looked for
-   * at the bucket's quorum. A missing document is undefined.
+   * at the bucket's quorum. No failed read fails a change that could be written. A missing document is undefined.
    */
   async #storedVersions(key: Key, change: Fields, w: unknown, deadline: Deadline): Promise<unknown[]> {
-    const { r = w === 'local' ? w : undefined } = this.withQuorums<{ r?: Quorum }>({})
-    const read = async (r: unknown, within: Deadline) => {
-      const versions = versionsOf(
-        await this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, within),
-      )
-      return versions.length > 0 ? versions.map(({ value }) => jsonIn(value)) : [undefined]
-    }
+    const { r = w === 'local' ? w : this.#ofClient?.r } = this.withQuorums<{ r?: Quorum }>({})
     const isOne = (quorum: unknown) => quorum === 1 || quorum === 'one'
-    for (const quorum of !change.remove || isOne(r) ? [1] : isOne(w) ? [1, r] : [r, 1])
+    const writesToFewer = isOne(w) || r === 'all' || Number(r) > 2
+    const quorums = !change.remove || isOne(r) ? [1] : writesToFewer ? [1, r] : [r, 1, r]
+    for (const [at, quorum] of quorums.entries())
       try {
-        const found = await read(quorum, deadline.share(READ_SHARE))
+        const within = deadline.share(at < 2 ? READ_SHARE : LAST_READ_SHARE)
+        const versions = versionsOf(
+          await this.#caller.call({ op: 'get', bucket: this.#name, key, r: quorum }, false, within),
+        )
+        const found = versions.length > 0 ? versions.map(({ value }) => jsonIn(value)) : [undefined]
         if (quorum === r || isOne(r) || found.every((one) => holdsRemoved(one, change))) return found
       } catch (error) {
         // A token that may only write has read no element either.
         if ((error as RotundaError)?.code === 'FORBIDDEN') return []
         if (!(error as RotundaError)?.isRetryable) throw error
       }
-    if (change.remove && !isOne(w)) return await read(r, deadline)
     for (const { path } of touchedBy({ remove: change.remove ?? {} }))
       this.#caller.warnings.warn(
         `too few nodes answered a read of ${path.slice(1)} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,

@@ -54,6 +54,13 @@ async function shownOf(schema: Schema, stored: unknown): Promise<unknown> {
   return result.issues ? undefined : opened(result.value, classesIn(stored, result.value), jsonForm)
 }
 
+/** True if the document with the change's values reads as it is stored. */
+export async function staysExact(schema: Schema, stored: unknown, change: Fields): Promise<boolean> {
+  const changed = withValues(stored, change)
+  const result = await validated(schema, changed)
+  return !result.issues && isSame(changed, result.value)
+}
+
 /** For a change that would create its document: every read and listing of an invalid one would fail. */
 export async function refusalOfFirst(schema: Schema, change: Fields): Promise<Refusal | undefined> {
   const result = await validated(schema, withValues({}, change))
@@ -184,8 +191,11 @@ export async function withStoredMembers(
       asStored(one.filled) || isSame(one.stored, one.filled) ? [one.stored] : [one.stored, one.filled],
     )
     const firstAdded = finder(additions, 'filled')
+    // A text or number is added as given, unless it is what a read has converted.
     const toAdd = (one: Forms) =>
-      (one.stored === one.shown ? one : meant(firstAdded(one.filled)![0]!)[0]!).stored
+      typeof one.stored === 'object'
+        ? meant(firstAdded(one.filled)![0]!)[0]!.stored
+        : (one.stored !== one.shown && asShown(one.stored) ? meant(one)[0]! : one).stored
     if (removed.length > 0) change.remove = withArray(change.remove, path, names)
     if (added.length > 0) change.add = withArray(change.add, path, additions.map(toAdd))
   }

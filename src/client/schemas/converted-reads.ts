@@ -5,11 +5,8 @@
 
 import type { Schema } from '../codecs.js'
 import { asFields } from './instances.js'
+import { RecentValues } from './recent-values.js'
 import { fieldOf, fingerprint, isFields } from './trees.js'
-
-/** For each schema. */
-const MAX_KEYS = 1_000
-const MAX_BYTES = 4 * 1024 * 1024
 
 export interface EarlierRead {
   readonly bytes: Uint8Array
@@ -22,9 +19,7 @@ const bySchema = new WeakMap<Schema, ConvertedReads>()
 
 export class ConvertedReads {
   readonly #byOutput = new WeakMap<object, Uint8Array>()
-  /** The oldest first. */
-  readonly #byKey = new Map<string, Uint8Array>()
-  #bytes = 0
+  readonly #byKey = new RecentValues<Uint8Array>()
 
   static of(schema: Schema): ConvertedReads {
     if (!bySchema.has(schema)) bySchema.set(schema, new ConvertedReads())
@@ -34,22 +29,13 @@ export class ConvertedReads {
   add(key: string, stored: Uint8Array, output: unknown): void {
     const bytes = new Uint8Array(stored)
     if (typeof output === 'object' && output) this.#byOutput.set(output, bytes)
-    this.#forget(key)
-    while (this.#byKey.size >= MAX_KEYS || this.#bytes > MAX_BYTES)
-      this.#forget(this.#byKey.keys().next().value!)
     this.#byKey.set(key, bytes)
-    this.#bytes += bytes.length
   }
 
   find(key: string, value: unknown): EarlierRead | undefined {
     const own = this.#byOutput.get(value as object)
     const bytes = own ?? this.#byKey.get(key)
     return bytes && { bytes, isItself: own !== undefined }
-  }
-
-  #forget(key: string): void {
-    this.#bytes -= this.#byKey.get(key)?.length ?? 0
-    this.#byKey.delete(key)
   }
 }
 

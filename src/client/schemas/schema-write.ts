@@ -54,8 +54,7 @@ function copyOf(value: unknown): unknown {
   })
 }
 
-function* formsOf(value: unknown): Generator<unknown> {
-  yield value
+function* otherForms(value: unknown): Generator<unknown> {
   for (const form of FORMS) {
     const converted = mapLeaves(value, form)
     if (!isSame(converted, value)) yield converted
@@ -129,7 +128,7 @@ export class SchemaWrite {
     if ('reason' in checked) return (await this.#inverted([], given)) ?? checked
     const { input, output: wanted } = checked
     const isWanted = (read: unknown) => isSame(read, wanted)
-    const data = withInputs(input, wanted)
+    const data = isSame(input, wanted) ? wanted : withInputs(input, wanted)
     const plain = await this.#firstForm(data, isWanted)
     if (plain && isSame(data, wanted)) return plain
     const readBefore = earlier && (await this.#writtenBack(earlier, given, wanted))
@@ -253,9 +252,10 @@ export class SchemaWrite {
     isDue: (gap: Place, path: string) => boolean,
     unsteady: readonly string[] = [],
   ): Promise<Encoded> {
-    const isOpen = (gap: Place, path: string) =>
-      isDue(gap, path) &&
-      ![...formsOf(withInputs(gap.stored, gap.read))].some((form) => isSame(form, gap.stored))
+    const isOpen = (gap: Place, path: string) => {
+      const read = withInputs(gap.stored, gap.read)
+      return isDue(gap, path) && ![read, ...otherForms(read)].some((form) => isSame(form, gap.stored))
+    }
     let [best, closed, trials] = [found, new Set<string>(), 0]
     const close = async (paths: string[]): Promise<void> => {
       if (paths.length === 0 || ++trials > MAX_TRIALS) return
@@ -290,7 +290,7 @@ export class SchemaWrite {
   ): Promise<{ input: unknown; output: unknown } | Refusal> {
     const refusals: Refusal[] = []
     const stored = withEdits(views, returned)
-    for (const input of await this.#formsOf(stored)) {
+    for await (const [input] of this.#formsOf(stored)) {
       this.#ofSchema = undefined
       const output = await this.#validated(copyOf(input))
       const isLost = (one: Deviation) => one.read !== undefined && !isPlain(one.returned)
@@ -330,13 +330,29 @@ export class SchemaWrite {
         tidied((one) => isInput(one) || one.returned === undefined),
       ]) {
         const found = await this.#firstForm(withEdits(top.views, edit), isWanted)
-        if (found) return found
+        if (found) return (await this.#withMoved(top, edit, found)) ?? found
       }
     const place = (wrong ?? all[0])?.path.join('.')
     if (place === undefined) return undefined
     return {
       reason: `the schema converts ${place || 'the value'}, so a read would not give what the function returned. Write its stored form through a bucket without the schema, or use a two-way schema such as z.codec`,
     }
+  }
+
+  /** Tidying may move a value to another field, as when 90 minutes become 30 and one more hour. Both must then be stored. */
+  async #withMoved(top: Deviation, edit: unknown, found: Encoded): Promise<Encoded | undefined> {
+    const lost = differences(top.read, this.#opened(found.value))
+    const isMoved = (gap: Place, path: string) =>
+      lost.includes(path) && gap.views[0]?.stored !== undefined && followsEdit(gap)
+    const moved = mapGaps({ ...top, stored: edit }, (gap, path) =>
+      isMoved(gap, path) ? (gap.read ?? gap.stored) : gap.stored,
+    )
+    if (isSame(moved, edit)) return undefined
+    const returned = asCopyOf(edit, moved)
+    return this.#firstForm(
+      withEdits(top.views, returned),
+      (read) => !deviationsIn({ ...top, returned, read })[0],
+    )
   }
 
   /** Runs the schema backwards. Zod can, unless it has a one-way transform. */
@@ -361,7 +377,9 @@ export class SchemaWrite {
   }
 
   /** The text of a wrapper cannot stand for it if another text reads alike, as with a secret that prints as stars. */
-  async #formsOf(value: unknown): Promise<Iterable<unknown>> {
+  async *#formsOf(value: unknown): AsyncGenerator<[unknown]> {
+    // In a list, since a generator would await a promise that was given by mistake.
+    yield [value]
     const wrappers = new Set<unknown>()
     mapLeaves(
       value,
@@ -379,13 +397,13 @@ export class SchemaWrite {
       const [own, others] = [one, other].map((read) =>
         allParts(read?.value).filter(({ input }) => Object(input).constructor === wrapper),
       )
-      if (one && (own![0] ? isSame(own, others) : isSame(one.value, other?.value))) return [value]
+      if (one && (own![0] ? isSame(own, others) : isSame(one.value, other?.value))) return
     }
-    return formsOf(value)
+    for (const form of otherForms(value)) yield [form]
   }
 
   async #firstForm(stored: unknown, isRight: (read: unknown) => boolean): Promise<Encoded | undefined> {
-    for (const form of await this.#formsOf(stored)) {
+    for await (const [form] of this.#formsOf(stored)) {
       const trial = await this.#readBack(form)
       if (trial && isRight(this.#opened(trial.value))) return trial
     }

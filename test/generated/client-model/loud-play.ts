@@ -13,6 +13,8 @@ import { isObject, print, same } from './model.js'
 import { opened, outcomeOf, type Table } from './table.js'
 
 const STEPS = 24
+/** After those, updates of one of the two numbers that a schema may swap. */
+const NUMBER_STEPS = 2
 
 const mapped = (fields: Any, map: (field: Any, name: string) => unknown): Any =>
   Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, map(field, name)]))
@@ -126,7 +128,7 @@ export class LoudPlay {
     const client = this.#dice.pick(this.#table.clients)
     const raw = client[this.#kind](this.#name)
     const { '~standard': standard, encodeAsync } = this.#schema
-    for (let step = 0; step < STEPS; step++) {
+    for (let step = 0; step < STEPS + NUMBER_STEPS; step++) {
       // The client remembers nothing of a new schema object, so no earlier warning excuses this step.
       const schema = { '~standard': standard, encodeAsync: encodeAsync?.bind(this.#schema) }
       const typed = opened(this.#table, client, this.#kind, this.#name, { schema })
@@ -134,7 +136,7 @@ export class LoudPlay {
       this.#story.splice(1, Number.POSITIVE_INFINITY, before)
       this.#table.warnings.delete(this.#name)
       await raw.set('k', before)
-      const write = this.#writeOf(before, (await typed.get('k')).value)
+      const write = this.#writeOf(before, (await typed.get('k')).value, step >= STEPS)
       const { error } = await outcomeOf(write.send(typed))
       await outcomeOf(typed.get('k'))
       this.#judge(write, before, (await raw.get('k')).value, error)
@@ -167,7 +169,7 @@ export class LoudPlay {
     if (input || !field) assert.ok(!print(after).includes('***'), 'the text of a secret is stored')
   }
 
-  #writeOf(before: Any, output: Any): Write {
+  #writeOf(before: Any, output: Any, isOfNumber: boolean): Write {
     const dice = this.#dice
     const [shown, input] = [content(output), this.#top.input()]
     const other = this.#readOf(input)
@@ -191,6 +193,16 @@ export class LoudPlay {
       shown: content(this.#readOf({ ...before, [name]: editData(before[name]) })),
       stored: isCertain && { ...before, [name]: editData(before[name]) },
     })
+    if (isOfNumber) {
+      const [name, value] = [dice.pick(['low', 'high'].filter((one) => one in shown)), dice.below(12)]
+      const wanted = { ...before, low: shown.low, high: shown.high ?? shown.top, [name]: value }
+      this.#story.push(['update a number', way, name, value])
+      return {
+        ...update(name, () => value, undefined, false),
+        shown: content(this.#readOf(wanted)),
+        input: wanted,
+      }
+    }
     const named = (one: Any) => ({ ...one, name: 'new' })
     const hasRows = isObject(before.list[0])
     const writes: Record<string, false | (() => Write)> = {

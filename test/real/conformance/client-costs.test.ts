@@ -1,8 +1,12 @@
 /** The requests and bytes of each call, without a schema and with one that only validates. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { mock } from 'node:test'
 import test from 'ava'
 import { z } from 'zod'
 import { connect, RotundaError } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
+import { ROOT } from '../../house/repository.js'
 import { all } from '../manual/recipes.js'
 import { db, newBucket, node } from './expiry-world.js'
 
@@ -17,8 +21,18 @@ const edit = (old: object) => ({ ...old, n: 2 })
 const change = (operators: object, options?: object) => (bucket: Any) =>
   bucket.change('k', operators, options)
 
+async function untilReady(watch: AsyncIterable<{ type: string }>): Promise<void> {
+  for await (const { type } of watch) if (type === 'ready') return
+}
+
 /** Each request has its op, and the bytes of values that it sends and gets. The second list is with the schema, if it is another. */
-const COSTS: [kinds: string, call: string, (bucket: Any, read: Any) => unknown, string, string?][] = [
+const COSTS: [
+  kinds: string,
+  call: string,
+  (bucket: Any, read: Any, client: Any) => unknown,
+  string,
+  string?,
+][] = [
   ['bucket documents atomic', 'get', (it) => it.get('k'), 'get 0/1000'],
   ['bucket documents atomic', 'getMany', (it) => it.getMany(['k', 'x']), 'get 0/1000, get 0/0'],
   ['bucket documents', 'versions', (it) => it.versions('k'), 'get 0/1000'],
@@ -26,6 +40,36 @@ const COSTS: [kinds: string, call: string, (bucket: Any, read: Any) => unknown, 
   ['bucket documents atomic', 'count', (it) => it.count(), 'list 0/0'],
   ['bucket documents atomic', 'entries', (it) => all(it.entries()), 'list 0/1000'],
   ['bucket documents atomic', 'page', (it) => it.page(), 'list 0/1000'],
+  ['bucket documents atomic', 'watch', (it) => untilReady(it.watch({ key: 'k' })), 'watch, event 1000'],
+  ['bucket documents', 'mirror', async (it) => (await it.mirror()).close(), 'watch, event 1000'],
+  [
+    'bucket documents atomic',
+    'index.create',
+    (it) => it.index('n').create(),
+    'index.create 0/0, index.list 0/0',
+  ],
+  ['bucket documents atomic', 'index.keys', (it) => all(it.index('n').keys({ equals: 1 })), 'list 0/0'],
+  ['bucket documents atomic', 'index.count', (it) => it.index('n').count({ equals: 1 }), 'list 0/0'],
+  [
+    'bucket documents atomic',
+    'index.entries',
+    (it) => all(it.index('n').entries({ equals: 1 })),
+    'list 0/1000',
+  ],
+  ['bucket documents atomic', 'index.page', (it) => it.index('n').page({ equals: 1 }), 'list 0/1000'],
+  ['bucket documents atomic', 'index.drop', (it) => it.index('n').drop(), 'index.drop 0/0'],
+  ['db', 'bucket', (_, __, client) => client.bucket('b', { schema }), ''],
+  ['db', 'documents', (_, __, client) => client.documents('b', { schema }), ''],
+  ['db', 'atomic', (_, __, client) => client.atomic('b', { schema }), ''],
+  ['db', 'buckets', (_, __, client) => client.buckets().next(), 'buckets 0/0'],
+  ['db', 'reauthenticate', (_, __, client) => client.reauthenticate(), ''],
+  // This node has no tokens, and refuses the request.
+  [
+    'db',
+    'narrowToken',
+    (_, __, client) => client.narrowToken({ allow: [{ bucket: 'b' }] }).catch(() => {}),
+    'narrow',
+  ],
   ['bucket documents', 'put', (it, { context }) => it.put('k', VALUE, { context }), 'put 1000/0'],
   ['bucket documents', 'touch', (it) => it.touch('k', { ttlMs: 1e6 }), 'touch 0/0'],
   ['bucket documents', 'delete', (it) => it.delete('k'), 'delete 0/0'],
@@ -48,6 +92,15 @@ const COSTS: [kinds: string, call: string, (bucket: Any, read: Any) => unknown, 
     change({ add: { rows: [{ id: 2 }] } }),
     'change 27/0',
     'get r=1 0/1000, change 27/0',
+  ],
+  [
+    'documents',
+    'change add objects in turn',
+    async (it) => {
+      for (const id of [2, 3, 4]) await it.change('k', { add: { rows: [{ id }] } })
+    },
+    'change 27/0, change 27/0, change 27/0',
+    'get r=1 0/1000, change 27/0, change 27/0, change 27/0',
   ],
   [
     'documents',
@@ -99,22 +152,61 @@ test('each call makes the requests of the table, with and without a schema', asy
     requests[at] += ` ${valueBytes(fields)}/${valueBytes(reply)}`
     return reply
   }
+  const watch = client.watch.bind(client)
+  client.watch = (fields, options, changeOf) => {
+    requests.push('watch')
+    return watch(fields, options, (...given) => {
+      requests.push(`event ${valueBytes(given)}`)
+      return changeOf(...given)
+    })
+  }
   const wrong: string[] = []
+  const indexed = await newBucket()
   for (const [kinds, title, run, plain, checked = plain] of COSTS)
-    for (const kind of kinds.split(' ') as 'bucket'[])
+    for (const kind of kinds.replace('db', 'bucket').split(' ') as 'bucket'[])
       for (const [options, wanted] of [
         [{}, plain],
         [{ schema }, checked],
       ] as const) {
-        const bucket: Any = client[kind](await newBucket(), options)
+        const isOfIndex = title.startsWith('index')
+        const bucket: Any = client[kind](isOfIndex ? indexed : await newBucket(), options)
+        if (isOfIndex && title !== 'index.drop') await bucket.index('n').create()
         await bucket.set('k', VALUE)
         const read = await bucket.get('k')
         requests.length = 0
-        await run(bucket, read)
+        await run(bucket, read, client)
         if (requests.join(', ') !== wanted)
           wrong.push(`${kind}.${title} ${Object.keys(options)}: ${requests.join(', ')}`)
       }
-  t.deepEqual(wrong, [])
+  requests.length = 0
+  await client.close()
+  t.deepEqual([wrong, requests], [[], []])
+})
+
+test('the table has each method of the reference', (t) => {
+  const reference = readFileSync(join(ROOT, 'docs/client-reference.md'), 'utf8')
+  const methods = Array.from(reference.matchAll(/^### `(\w+\.\w+)`/gm), ([, name]) => name!)
+  const listed = COSTS.flatMap(([kinds, call]) => [
+    call,
+    ...kinds.split(' ').map((kind) => `${kind}.${call.split(/\W/)[0]}`),
+  ])
+  t.deepEqual(
+    methods.filter((name) => !listed.includes(name)),
+    ['db.close'],
+  )
+})
+
+test("remove reads by the client's quorums too", async (t) => {
+  const client = await connect(node.url, { timeoutMs: 60_000, w: 1 })
+  t.teardown(() => client.close())
+  const bucket = client.documents(await newBucket(), { schema })
+  await bucket.set('k', VALUE)
+  const call = mock.method(client, 'call')
+  await bucket.change('k', { remove: { tags: ['a'] } })
+  t.like(
+    call.mock.calls.map((one) => one.arguments[0]),
+    [{ op: 'get', r: 1 }, { op: 'change' }],
+  )
 })
 
 test('without a read quorum, remove takes only elements that are stored as given, or is loud', async (t) => {
@@ -130,9 +222,10 @@ test('without a read quorum, remove takes only elements that are stored as given
   const remove = (tag: string, quorums: object) =>
     client.documents(name, { schema: lower, ...quorums }).change('k', { remove: { tags: [tag] } })
   await db.documents(name).set('k', { tags: ['a', 'B', 'C'] })
-  await t.throwsAsync(remove('b', {}), { code: 'QUORUM_UNMET' })
-  await remove('b', { w: 1 })
-  t.regex(`${warnings}`, /^too few nodes answered a read of tags/)
+  for (const quorums of [{}, { w: 1 }, { r: 'all' }]) {
+    await remove('b', quorums)
+    t.regex(`${warnings.splice(0)}`, /^too few nodes answered a read of tags/)
+  }
   await remove('a', {})
   await remove('c', { r: 1 })
   t.deepEqual((await db.documents(name).get('k')).value, { tags: ['B'] })

@@ -489,13 +489,20 @@ test.serial(
       at: z.coerce.date(),
       own: z.object({ n: z.number(), credits: z.number().default(100) }),
     })
-    for (const order of ['get change change get', 'change get get', 'backfill get change']) {
+    for (const order of [
+      'get change change get',
+      'change get get',
+      'backfill get change',
+      'backfill-with-edit get change',
+    ]) {
       const name = await newBucket()
       const users = db.documents(name, { schema })
       for (const key of ['a', 'b']) await db.documents(name).set(key, { at: 5, own: { n: 1 } })
       for (const step of order.split(' '))
         if (step === 'get') await users.get('a')
         else if (step === 'backfill') await users.update('a', (old) => old!, { normalize: true })
+        else if (step === 'backfill-with-edit')
+          await users.update('a', (old) => ({ ...old!, at: new Date(6) }), { normalize: true })
         else await users.change('b', { set: { at: MAY }, increment: { own: { n: 1, credits: -1 } } })
       const fields = warnings()
         .filter((text) => text.includes(`${name},`))
@@ -504,6 +511,35 @@ test.serial(
     }
   },
 )
+
+test('an update stores what the schema carries over to another field', async (t) => {
+  const span = z
+    .object({ hours: z.number(), minutes: z.number() })
+    .transform(({ hours, minutes }) => ({ hours: hours + Math.floor(minutes / 60), minutes: minutes % 60 }))
+  const [first, other] = [
+    { hours: 1, minutes: 10, site: 'Bonn' },
+    { hours: 0, minutes: 5 },
+  ]
+  const { typed, stored } = await opened('documents', z.object({ spans: z.array(span) }), {
+    spans: [first, other],
+  })
+  await typed.update('k', (old) => ({ spans: old!.spans.with(0, { ...old!.spans[0]!, minutes: 90 }) }))
+  t.deepEqual(await stored(), { spans: [{ hours: 2, minutes: 30, site: 'Bonn' }, other] })
+})
+
+test('an add of objects reads again once a read or an addition differs from its stored form', async (t) => {
+  const schema = z.object({ pieces: z.array(z.object({ id: z.number(), gift: z.boolean().default(false) })) })
+  for (const isOwn of [true, false]) {
+    const name = await newBucket()
+    const [carts, raw] = [db.documents(name, { schema }), db.documents(name)]
+    await raw.set('k', { pieces: [] })
+    await carts.change('k', { add: { pieces: [{ id: 1, gift: true }] } })
+    const short = { add: { pieces: [{ id: 2 }] } }
+    await (isOwn ? carts.change('k', short) : raw.change('k', short).then(() => carts.get('k')))
+    await carts.change('k', { add: { pieces: [{ id: 2, gift: false }] } })
+    t.deepEqual((await raw.get('k')).value, { pieces: [{ id: 1, gift: true }, { id: 2 }] })
+  }
+})
 
 test('an update of a class converts back by its toJSON, and keeps unknown fields', async (t) => {
   class Wallet {

@@ -81,6 +81,12 @@ export const CASES: readonly RivalCase[] = [
       check: 'await sensors.page()',
       errors: /CODEC/,
     },
+    {
+      prepare: `${SENSORS}; await db.documents('sensors').set('a', { name: 7, seenAt: 0 })`,
+      sample: 'const repaired',
+      check: `assert.equal((await sensors.get('a')).value?.name ?? '7', '7')`,
+      errors: GONE,
+    },
   ]),
   ...onPage('documents', [
     { sample: 'type Cart', creates: ['shop'] },
