@@ -222,11 +222,15 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     'id,v\na,1.234\nb,1.5',
     /^to convert text, give --types v:number/,
   ],
-  ['the advice for prices names the zero', 'id,v\na,3.50\nb,4.25', /3.50 in "v" then reads as 3.5.*v:number/],
+  [
+    'prices or versions stay out of the advised flags',
+    'id,v,n\na,3.10,1\nb,3.11,2',
+    /^to convert text, give --types n:number\|"v" stays text, since 3.10 would read as 3.1; only if/,
+  ],
   [
     'versions in a dump get a note of their own',
     'id,v\na,3.10\nb,3.9',
-    /^only if [^|]*\|a /,
+    /^"v" stays text[^|]*\|a /,
     { dialect: 'postgres-csv' },
   ],
   [

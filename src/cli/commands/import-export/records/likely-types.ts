@@ -23,7 +23,7 @@ const MAY_BE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/
 
 export class LikelyType {
   /** A database writes no mark between thousands. */
-  readonly isOfDatabase: boolean
+  readonly #isOfDatabase: boolean
   /** The first cell that would read otherwise as a number. */
   respelled: string | undefined
   /** The numbers of decimal places. */
@@ -37,7 +37,7 @@ export class LikelyType {
   #wouldChange = false
 
   constructor(among: 'all' | 'time', isOfDatabase: boolean) {
-    this.isOfDatabase = isOfDatabase
+    this.#isOfDatabase = isOfDatabase
     this.#fitting = among === 'all' ? ALL : TIME
   }
 
@@ -55,10 +55,10 @@ export class LikelyType {
     return this.#wouldChange ? FIELD_TYPES.find((one) => this.#fitting & bit(one)) : undefined
   }
 
-  /** True if the numbers would not tell what the cells were. With fixed places, as in prices, they do. */
-  get isLossy(): boolean {
-    if (this.#mayBeThousands && !this.isOfDatabase) return true
-    return this.respelled !== undefined && (this.#places.size > 1 || this.#places.has(0))
+  /** True if a point may mark thousands, or if the cells look like versions or codes. Those of a database may still be numbers. */
+  get isUnlikely(): boolean {
+    const isUneven = this.#places.size > 1 || this.#places.has(0)
+    return !this.#isOfDatabase && (!!this.#mayBeThousands || (this.respelled !== undefined && isUneven))
   }
 
   #numberTypesOf(cell: string): number {

@@ -89,26 +89,25 @@ export class Notes {
     }
   }
 
-  /** One line with the flags that suit all records. */
+  /** One line with the flags that suit all records. Nothing tells the price 3.10 from the version 3.10, so such a column gets a line of its own. */
   end(): void {
-    const [types, changes]: [string[], string[]] = [[], []]
-    for (const [name, { type, respelled, isLossy, isOfDatabase }] of this.#likely) {
+    const [types, doubts]: [string[], string[]] = [[], []]
+    for (const [name, { type, respelled, isUnlikely }] of this.#likely) {
       // The flag cannot name a field with a comma.
-      if (!type || name.includes(',')) continue
-      const change = `${respelled} in ${quoted(name)} then reads as ${Number(respelled)}`
-      if (!isLossy) {
-        types.push(`${name}:${type}`)
-        if (respelled) changes.push(change)
-      } else if (isOfDatabase)
-        this.say(`only if the database holds numbers (${change}), give ${typesFlag(name, type)}`)
+      if (!type || name.includes(',') || isUnlikely) continue
+      if (respelled === undefined) types.push(`${name}:${type}`)
+      else
+        doubts.push(
+          `${quoted(name)} stays text, since ${respelled} would read as ${Number(respelled)}; only if it holds amounts, and no versions or codes, give ${typesFlag(name, type)}`,
+        )
     }
-    const caveat = changes.length > 0 ? ` (${changes.join(', ')})` : ''
     const flags = new Map<string, string>()
-    if (types.length > 0) flags.set(`convert text${caveat}`, `--types ${shellWord(types.join())}`)
+    if (types.length > 0) flags.set('convert text', `--types ${shellWord(types.join())}`)
     if (this.pad) flags.set('sort keys as numbers', `--pad ${shellWord(this.pad)}`)
     if (this.#canNest) flags.set('let indexes find names with dots', '--nest')
     if (flags.size > 0)
       this.say(`to ${[...flags.keys()].join(' and ')}, give ${[...flags.values()].join(' ')}`)
+    for (const doubt of doubts) this.say(doubt)
   }
 }
 
