@@ -330,7 +330,7 @@ export class SchemaWrite {
         tidied((one) => isInput(one) || one.returned === undefined),
       ]) {
         const found = await this.#firstForm(withEdits(top.views, edit), isWanted)
-        if (found) return (await this.#withMoved(top, edit, found)) ?? found
+        if (found) return (all[0] && (await this.#withMoved(top, found))) ?? found
       }
     const place = (wrong ?? all[0])?.path.join('.')
     if (place === undefined) return undefined
@@ -340,18 +340,19 @@ export class SchemaWrite {
   }
 
   /** Tidying may move a value to another field, as when 90 minutes become 30 and one more hour. Both must then be stored. */
-  async #withMoved(top: Deviation, edit: unknown, found: Encoded): Promise<Encoded | undefined> {
-    const lost = differences(top.read, this.#opened(found.value))
-    const isMoved = (gap: Place, path: string) =>
-      lost.includes(path) && gap.views[0]?.stored !== undefined && followsEdit(gap)
-    const moved = mapGaps({ ...top, stored: edit }, (gap, path) =>
-      isMoved(gap, path) ? (gap.read ?? gap.stored) : gap.stored,
+  async #withMoved(top: Deviation, found: Encoded): Promise<Encoded | undefined> {
+    const { stored, read } = this.#placeOf(found)
+    const lost = differences(top.read, read)
+    const moved = mapGaps({ ...top, stored }, (gap, path) =>
+      lost.includes(path) && gap.stored !== undefined && followsEdit(gap)
+        ? (gap.read ?? gap.stored)
+        : gap.stored,
     )
-    if (isSame(moved, edit)) return undefined
-    const returned = asCopyOf(edit, moved)
-    return this.#firstForm(
-      withEdits(top.views, returned),
-      (read) => !deviationsIn({ ...top, returned, read })[0],
+    const paths = differences(stored, moved)
+    // A default, such as the present time, may differ in any two reads.
+    lost.push(...gapPaths({ ...top, stored }, (gap) => gap.stored === undefined))
+    return this.#firstForm(moved, (again) =>
+      differences(top.read, again).every((path) => lost.includes(path) && !paths.includes(path)),
     )
   }
 
