@@ -12,6 +12,7 @@
  *   failed reads     the store emits the error                    Keyv emits it
  */
 import type { Client } from '../../client/client.js'
+import { Warnings } from '../../client/options/option-places.js'
 import { isExpired } from '../expiring.js'
 import { storedKey } from '../keys.js'
 import { Turns } from '../turns.js'
@@ -52,6 +53,9 @@ const MAX_LISTENERS = 100
 const AT_ONCE = 100
 const YEAR_MS = 365 * 24 * 60 * 60 * 1_000
 const METHODS = 'get getMany has hasMany set setMany delete deleteMany clear iterator disconnect'.split(' ')
+
+/** For all stores, since a program may make one for each request. */
+const warnings = new Warnings()
 
 /** Keyv passes on whatever it was given. Text counts as its number; 0 and anything that is no number mean that none was given. */
 function ttlMsOf(ttl: unknown): number | undefined {
@@ -227,9 +231,17 @@ export class KeyvRotunda {
     return namespace ? namespace + (this.#version === 6 ? (this.opts.namespaceSeparator ?? '::') : ':') : ''
   }
 
-  /** Of an older store's value, only the key tells it. */
+  /** Older stores wrote the key `a::b` without a namespace exactly like the key `b` of the namespace `a`. */
   #isInNamespace(key: string, entry: Entry | undefined): boolean {
-    return entry?.hasNamespace ?? (this.#version === 6 && key.includes(this.opts.namespaceSeparator || '::'))
+    if (entry?.hasNamespace !== undefined) return entry.hasNamespace
+    const { bucket = 'keyv', namespaceSeparator } = this.opts
+    const separator = namespaceSeparator || '::'
+    const mayBe = this.#version === 6 && key.includes(separator, 1)
+    if (mayBe && entry && !isExpired(entry))
+      warnings.warn(
+        `clear() and iterator() of a Keyv without a namespace skip values in ${bucket} that a store up to 0.8.0 wrote with "${separator}" in their keys, since they may be another cache's. If they are its own, set or delete them, or empty the whole bucket once: await db.bucket(${JSON.stringify(bucket)}).clear()`,
+      )
+    return mayBe
   }
 
   /** True if Keyv 5 has put its namespace before the key. Like Keyv itself, this goes by how the key begins. */

@@ -45,8 +45,16 @@ const MAX_ATTEMPTS = 3
 /** A refund treats a window as open if at least this much of it is left. */
 const OPEN_MARGIN_MS = 1_000
 
+/** Limiters with one bucket and prefix. */
+interface Peers {
+  count: number
+  readonly firstKeyGenerator: unknown
+  /** For recent keys, the number of the limiter that has counted each. */
+  readonly hitBy: Map<string, number>
+}
+
 /** The limiters of each client, to find two that count together. */
-const limiters = new WeakMap<object, { readonly ids: Set<string>; readonly warnings: Warnings }>()
+const limiters = new WeakMap<object, { readonly byPrefix: Map<string, Peers>; readonly warnings: Warnings }>()
 
 export class Counters {
   readonly #db: object
@@ -66,14 +74,27 @@ export class Counters {
     this.turns = new Turns(this.#options.timeoutMs)
   }
 
-  /** Warns if an earlier limiter has this prefix, and makes its keys with the same code. */
-  addLimiter(prefix: string, keyGenerator: unknown, advice: string): void {
-    if (!limiters.has(this.#db)) limiters.set(this.#db, { ids: new Set(), warnings: new Warnings() })
-    const { ids, warnings } = limiters.get(this.#db)!
-    const id = `${this.#bucketName}\n${prefix}\n${keyGenerator}`
-    if (ids.has(id))
+  /**
+   * Warns if an earlier limiter has this prefix and this very `keyGenerator`. Two functions with the same code may make
+   * different keys, so the returned function takes the key of each hit, and warns if another limiter has counted it.
+   */
+  addLimiter(prefix: string, keyGenerator: unknown, advice: string): (key: string) => void {
+    if (!limiters.has(this.#db)) limiters.set(this.#db, { byPrefix: new Map(), warnings: new Warnings() })
+    const { byPrefix, warnings } = limiters.get(this.#db)!
+    const id = `${this.#bucketName}\n${prefix}`
+    const peers: Peers = byPrefix.get(id) ?? { count: 0, firstKeyGenerator: keyGenerator, hitBy: new Map() }
+    if (byPrefix.size < limits.storeWindows) byPrefix.set(id, peers)
+    const warn = () =>
       warnings.warn(`two rate limiters with equal settings share the counters "${prefix}"; ${advice}`)
-    else if (ids.size < limits.storeWindows) ids.add(id)
+    const own = ++peers.count
+    if (own > 1 && keyGenerator === peers.firstKeyGenerator) warn()
+    return (name) => {
+      if (peers.count === 1) return
+      const key = anyKey(`${name}`)
+      if ((peers.hitBy.get(key) ?? own) !== own) warn()
+      if (peers.hitBy.size >= limits.storeWindows) peers.hitBy.clear()
+      peers.hitBy.set(key, own)
+    }
   }
 
   /** Counts a hit. The first one begins a window. */

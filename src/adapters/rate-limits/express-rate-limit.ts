@@ -28,6 +28,7 @@ export class RotundaStore {
   readonly #report: (error: unknown) => void
   readonly #hasPrefix: boolean
   #windowMs = 60_000
+  #noteHit: ((key: string) => void) | undefined
 
   constructor(db: Pick<Client, 'atomic'>, options: RotundaStoreOptions = {}) {
     this.#counters = new Counters(db, options)
@@ -49,10 +50,17 @@ export class RotundaStore {
     this.#windowMs = windowMs
     if (this.#hasPrefix) return
     this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
-    this.#counters.addLimiter(this.prefix, keyGenerator, 'give each store a prefix')
+    // The middleware makes its default function anew for each limiter. If it is not recognised, the warning comes with a hit.
+    const isDefault = `${keyGenerator}`.includes('.xForwardedForHeader(')
+    this.#noteHit = this.#counters.addLimiter(
+      this.prefix,
+      isDefault ? undefined : keyGenerator,
+      'give each store a prefix',
+    )
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
+    this.#noteHit?.(key)
     return infoOf(await this.#counters.hit(this.prefix + key, this.#windowMs))
   }
 

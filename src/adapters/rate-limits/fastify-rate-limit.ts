@@ -123,6 +123,7 @@ export function rotundaStore(
 
     readonly #settings: Settings
     readonly #scope: string
+    readonly #noteHit: ((key: string) => void) | undefined
 
     constructor(settings: Settings) {
       this.#settings = settings
@@ -130,7 +131,7 @@ export function rotundaStore(
       const { routeInfo, groupId, keyGenerator } = settings
       const advice = routeInfo ? 'give each a groupId' : 'give each store a prefix'
       if (routeInfo ? !routeInfo.url && !groupId : settings.global !== false && options.prefix === undefined)
-        counters.addLimiter(nameOf(this.#scope, ''), keyGenerator, advice)
+        this.#noteHit = counters.addLimiter(nameOf(this.#scope, ''), keyGenerator, advice)
       if (routeInfo !== undefined && routeInfo.url === undefined) return
       const route = routeInfo ? `${routeInfo.method} ${routeInfo.url}` : 'global'
       registered.set(`${route} ${this.#scope}`, { scope: this.#scope, route, groupId })
@@ -143,6 +144,7 @@ export function rotundaStore(
       timeWindow = Number(this.#settings.timeWindow),
       max = Number(this.#settings.max),
     ): void {
+      this.#noteHit?.(key)
       settle(this.#hit(nameOf(this.#scope, key), timeWindow, max), done)
     }
 

@@ -2,7 +2,7 @@ import Keyv5 from 'keyv'
 import Keyv from 'keyv6'
 import { open } from 'rotunda-client/client'
 import { KeyvRotunda } from 'rotunda-client/keyv'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { startedNode } from './node.mjs'
 
 const HOUR_MS = 3_600_000
@@ -77,6 +77,19 @@ test('a failed call is one error event', async () => {
   cache.on('error', () => errors++)
   const results = [cache.get('a'), cache.getMany(['a']), cache.set('a', 1), cache.deleteMany(['a', 'b'])]
   expect([await Promise.all(results), errors]).toEqual([[undefined, [undefined], false, [false, false]], 4])
+})
+
+test('a cache without a namespace warns once of older values that may be its own', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const [bare, raw, older] = [cacheOn('vague'), node.bucket('vague'), { value: '{"value":1}', until: null }]
+  await Promise.all([cacheOn('vague', 'a').set('k', 1), bare.set('b::k', 1), raw.set('::1', older)])
+  await bare.clear()
+  expect([await raw.count(), warn.mock.calls]).toEqual([1, []])
+  await raw.set('user::1', older)
+  await bare.clear()
+  await entriesOf(bare)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('db.bucket("vague").clear()')]])
 })
 
 test('a cache without a namespace clears and lists only its own values', async () => {

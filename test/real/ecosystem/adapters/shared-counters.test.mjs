@@ -5,6 +5,9 @@ import { open } from 'rotunda-client'
 import { RotundaStore } from 'rotunda-client/express-rate-limit'
 import { rotundaStore } from 'rotunda-client/fastify-rate-limit'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { startedNode } from './node.mjs'
+
+const node = await startedNode()
 
 /** The client makes no call. */
 function watched() {
@@ -24,6 +27,32 @@ test('Express limiters get one warning if they share counters without a prefix',
   add()
   expect(said()).toMatch(/^rotunda: two rate limiters .* a prefix$/)
 })
+
+const FACTORIES = {
+  async Express(keyGenerator) {
+    const store = new RotundaStore(node)
+    rateLimit({ store, limit: 5, keyGenerator })
+    return () => store.increment(keyGenerator())
+  },
+  async Fastify(keyGenerator) {
+    const app = Fastify()
+    await app.register(plugin, { store: rotundaStore(node), max: 5, keyGenerator })
+    app.get('/', () => '')
+    return () => app.inject('/')
+  },
+}
+
+for (const [library, make] of Object.entries(FACTORIES))
+  test(`${library} limiters from one factory get a warning only if they count one key`, async () => {
+    const { said } = watched()
+    const [login, search, twin] = await Promise.all(
+      ['login', 'search', 'login'].map((name) => make(() => name)),
+    )
+    for (const hit of [login, search, login]) await hit()
+    expect(said()).toBe('')
+    for (const hit of [twin, login]) await hit()
+    expect(said()).toMatch(/^rotunda: two rate limiters .* a prefix$/)
+  })
 
 test('Fastify limiters get one warning if they share counters without a prefix or a group', async () => {
   const { db, said } = watched()
