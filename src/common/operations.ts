@@ -16,8 +16,6 @@ export interface OperationEntry {
   readonly label: string
   /** Query parameters over HTTP, and fields of the same names over WebSocket. */
   readonly parameters: readonly string[]
-  /** Further WebSocket fields. HTTP has them in the path, the headers or the body. */
-  readonly fields: readonly string[]
 }
 
 const ATOMIC_WRITE = { path: 'atomic', scope: 'write', keys: 'key', writes: true } as const
@@ -26,13 +24,11 @@ const ATOMIC_PUT = {
   method: 'PUT',
   label: 'atomic_put',
   parameters: ['timeout', 'ttl', 'expiresAt'],
-  fields: ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta', 'operation'],
 } as const
 const LOCK_WRITE = {
   path: 'lock',
   scope: 'write',
   writes: true,
-  fields: ['bucket', 'key'],
   keys: 'key',
 } as const
 
@@ -42,7 +38,6 @@ const INDEX_CHANGE = {
   writes: true,
   label: 'bucket',
   parameters: ['atomic', 'grouped', 'timeout'],
-  fields: ['bucket', 'index'],
 } as const
 
 export const OPERATIONS = {
@@ -54,7 +49,6 @@ export const OPERATIONS = {
     writes: false,
     label: 'get',
     parameters: ['r', 'timeout'],
-    fields: ['bucket', 'key', 'values'],
   },
   put: {
     method: 'PUT',
@@ -64,17 +58,6 @@ export const OPERATIONS = {
     writes: true,
     label: 'put',
     parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen'],
-    fields: [
-      'bucket',
-      'key',
-      'value',
-      'contentType',
-      'contentEncoding',
-      'meta',
-      'context',
-      'operation',
-      'return',
-    ],
   },
   delete: {
     method: 'DELETE',
@@ -84,7 +67,6 @@ export const OPERATIONS = {
     writes: true,
     label: 'delete',
     parameters: ['w', 'timeout', 'ordered'],
-    fields: ['bucket', 'key', 'context', 'operation'],
   },
   touch: {
     method: 'PATCH',
@@ -94,7 +76,6 @@ export const OPERATIONS = {
     writes: true,
     label: 'touch',
     parameters: ['ttl', 'w', 'timeout'],
-    fields: ['bucket', 'key'],
   },
   /** Over HTTP it shares the route of `touch`, and is told from it by its body. */
   change: {
@@ -105,20 +86,6 @@ export const OPERATIONS = {
     writes: true,
     label: 'change',
     parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create', 'ordered'],
-    fields: [
-      'bucket',
-      'key',
-      'set',
-      'increment',
-      'add',
-      'remove',
-      'replace',
-      'replaceAll',
-      'update',
-      'value',
-      'contentType',
-      'operation',
-    ],
   },
   list: {
     method: 'GET',
@@ -146,7 +113,6 @@ export const OPERATIONS = {
       'r',
       'timeout',
     ],
-    fields: ['bucket', 'atomic', 'brief'],
   },
   clear: {
     method: 'POST',
@@ -156,7 +122,6 @@ export const OPERATIONS = {
     writes: true,
     label: 'clear',
     parameters: ['prefix', 'cursor', 'w', 'timeout'],
-    fields: ['bucket'],
   },
   buckets: {
     method: 'GET',
@@ -165,7 +130,6 @@ export const OPERATIONS = {
     writes: false,
     label: 'bucket',
     parameters: ['prefix', 'limit', 'cursor', 'timeout', 'atomic'],
-    fields: [],
   },
   /** Over HTTP its fields are those of a JSON body. */
   narrow: {
@@ -175,7 +139,6 @@ export const OPERATIONS = {
     writes: false,
     label: 'narrow',
     parameters: ['timeout'],
-    fields: ['subject', 'ttlSeconds', 'allow'],
   },
   /** Its answer is a stream. Over HTTP it shares the routes of `get` and `list`. */
   watch: {
@@ -186,7 +149,6 @@ export const OPERATIONS = {
     writes: false,
     label: 'watch',
     parameters: ['prefix', 'cursor', 'initial'],
-    fields: ['bucket', 'key', 'window', 'atomic'],
   },
   'index.create': { ...INDEX_CHANGE, method: 'PUT' },
   'index.drop': { ...INDEX_CHANGE, method: 'DELETE' },
@@ -197,7 +159,6 @@ export const OPERATIONS = {
     parameters: ['atomic', 'timeout'],
     scope: 'read',
     writes: false,
-    fields: ['bucket'],
   },
   'atomic.get': {
     method: 'GET',
@@ -207,35 +168,30 @@ export const OPERATIONS = {
     writes: false,
     label: 'atomic_get',
     parameters: ['timeout'],
-    fields: ['bucket', 'key'],
   },
   /** Over HTTP these two share a route, and differ by their condition. */
   'atomic.create': ATOMIC_PUT,
   'atomic.replace': {
     ...ATOMIC_PUT,
     parameters: [...ATOMIC_PUT.parameters, 'unconditional'],
-    fields: [...ATOMIC_PUT.fields, 'version'],
   },
   'atomic.delete': {
     ...ATOMIC_WRITE,
     method: 'DELETE',
     label: 'atomic_delete',
     parameters: ['timeout', 'unconditional', 'return'],
-    fields: ['bucket', 'key', 'version', 'operation'],
   },
   'atomic.increment': {
     ...ATOMIC_WRITE,
     method: 'POST',
     label: 'atomic_increment',
     parameters: ['increment', 'ttl', 'timeout'],
-    fields: ['bucket', 'key'],
   },
   'lock.acquire': {
     ...LOCK_WRITE,
     method: 'POST',
     label: 'lock_acquire',
     parameters: ['ttl', 'wait', 'label', 'timeout'],
-    fields: ['bucket', 'key', 'operation'],
   },
   'lock.renew': {
     ...LOCK_WRITE,

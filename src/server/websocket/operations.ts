@@ -71,6 +71,47 @@ function fieldsOf(...names: string[]): ReadonlySet<string> {
   return new Set(['id', 'op', ...names])
 }
 
+const OF_VALUE = ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta']
+
+/** The fields beside an operation's parameters. HTTP has them in the path, the headers or the body. */
+const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
+  get: ['bucket', 'key', 'values'],
+  put: [...OF_VALUE, 'context', 'operation', 'return'],
+  delete: ['bucket', 'key', 'context', 'operation'],
+  touch: ['bucket', 'key'],
+  change: [
+    'bucket',
+    'key',
+    'set',
+    'increment',
+    'add',
+    'remove',
+    'replace',
+    'replaceAll',
+    'update',
+    'value',
+    'contentType',
+    'operation',
+  ],
+  list: ['bucket', 'atomic', 'brief'],
+  clear: ['bucket'],
+  buckets: [],
+  narrow: ['subject', 'ttlSeconds', 'allow'],
+  watch: ['bucket', 'key', 'window', 'atomic'],
+  'index.create': ['bucket', 'index'],
+  'index.drop': ['bucket', 'index'],
+  'index.list': ['bucket'],
+  'atomic.get': ['bucket', 'key'],
+  'atomic.create': [...OF_VALUE, 'operation'],
+  'atomic.replace': [...OF_VALUE, 'operation', 'version'],
+  'atomic.delete': ['bucket', 'key', 'version', 'operation'],
+  'atomic.increment': ['bucket', 'key'],
+  'lock.acquire': ['bucket', 'key', 'operation'],
+  'lock.renew': ['bucket', 'key'],
+  'lock.release': ['bucket', 'key'],
+  'lock.holder': ['bucket', 'key'],
+}
+
 const RUN: Readonly<Record<OperationName, Op['run']>> = {
   get,
   put,
@@ -92,11 +133,17 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
 /** The operations of the table, and those that only a connection has. */
 export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ...OPERATION_NAMES.map((name): [string, Op] => {
-    const { label, scope, fields, parameters } = OPERATIONS[name]
+    const { label, scope, parameters } = OPERATIONS[name]
     const { keys }: OperationEntry = OPERATIONS[name]
     return [
       name,
-      { operation: label, needs: scope, keys, fields: fieldsOf(...fields, ...parameters), run: RUN[name] },
+      {
+        operation: label,
+        needs: scope,
+        keys,
+        fields: fieldsOf(...FIELDS[name], ...parameters),
+        run: RUN[name],
+      },
     ]
   }),
   ['unwatch', { operation: 'other', needs: 'nothing', fields: fieldsOf('watch'), run: unwatch }],
