@@ -2,7 +2,16 @@
  * A node's data directory. It is private to this user and never a symlink. It belongs to one engine, because another
  * would find no rows and start empty beside them.
  */
-import { accessSync, constants, existsSync, lstatSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import {
+  accessSync,
+  constants,
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  type Stats,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Fault } from '../config/errors.js'
@@ -19,14 +28,30 @@ export function prepareDataDirectory(path: string): string[] {
       throw new Fault(`the data directory ${path} is a symbolic link: name the directory itself`)
     }
     accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK)
-    const open = process.platform !== 'win32' && (found.mode & 0o077) !== 0
-    return open ? [`other users can read the data directory ${path}; run: chmod 700 ${path}`] : []
+    return process.platform === 'win32' ? [] : accessWarnings(path, found, process.geteuid!())
   } catch (error) {
     if (error instanceof Fault) throw error
     throw new Fault(
       `the data directory ${path} cannot be used: ${whyNotMade(error as NodeJS.ErrnoException)}`,
     )
   }
+}
+
+const SET_GROUP_ID = 0o2000
+
+/** `user`: the id of the node's user. */
+export function accessWarnings(
+  path: string,
+  { mode, uid }: Pick<Stats, 'mode' | 'uid'>,
+  user: number,
+): string[] {
+  if ((mode & 0o077) === 0) return []
+  const problem = `other users can read the data directory ${path}`
+  if (uid === user || user === 0) return [`${problem}; run: chmod 700 ${path}`]
+  // That is how Kubernetes hands a volume to a pod (`fsGroup`). It would undo any change at the next mount.
+  if (uid === 0 && (mode & SET_GROUP_ID) !== 0) return []
+  // The chmod alone would lock the node out.
+  return [`${problem}; run as root: chown ${user} ${path} && chmod 700 ${path}`]
 }
 
 /** Throws Fault. */

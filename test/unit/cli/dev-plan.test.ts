@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { prepareDataDirectory } from '../../../src/assembly/data-directory.js'
+import { accessWarnings, prepareDataDirectory } from '../../../src/assembly/data-directory.js'
 import { leftOut, planNodes } from '../../../src/cli/commands/dev.js'
 import { Fault } from '../../../src/config/errors.js'
 import { freePorts } from '../../support/processes/free-ports.js'
@@ -102,4 +102,13 @@ onPosix('a directory that others may look into is used, with a warning', (t) => 
   const path = join(here, 'open')
   mkdirSync(path, { mode: 0o755 })
   t.regex(prepareDataDirectory(path)[0]!, /other users can read .* chmod 700/)
+})
+
+test('a data directory of another user gets no advice that its node cannot follow', (t) => {
+  t.deepEqual(accessWarnings('/data', { mode: 0o2775, uid: 0 }, 1000), [])
+  t.regex(
+    accessWarnings('/data', { mode: 0o777, uid: 0 }, 1000).join(),
+    /as root: chown 1000 \/data && chmod 700/,
+  )
+  t.regex(accessWarnings('/data', { mode: 0o2775, uid: 1000 }, 1000).join(), /run: chmod 700/)
 })
