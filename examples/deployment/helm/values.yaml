@@ -2,7 +2,7 @@
 image: rotunda
 pullPolicy: IfNotPresent
 
-# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/deployment.md#kubernetes).
+# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/deployment.md#add-and-remove-pods).
 replicas: 3
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
@@ -47,7 +47,7 @@ monitor:
   caKey: ca.crt
 
 # A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/backup.md#every-hour).
-# To restore, run a pod of the same image with that claim, mounted writable.
+# RELEASE-restore is the template of a job that restores it (docs/deployment.md#restore-in-a-job).
 backup:
   enabled: false
   schedule: '0 * * * *'
@@ -55,6 +55,8 @@ backup:
   keep: 7d
   # More flags of `rotunda backup`. Set --force or --adopt for one run only.
   flags: []
+  # More flags of `rotunda restore`, such as --bucket=carts. They apply to every restore until you remove them.
+  restoreFlags: []
   # The doctor and the alert warn when the last backup is older.
   overdueAfter: 3h
   # With requireAuth: a secret with an API token of scope `admin` as `token`. Make it like that of the monitor.

@@ -32,14 +32,24 @@ metadata:
   labels: { app: {{ $name }} }
 spec:
   template: {{- $pod | nindent 4 }}
+{{- range $command := list "backup" "restore" }}
+{{- $isBackup := eq $command "backup" }}
+{{- with $ }}
 ---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ $name }}
+  # The name of a CronJob has at most 52 characters.
+  name: {{ printf "%s-%s" .Release.Name $command | trunc 52 }}
   labels: { app: {{ $name }} }
 spec:
+  {{- if $isBackup }}
   schedule: {{ .Values.backup.schedule | quote }}
+  {{- else }}
+  # Only a template for `kubectl create job --from`. Even if it is resumed, 31 February never comes.
+  suspend: true
+  schedule: '0 0 31 2 *'
+  {{- end }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
@@ -53,21 +63,18 @@ spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           enableServiceLinks: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 1000
-            fsGroup: 1000
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: { type: RuntimeDefault }
+          securityContext: {{- include "rotunda.podSecurity" . | nindent 12 }}
           containers:
-            - name: backup
+            - name: {{ $command }}
               image: {{ .Values.image | quote }}
               imagePullPolicy: {{ .Values.pullPolicy }}
               args:
-                - backup
+                - {{ $command }}
                 - /backups/series
+                {{- if $isBackup }}
                 - --series
                 - --keep={{ .Values.backup.keep }}
+                {{- end }}
                 - --overdue-after={{ .Values.backup.overdueAfter }}
                 - --url={{ $scheme }}://{{ .Release.Name }}-clients:7400
                 {{- if .Values.requireAuth }}
@@ -76,7 +83,7 @@ spec:
                 {{- if $hasCa }}
                 - --ca=/etc/rotunda-tls/ca.crt
                 {{- end }}
-                {{- range .Values.backup.flags }}
+                {{- range ternary .Values.backup.flags .Values.backup.restoreFlags $isBackup }}
                 - {{ . | quote }}
                 {{- end }}
               resources: {{- toYaml .Values.backup.resources | nindent 16 }}
@@ -104,6 +111,8 @@ spec:
               secret: { secretName: {{ .Values.tlsSecretName }}, items: [{ key: {{ .Values.backup.caKey }}, path: ca.crt }] }
             {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
 
 {{- define "rotunda.claimPod" -}}
 metadata:
@@ -112,7 +121,7 @@ spec:
   restartPolicy: Never
   automountServiceAccountToken: false
   enableServiceLinks: false
-  securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
+  securityContext: {{- include "rotunda.podSecurity" . | nindent 4 }}
   containers:
     - name: bind
       image: {{ .Values.image | quote }}

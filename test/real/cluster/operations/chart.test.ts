@@ -38,7 +38,7 @@ function render(...values: string[]) {
   const find = (kind: string, name = 'db') =>
     all.find((one) => one.kind === kind && one.metadata.name === name)
   const set = find('StatefulSet').spec
-  return { find, set, container: set.template.spec.containers[0] }
+  return { all, find, set, container: set.template.spec.containers[0] }
 }
 
 /** A low transfer rate stands for much data. */
@@ -134,6 +134,9 @@ withHelm('the chart limits memory, lets unready pods find each other, and render
   const all = render('tlsSecretName=tls', 'zones=true', 'monitor.enabled=true', 'allowHosts={a.example}')
   t.is(all.container.readinessProbe.httpGet.scheme, 'HTTPS')
   t.truthy(all.find('PodMonitor'))
+  const jobs = render('backup.enabled=true', 'backup.restoreFlags={--bucket=carts}')
+  t.is(jobs.all.find(({ kind }) => kind === 'Job').spec.template.spec.securityContext.fsGroup, 1000)
+  t.regex(JSON.stringify(jobs.find('CronJob', 'db-restore')), /"restore",.*"--bucket=carts"\]/)
 })
 
 withHelm('the CronJob adds a point with a token, and is not taken for a node', async (t) => {
@@ -153,11 +156,15 @@ withHelm('the CronJob adds a point with a token, and is not taken for a node', a
   const { url } = nodes[0]!
   const secret = ['--secret-file', join(directory, 'secret'), '--out', join(directory, 'token')]
   await rotunda(['token', 'create', 'backup', '--scope', 'admin', ...secret, '--url', url])
-  const args = (spec.containers[0].args as string[]).map((arg) =>
-    arg.replace(/\/backups|\/etc\/rotunda-token/, directory).replace('http://db-clients:7400', url),
-  )
-  const { code, stderr } = await rotunda(args)
-  t.deepEqual([code, stderr], [0, ''])
+  const restore = find('CronJob', 'db-restore').spec
+  t.true(restore.suspend)
+  for (const { containers } of [spec, restore.jobTemplate.spec.template.spec]) {
+    const args = (containers[0].args as string[]).map((arg) =>
+      arg.replace(/\/backups|\/etc\/rotunda-token/, directory).replace('http://db-clients:7400', url),
+    )
+    const { code, stderr } = await rotunda(args)
+    t.deepEqual([code, stderr], [0, ''], args[0])
+  }
 })
 
 withHelm('install, upgrade, drains with lost volumes, a cold start and scaling lose no key', async (t) => {
