@@ -586,8 +586,8 @@ export class RotundaNode implements Database {
   }
 
   unsettled(isForReadiness = false): readonly string[] {
-    const settling = this.#running?.parts.settling
-    return (isForReadiness ? settling?.reasonsForReadiness : settling?.reasons) ?? this.#unready()
+    const parts = this.#running?.parts
+    return (isForReadiness ? parts?.readiness.probe() : parts?.settling.reasons) ?? this.#unready()
   }
 
   health(): Health {

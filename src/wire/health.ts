@@ -1,5 +1,5 @@
-/** Messages 230 and 231 (wire version 18): health probes among members. */
-import { familyCodec, flag, u53 } from './layout.js'
+/** Messages 230 to 232 (wire version 18): health probes and reports among members. */
+import { choice, counted, familyCodec, flag, repeated, text, u53 } from './layout.js'
 
 /** What the sender thinks of itself, and of the receiver. */
 export interface Opinions {
@@ -23,11 +23,32 @@ export interface HealthAnswer extends Opinions {
   readonly refuses: boolean
 }
 
-export type HealthMessage = HealthAsk | HealthAnswer
+/** Worst first. `out`: not settled. `unlinked`: well, but it lacks a good link to a member that is well too. */
+export const FITNESS = ['out', 'sick', 'unlinked', 'fit'] as const
+export const SYMPTOMS = ['full-disk', 'slow-disk', 'sick'] as const
+export type Symptom = (typeof SYMPTOMS)[number]
+
+/** For the readiness probes of the others. Sent on every new connection, and again when it changes. */
+export interface FitnessReport {
+  readonly type: 'fitnessReport'
+  readonly id: number
+  readonly fitness: (typeof FITNESS)[number]
+  /** Also those that all members have, which make none `sick`. */
+  readonly symptoms: readonly Symptom[]
+  /** The ids of the processes that the sender does not reach, or that are `out` or `sick`. */
+  readonly unfit: readonly string[]
+}
+
+export type HealthMessage = HealthAsk | HealthAnswer | FitnessReport
 
 const OPINIONS = { isSick: flag, findsYouSick: flag }
 
 export const HEALTH_CODEC = familyCodec<HealthMessage>({
   healthAsk: OPINIONS,
   healthAnswer: { ...OPINIONS, readMs: u53, writeMs: u53, refuses: flag },
+  fitnessReport: {
+    fitness: choice(...FITNESS),
+    symptoms: counted(choice(...SYMPTOMS), 1),
+    unfit: repeated(text(32)),
+  },
 })

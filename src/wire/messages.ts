@@ -169,7 +169,7 @@ const CODECS: readonly Codec[] = [
   }),
   family(PART_CODEC, { messagePart: 211 }),
   family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
-  family(HEALTH_CODEC, { healthAsk: 230, healthAnswer: 231 }),
+  family(HEALTH_CODEC, { healthAsk: 230, healthAnswer: 231, fitnessReport: 232 }),
 ].flat()
 
 interface Codec {

@@ -23,7 +23,7 @@ import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 
 /** A disruption budget lets no pod go while one is not ready, except that pod itself. With two it lets none go. */
-const TAKERS_NOT_READY = 2
+export const MOST_NOT_READY = 2
 
 export interface SettlingDeps {
   readonly membership: Pick<Membership, 'self' | 'own' | 'confirmed' | 'state' | 'ring'>
@@ -74,7 +74,7 @@ export class Settling implements Service {
       (id) => (id === host || peers.isUp(id)) && factsOf(state, id)?.incomplete !== true,
     )
     const telling = sound.filter((id) => this.#takers.has(id)).sort()
-    const tells = telling.slice(0, Math.min(TAKERS_NOT_READY, sound.length - 1)).includes(host)
+    const tells = telling.slice(0, Math.min(MOST_NOT_READY, sound.length - 1)).includes(host)
     return tells ? this.reasons : this.#ofProcesses()
   }
 

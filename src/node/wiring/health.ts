@@ -6,6 +6,7 @@ import { AtomicAvailability } from '../health/atomic-availability.js'
 import { HealthProbes } from '../health/health-probes.js'
 import { PoorLinks } from '../health/poor-links.js'
 import { isInMinority } from '../health/quorum-reach.js'
+import { Readiness } from '../health/readiness.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
 import { Sickness } from '../health/sickness.js'
@@ -97,8 +98,9 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
 }
 
 export function wireSettling(
-  { guard, hooks, membership, peers, send }: Base,
+  { guard, hooks, membership, peers, ports, replicaAnswers, send }: Base,
   { wireWith }: Cluster,
+  { healthProbes, poorLinks, slowDisk }: Health,
   hintReplay: HintReplay,
   rebuilder: Rebuilder,
 ) {
@@ -115,5 +117,18 @@ export function wireSettling(
     wireWith,
     send,
   })
-  return { settling }
+  const readiness = new Readiness(ports.clock.monotonicMs(), {
+    membership,
+    peers,
+    unsettled: () => settling.reasonsForReadiness,
+    symptoms: () => ({
+      'full-disk': guard.refusal(false) === 'full' || guard.isClogged,
+      'slow-disk': slowDisk.commitMs > 0,
+      sick: healthProbes.isSick,
+    }),
+    poorlyLinked: () => [...poorLinks.found, ...replicaAnswers.unanswered],
+    wireWith,
+    send,
+  })
+  return { settling, readiness }
 }

@@ -63,7 +63,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const health = wireHealth(base, cluster, settings)
   const handoff = wireHandoff(base, cluster, health)
   const repair = wireRepair(base, cluster, atomic, health, handoff)
-  const settling = wireSettling(base, cluster, handoff.hintReplay, repair.rebuilder)
+  const settling = wireSettling(base, cluster, health, handoff.hintReplay, repair.rebuilder)
   const gc = wireGc(base, cluster, identity, atomic, handoff, later)
   const parts = {
     ...base,
@@ -143,6 +143,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.tombstoneGc,
     parts.expiryBacklog,
     parts.settling,
+    parts.readiness,
     conditionLogOf(parts),
     parts.backups,
     parts.spaceReports,

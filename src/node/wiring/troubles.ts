@@ -4,12 +4,13 @@ import { TOKEN_MISTAKES } from '../../common/status/tokens-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Trouble } from '../health/condition-log.js'
 import { partitionsWithoutMajority } from '../health/quorum-reach.js'
+import type { Readiness } from '../health/readiness.js'
 import type { Base } from './base.js'
 import type { Settings } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Health } from './health.js'
 
-type Parts = Base & Cluster & Health & Settings
+type Parts = Base & Cluster & Health & Settings & { readonly readiness: Readiness }
 
 /** By condition: its detail, or true if it has none. Anything falsy if it does not hold. */
 type Conditions = Readonly<Record<string, string | boolean | undefined>>
@@ -73,6 +74,7 @@ function ownConditions(parts: Parts): Conditions {
       .unready()
       .filter((reason) => reason !== 'the node is stopping')
       .join('; '),
+    'out-of-service': parts.readiness.lastRefusal,
     'no-room': shortages.map(({ of }) => of).join(', '),
     'calls-fail': failing
       .map(({ kind, causes }) => `${kind}s: ${causes.map(({ code }) => code).join(', ')}`)

@@ -3,17 +3,23 @@
  *
  *   npm run verdicts -- --states 2000     fresh states; --from N names the first seed
  *   npm run verdicts -- SEED…             these states again
+ *   npm run verdicts -- --probes          the chart's readiness probes instead of the tools
  */
 
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
 import { judge } from './judge.js'
+import { judgeProbes } from './probes.js'
 
 restartWithYoungFlags()
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { states: { type: 'string', default: '200' }, from: { type: 'string' } },
+  options: {
+    states: { type: 'string', default: '200' },
+    from: { type: 'string' },
+    probes: { type: 'boolean' },
+  },
 })
 const from = Number(values.from ?? Date.now())
 const seeds =
@@ -26,11 +32,13 @@ const counts = new Map<string, number>()
 let wrong = 0
 for (const [at, seed] of seeds.entries()) {
   if (at % 100 === 0 && at > 0) console.error(`${at} states so far`)
-  const { story, tested, errors } = await judge(seed).catch((error: Error) => ({
-    story: [],
-    tested: [],
-    errors: [error.stack],
-  }))
+  const { story, tested, errors } = await (values.probes ? judgeProbes : judge)(seed).catch(
+    (error: Error) => ({
+      story: [],
+      tested: [],
+      errors: [error.stack],
+    }),
+  )
   for (const claim of tested) counts.set(claim, (counts.get(claim) ?? 0) + 1)
   if (errors.length === 0) continue
   wrong++

@@ -1,6 +1,7 @@
 /** Generators for every type of peer message. */
 import fc from 'fast-check'
 import { ANY } from '../../../src/wire/atomic-operation.js'
+import { FITNESS, SYMPTOMS } from '../../../src/wire/health.js'
 import { type Message, ReplicaStatus } from '../../../src/wire/messages.js'
 import { objectOf } from './objects.js'
 
@@ -484,6 +485,11 @@ export const message = fc.oneof(
       ...(type === 'timeAnswer' && { pausedMs: fc.option(fc.maxSafeNat(), { nil: undefined }) }),
     }),
   ),
+  of('fitnessReport', {
+    fitness: fc.constantFrom(...FITNESS),
+    symptoms: fc.subarray([...SYMPTOMS]),
+    unfit: fc.array(fc.stringMatching(/^[0-9a-f]{32}$/)),
+  }),
   of('healthAsk', { isSick: fc.boolean(), findsYouSick: fc.boolean() }),
   of('healthAnswer', {
     isSick: fc.boolean(),

@@ -50,7 +50,7 @@ spec:
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 35 }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000, seccompProfile: { type: RuntimeDefault } }
+      securityContext: {{- include "rotunda.podSecurity" . | nindent 8 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -101,10 +101,12 @@ spec:
           ports:
             - { name: http, containerPort: 7400 }
             - { name: peers, containerPort: 7500 }
-          # Upgrades and the disruption budget wait for this. An empty node is ready long before it is settled.
+          # Upgrades and the disruption budget wait for this. It also fails on a node that is empty or sick, or lacks a link.
           readinessProbe:
             httpGet: { path: '/health/settled?probe=readiness', port: http, scheme: {{ upper $scheme }} }
             periodSeconds: 2
+            failureThreshold: 3
+            successThreshold: 1
             timeoutSeconds: 3
           livenessProbe:
             httpGet: { path: /health/live, port: http, scheme: {{ upper $scheme }} }

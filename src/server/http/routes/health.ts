@@ -59,7 +59,7 @@ export const showSettled = defineRoute({
   summary: 'Is this node ready, and does it hold all rows that it should?',
   query: {
     probe: word(
-      'For a probe that also decides who gets clients: of the members that take over from a removed one, at most two fail it. The default for requests of Kubernetes.',
+      'For a probe that also decides who gets clients: of the members that take over from a removed one, at most two fail it. So do up to two that are sick or lack a link, while another member passes. The default for requests of Kubernetes.',
       ['readiness'],
     ),
   },

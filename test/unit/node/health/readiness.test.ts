@@ -1,0 +1,110 @@
+/** The readiness probe of Kubernetes. `npm run verdicts -- --probes` draws fresh states. */
+import test from 'ava'
+import { SPEAKS } from '../../../../src/wire/versions.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { trickle } from '../../../generated/verdicts/calls.js'
+import { judgeProbes } from '../../../generated/verdicts/probes.js'
+import { FLOOR_BYTES, stop } from '../../../generated/verdicts/states.js'
+import { sized } from '../../../support/full-run.js'
+import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
+
+const OPTIONS = { partitions: 4, minFreeBytes: FLOOR_BYTES }
+
+function podsOf(size: number, wire = SPEAKS.wire.max) {
+  const speaks = { ...SPEAKS, wire: { ...SPEAKS.wire, max: wire } }
+  const cluster = ScriptedCluster.formed(size, { ...OPTIONS, speaks })
+  cluster.options = OPTIONS
+  cluster.wait(2_000)
+  const failingAfter = (ms: number) => {
+    cluster.wait(ms)
+    return cluster.hosts.flatMap(({ name, node }) => (node?.unsettled(true).length === 0 ? [] : name))
+  }
+  return { cluster, failingAfter, hosts: cluster.hosts as [SimHost, SimHost, SimHost, ...SimHost[]] }
+}
+
+function fill(...hosts: SimHost[]): void {
+  for (const { disk } of hosts) disk.sizeBytes = FLOOR_BYTES
+}
+
+test('a full disk fails the readiness probe and no other check, and the log says so', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  const { disk, node } = hosts[2]
+  const { sizeBytes } = disk
+  fill(hosts[2])
+  t.deepEqual(failingAfter(3_000), ['n3'])
+  t.deepEqual([node!.unsettled(), node!.health().ready], [[], true])
+  cluster.wait(5_000)
+  t.regex(JSON.stringify(cluster.linesOf('condition-began')), /out-of-service[^}]*its disk takes no rows/)
+  disk.sizeBytes = sizeBytes
+  t.deepEqual(failingAfter(40_000), [])
+})
+
+test('at most two full disks fail the readiness probe, and none once all are full', (t) => {
+  const { failingAfter, hosts } = podsOf(5)
+  const counts = hosts.map((host) => {
+    fill(host)
+    return failingAfter(3_000).length
+  })
+  t.deepEqual(counts, [1, 2, 2, 2, 0])
+})
+
+test('the last settled member passes the readiness probe with a full disk', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  fill(hosts[2])
+  for (const host of hosts.slice(0, 2)) host.disk.slowSyncMs = 600_000
+  for (const turn of [0, 1]) trickle(cluster, turn)
+  t.deepEqual(failingAfter(15_000), ['n1', 'n2'])
+})
+
+test('a cut link fails the readiness probe at both ends, and a dead member at no other', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  cluster.cut([hosts[1]], [hosts[2]])
+  t.deepEqual(failingAfter(6_000), ['n2', 'n3'])
+  cluster.kill([hosts[2]])
+  t.deepEqual(failingAfter(6_000), ['n3'])
+})
+
+test('a sick member that alone links two others cannot be evicted', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  fill(hosts[0])
+  cluster.cut([hosts[1]], [hosts[2]])
+  t.regex(failingAfter(6_000).join(), /^n1,n[23]$/)
+})
+
+test('one member of each half of a split cluster fails the readiness probe', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(4)
+  cluster.cut(hosts.slice(0, 2), hosts.slice(2))
+  t.regex(failingAfter(6_000).join(), /^n[12],n[34]$/)
+})
+
+for (const [rollout, wire] of [
+  ['a rollout', SPEAKS.wire.max],
+  ['an upgrade from 0.8.0', 17],
+] as const)
+  test(`in ${rollout}, a new pod is not ready until it reaches the one before`, (t) => {
+    const { cluster, failingAfter, hosts } = podsOf(3, wire)
+    const [, second, third] = hosts
+    stop(cluster, third)
+    cluster.start([third])
+    t.deepEqual(failingAfter(3_000), [])
+    stop(cluster, second)
+    cluster.cut([second], [third])
+    cluster.start([second])
+    for (let ms = 0; ms < 30_000; ms += 100) t.is(failingAfter(100)[0], 'n2')
+    t.deepEqual(failingAfter(0), ['n2'])
+    cluster.cut([second], [third], false)
+    t.deepEqual(failingAfter(15_000), [])
+  })
+
+test('after a cold start, the readiness probe does not wait for a member that none reaches', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  cluster.kill(hosts)
+  cluster.start(hosts.slice(0, 2))
+  t.deepEqual(failingAfter(8_000), ['n3'])
+})
+
+for (let seed = 1; seed <= sized(4, 100); seed++)
+  test.serial(`the chart's probes allow no harmful eviction in state ${seed}`, async (t) => {
+    const { story, errors } = await judgeProbes(seed)
+    t.deepEqual(errors, [], story.join('; '))
+  })
