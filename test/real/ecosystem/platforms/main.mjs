@@ -1,9 +1,9 @@
 /**
  * Tries the package on platforms that a Linux x64 host can emulate. It builds their binaries, packs one tarball for
  * all of them as a release does, and lets each platform's own Node install it and take the tour. It also follows the
- * deployment page, on systemd and in containers.
+ * deployment page, on systemd, in containers and on Kubernetes.
  *
- *   npm run platforms [-- windows musl arm systemd containers]
+ *   npm run platforms [-- windows musl arm systemd containers kubernetes]
  *
  * Exit code: 1 if a platform has failed, else 77 if one was not run, else 0.
  */
@@ -16,6 +16,7 @@ import { prebuildPath } from '../../../../native/packaging/stage.mjs'
 import { ROOT, say } from '../../../../native/prepare/run.mjs'
 import { arm } from './arm.mjs'
 import { containers } from './deployment/containers.mjs'
+import { kubernetes } from './deployment/kubernetes/steps.mjs'
 import { systemd } from './deployment/systemd.mjs'
 import { musl } from './musl.mjs'
 import { NotRun, WORK } from './tools.mjs'
@@ -26,7 +27,7 @@ import { windows } from './windows.mjs'
  * runs its `node`. `pathThere` translates a path of the host, where that is needed. A deployment returns only a `check` of
  * the tarball, which rejects if it fails.
  */
-const PLATFORMS = { windows, musl, arm, systemd, containers }
+const PLATFORMS = { windows, musl, arm, systemd, containers, kubernetes }
 
 /** Not native/, where `npm run pack` would find these unoptimised binaries and ship them. */
 const PREBUILT = path.join(WORK, 'prebuilt')
