@@ -25,7 +25,7 @@ export interface HealthAnswer extends Opinions {
 
 /** Worst first. `out`: not settled. `unlinked`: well, but it lacks a good link to a member that is well too. */
 export const FITNESS = ['out', 'sick', 'unlinked', 'fit'] as const
-export const SYMPTOMS = ['full-disk', 'slow-disk', 'sick'] as const
+export const SYMPTOMS = ['full-disk', 'slow-disk', 'unmeasured-disk', 'sick'] as const
 export type Symptom = (typeof SYMPTOMS)[number]
 
 /** For the readiness probes of the others. Sent on every new connection, and again when it changes. */

@@ -26,6 +26,7 @@ const NEW_ADDRESS_MS = 60_000
 const TEXTS: Readonly<Record<Symptom, string>> = {
   'full-disk': 'its disk takes no rows',
   'slow-disk': 'its disk is slow',
+  'unmeasured-disk': 'its disk cannot be measured',
   sick: 'it serves much worse than the other members',
 }
 

@@ -100,7 +100,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
 export function wireSettling(
   { guard, hooks, membership, peers, ports, replicaAnswers, send }: Base,
   { wireWith }: Cluster,
-  { healthProbes, poorLinks, slowDisk }: Health,
+  { healthProbes, poorLinks, sickness, slowDisk }: Health,
   hintReplay: HintReplay,
   rebuilder: Rebuilder,
 ) {
@@ -124,7 +124,8 @@ export function wireSettling(
     symptoms: () => ({
       'full-disk': guard.refusal(false) === 'full' || guard.isClogged,
       'slow-disk': slowDisk.commitMs > 0,
-      sick: healthProbes.isSick,
+      'unmeasured-disk': guard.unmeasured !== undefined,
+      sick: healthProbes.isSick || sickness.report !== undefined,
     }),
     poorlyLinked: () => [...poorLinks.found, ...replicaAnswers.unanswered],
     wireWith,

@@ -20,6 +20,7 @@ import { INDEX_CANARIES } from './indexes.js'
 import { LISTING_CANARIES } from './listings.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { RARE_CANARIES } from './rare.js'
+import { READINESS_CANARIES } from './readiness.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { REPAIR_CANARIES } from './repairs.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
@@ -40,6 +41,7 @@ export const CANARIES: readonly Canary[] = [
   ...HINT_CANARIES,
   ...STORAGE_CANARIES,
   ...REPAIR_CANARIES,
+  ...READINESS_CANARIES,
   ...BUFFERED_CANARIES,
   ...ANTI_ENTROPY_CANARIES,
   ...TOMBSTONE_GC_CANARIES,

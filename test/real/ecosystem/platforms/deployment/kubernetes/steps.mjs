@@ -72,12 +72,12 @@ async function check(lab, base, programs, tarball) {
     await work()
     const { calls, ...wrong } = await order('report')
     assert.deepEqual(wrong, { lost: [], failures: [] })
-    say(`  none of ${calls} calls so far has failed, or is lost`)
+    say(`  ${calls} calls so far: none failed, and no write is lost`)
   }
 
   await step('an upgrade', () => paste(upgrade))
-  await step('a second rollout at once', () =>
-    paste('kubectl rollout restart statefulset/rotunda', ALL_READY),
+  await step('a second rollout at once, after which pods stop sooner', () =>
+    run(`helm upgrade rotunda ${CHART} --reuse-values --wait --set drainSeconds=5`),
   )
   await step('all pods are evicted, as fast as the budget allows', async () => {
     for (const pod of ['rotunda-0', 'rotunda-1', 'rotunda-2']) await eventually(() => evict(run, pod))
