@@ -56,6 +56,21 @@ test('the last settled member passes the readiness probe with a full disk', (t) 
   t.deepEqual(failingAfter(15_000), ['n1', 'n2'])
 })
 
+test('all processes of a member fail the readiness probe if one of them is sick', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  const [members, core] = [[...hosts], cluster.makeCore(hosts[2], 2)]
+  stop(cluster, hosts[2])
+  hosts[2].useCores(2)
+  cluster.start([hosts[2]], members)
+  cluster.wait(3_000)
+  cluster.start([core], members)
+  cluster.settle([...members, core])
+  t.deepEqual(failingAfter(3_000), [])
+  fill(core)
+  t.deepEqual(failingAfter(3_000), ['n3'])
+  t.deepEqual(core.node!.unsettled(true), ['its disk takes no rows'])
+})
+
 test('a cut link fails the readiness probe at both ends, and a dead member at no other', (t) => {
   const { cluster, failingAfter, hosts } = podsOf(3)
   cluster.cut([hosts[1]], [hosts[2]])
@@ -103,7 +118,10 @@ test('after a cold start, the readiness probe does not wait for a member that no
   t.deepEqual(failingAfter(8_000), ['n3'])
 })
 
-for (let seed = 1; seed <= sized(4, 100); seed++)
+/** In these, a probe that only asks whether its member is settled allows a harmful eviction. */
+const FOUND = [6, 27, 42]
+
+for (const seed of new Set([...FOUND, ...Array.from({ length: sized(1, 100) }, (_, at) => at + 1)]))
   test.serial(`the chart's probes allow no harmful eviction in state ${seed}`, async (t) => {
     const { story, errors } = await judgeProbes(seed)
     t.deepEqual(errors, [], story.join('; '))
