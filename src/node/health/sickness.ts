@@ -15,6 +15,8 @@ const LONG_PAUSE_MS = 2_000
 /** The others tell of their pauses within this time. */
 const TOLD_MS = 6_000
 const KEPT_MS = 30_000
+/** Pauses of this length that fill this much time make calls time out, whatever the others do. */
+const STARVED = { pauseMs: 1_000, sumMs: (2 * KEPT_MS) / 3 }
 const MIN_PAUSES = 3
 /** What the pauses must add up to. A node is not sick if it is alone, or if all members pause. */
 const MIN_PAUSED_MS = { sick: KEPT_MS / 10, otherwise: KEPT_MS / 3 }
@@ -22,6 +24,8 @@ const MIN_PAUSED_MS = { sick: KEPT_MS / 10, otherwise: KEPT_MS / 3 }
 const LASTING_MS = LONGEST_PROBATION_MS + 10_000
 /** A measurement is taken at the next tick, so this much later at most. */
 const TICK_MS = 250
+
+const sumMs = (ticks: readonly { readonly ms: number }[]) => ticks.reduce((sum, { ms }) => sum + ms, 0)
 
 interface SicknessDeps {
   isSick(): boolean
@@ -56,8 +60,10 @@ export class Sickness implements Service {
     const usualMs = late.length === 0 ? 0 : this.#deps.peersPauseMs()
     for (const one of late)
       if (nowMs - one.atMs < TOLD_MS && one.ms < Math.min(2 * usualMs, LONG_PAUSE_MS)) one.isPause = false
+    const long = late.filter(({ ms }) => ms >= STARVED.pauseMs)
+    if (sumMs(long) >= STARVED.sumMs) for (const one of long) one.isPause = true
     const pauses = late.filter(({ isPause }) => isPause)
-    const pausedMs = pauses.reduce((sum, { ms }) => sum + ms, 0)
+    const pausedMs = sumMs(pauses)
     const keepsPausing = this.report?.pauses
       ? pauses.length >= MIN_PAUSES - 1 && pausedMs >= MIN_PAUSED_MS.sick / 2
       : pauses.length >= MIN_PAUSES && pausedMs >= MIN_PAUSED_MS[isSick ? 'sick' : 'otherwise']

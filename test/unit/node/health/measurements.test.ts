@@ -94,6 +94,17 @@ test.serial('no member is sick if all are equally late', async (t) => {
   t.deepEqual([await said(), conditions()], [WELL, []])
 })
 
+for (const [starved, lateMs] of [
+  [1, 1_500],
+  [3, 1_100],
+] as const)
+  test.serial(`a lack of CPU at ${starved} of 3 members is logged as sick, and as no poor link`, (t) => {
+    const { cluster, conditions } = stage()
+    for (const { clock } of cluster.hosts.slice(-starved)) clock.lateMs = lateMs
+    cluster.wait(35_000)
+    t.deepEqual(conditions(), Array(starved).fill('sick'))
+  })
+
 test.serial('a freeze is no stall and no sickness, but hung reads are a stall', async (t) => {
   const { cluster, n3, said } = stage()
   const held: (() => void)[] = []
