@@ -143,14 +143,14 @@ export class ValueCoder<Value> {
           : own
       const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
       this.#noteRead(key, all.bytes, written, all.value, !!normalize && all === own)
-      this.#warnOfInputs(written, all.value, inputs)
+      const warned = this.#warnOfInputs(written, all.value, inputs)
       const place = {
         stored: edited,
         read: opened(own.value, classes),
         views,
         returned: opened(returned, classes),
       }
-      if (views[0]) this.#warnOfMoves(place)
+      if (views[0]) this.#warnOfMoves(place, warned)
       const defaults = isDocument
         ? overlaid(newDefaults(place), tidiedFields(views[0]?.stored, edited, written))
         : undefined
@@ -167,8 +167,8 @@ export class ValueCoder<Value> {
     return normalized
   }
 
-  /** Warns of what a write stores anew, and reads show as something else. `before` has the versions that it edits. */
-  #warnOfInputs(written: unknown, shown: unknown, before: readonly unknown[]): void {
+  /** Warns of what a write stores anew, and reads show as something else. `before` has the versions that it edits. Returns the paths. */
+  #warnOfInputs(written: unknown, shown: unknown, before: readonly unknown[]): string[] {
     // An update leaves old defaults out on purpose.
     const inputs = differingFields(written, shown).filter(
       ({ stored }) => stored !== undefined || before.length === 0,
@@ -179,26 +179,27 @@ export class ValueCoder<Value> {
           .slice(1)
           .map(({ path, input }) => path + fingerprint(input)),
     )
-    for (const { path, stored } of inputs)
-      if (!old.has(path + fingerprint(stored)))
-        this.#caller.warnings.warn(
-          `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
-        )
+    const paths = inputs
+      .filter(({ path, stored }) => !old.has(path + fingerprint(stored)))
+      .map(({ path }) => path)
+    for (const path of paths)
+      this.#caller.warnings.warn(
+        `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
+      )
+    return paths
   }
 
   /** Where the schema moves values between fields, an update can lose its edit, or the value of another field. */
-  #warnOfMoves({ views: [view], stored: written, returned, read }: Place): void {
+  #warnOfMoves({ views: [view], returned, read }: Place, warned: readonly string[]): void {
     const converted = (from: unknown, to: unknown) =>
       differingFields(from, to).filter(({ stored }) => stored !== undefined)
     const changed = converted(returned, read)
     if (changed.length === 0) return
     const old = converted(view!.stored, restored(view!.shown))
     const shown = new Set(old.flatMap((one) => [one.path, one.path + fingerprint(one.read)]))
-    const inputs = new Set(converted(written, read).map((one) => one.path + fingerprint(one.stored)))
     for (const { path, stored: wanted, read: got } of changed) {
-      const id = path + fingerprint(wanted)
-      const isLost = !keepsValue(wanted, got) && !inputs.has(id)
-      if (shown.has(isLost ? path : id))
+      const isLost = !keepsValue(wanted, got) && !warned.includes(path)
+      if (shown.has(isLost ? path : path + fingerprint(wanted)))
         this.#caller.warnings.warn(
           `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
         )
