@@ -182,14 +182,19 @@ test('a client that gives a silent node up resets the connection, so that nothin
   t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED)
   const server = await serverWith(t)
   let isSilent = false
-  const ends: string[] = []
+  /** The connection of the unanswered call. The client races others beside it, also if it is slow to open. */
+  let carrier: unknown
+  const ends = new Map<unknown, string>()
   const line = createServer((client) => {
     const upstream = connectPlainly(server.port, '127.0.0.1')
     client.pipe(upstream).on('error', () => {})
     upstream.on('data', (bytes) => isSilent || client.write(bytes))
-    client.on('end', () => ends.push('end'))
+    client.on('data', () => {
+      if (isSilent) carrier ??= client
+    })
+    client.on('end', () => ends.set(client, 'end'))
     client.on('error', ({ code }: NodeJS.ErrnoException) => {
-      ends.push(String(code))
+      if (!ends.has(client)) ends.set(client, String(code))
       upstream.destroy()
     })
   })
@@ -201,6 +206,6 @@ test('a client that gives a silent node up resets the connection, so that nothin
   await db.bucket('b').set('k', 1)
   isSilent = true
   await t.throwsAsync(db.bucket('b').get('k', { timeoutMs: 3_000 }))
-  await until('the line has ended', () => ends.length > 0)
-  t.is(ends[0], 'ECONNRESET')
+  await until('the line has ended', () => ends.has(carrier))
+  t.is(ends.get(carrier), 'ECONNRESET')
 })
