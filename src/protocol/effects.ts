@@ -177,6 +177,8 @@ export interface StateMachine<Outcome = unknown> {
   readonly onlyReads?: boolean
   /** The members that it has chosen and that are late by now. Later requests avoid them (liveness/member-health.ts). */
   overdue?(nowMs: number): readonly string[]
+  /** The nodes that could stand in for this replica. Undefined if its reply is not awaited. */
+  fallbacksFor?(node: string): readonly string[] | undefined
   start(nowMs: number, out: Effect<Outcome>[]): void
   step(input: Input, nowMs: number, out: Effect<Outcome>[]): void
   /** Called at the deadline. It must answer, if it has not, and close. */

@@ -43,7 +43,7 @@ const MAX_SILENT_PINGS = 20
 /** Node's `fetch` and some browsers end a request after 300 seconds without an answer. */
 const REPEAT_WAIT_MS = 240_000
 /** A live node answers within the timeout that it was sent, so a small margin is enough. */
-const TIMEOUT_FACTOR = 1.1
+const TIMEOUT_FACTOR = 1.05
 
 /** A longer cursor of a watch goes in a header, where earlier builds take more. A short one needs no CORS preflight. */
 const URL_CURSOR_CHARS = 1_024

@@ -17,6 +17,7 @@ import { isInMinority } from './quorum-reach.js'
 
 /** The probes of all peers share one read and one write in this time. */
 const DISK_PROBE_MS = 250
+const NO_OPINIONS: Opinions = { isSick: false, findsYouSick: false }
 
 interface HealthProbesDeps {
   readonly clock: Clock
@@ -58,7 +59,9 @@ export class HealthProbes implements Service {
     if (!isPlanned) standing.fellSilent(clock.monotonicMs())
     standing.overdue = undefined
     if (kind === 'suspected') return
-    Object.assign(standing, { askedMs: undefined, saysSick: false, findsUsSick: false })
+    standing.askedMs = undefined
+    // Otherwise its opinions last until its next answer, since a bad link may break again and again.
+    if (isPlanned) this.#heard(to, NO_OPINIONS)
     this.#told.delete(to)
   }
 
@@ -84,16 +87,17 @@ export class HealthProbes implements Service {
     const { health } = peers
     const own = health.of(membership.self)
     const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
-    const probed = up.filter(({ id }) => wireWith(id) >= WIRE_OF_HEALTH_PROBES)
+    const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF_HEALTH_PROBES
+    const probed = up.filter(isProbed)
     // Earlier releases answer no probe, so they come back when their time is over.
-    for (const one of up) if (one.isDoubted && !probed.includes(one)) one.answered(nowMs, true)
+    for (const one of up) if (!isProbed(one)) this.#heard(one.id, NO_OPINIONS).answered(nowMs, true)
     if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
     if (probed.length === 0) own.answered(nowMs, true)
     else for (const one of health.judge.due(nowMs, [own, ...probed])) this.#probe(one)
     this.#review(nowMs)
     for (const one of probed) {
       if (one.findsUsSick) one.examine(nowMs)
-      const { isSick = false, findsYouSick = false } = this.#told.get(one.id) ?? {}
+      const { isSick, findsYouSick } = this.#told.get(one.id) ?? NO_OPINIONS
       if (isSick !== this.isSick || findsYouSick !== one.isOnProbation)
         reply(one.id, { type: 'healthAsk', id: 0, ...this.#tell(one.id) })
     }

@@ -17,6 +17,7 @@ const BUG = { status: 'error', code: 'INTERNAL' } as const
 
 interface Entry {
   readonly machine: StateMachine
+  readonly sinceMs: number
   done(outcome: unknown): void
   /** The callback has run. The conversation stays open for stragglers. */
   answered: boolean
@@ -106,6 +107,12 @@ export class Conversations {
     return entry?.answered === false ? entry.machine.deadlineMs : undefined
   }
 
+  /** The conversations whose caller still waits. */
+  awaited(): Pick<Entry, 'machine' | 'sinceMs'>[] {
+    const entries = this.#entries.ids().map((id) => this.#entries.get(id)!)
+    return entries.filter(({ answered }) => !answered)
+  }
+
   nextId(): number {
     return this.#entries.nextId()
   }
@@ -121,7 +128,15 @@ export class Conversations {
     done: (outcome: Outcome | typeof BUG) => void,
   ): void {
     this.#begun(machine)
-    const entry: Entry = { machine, done, answered: false, answeredBytes: 0, isPatient: false, retries: 0 }
+    const entry: Entry = {
+      machine,
+      sinceMs: nowMs,
+      done,
+      answered: false,
+      answeredBytes: 0,
+      isPatient: false,
+      retries: 0,
+    }
     this.#entries.set(machine.id, entry)
     try {
       entry.machine.start(nowMs, this.#effects)

@@ -46,6 +46,7 @@ import { Admission } from './admission.js'
 import { Coordinator } from './coordinator.js'
 import { ForwardHandler } from './forward-handler.js'
 import { ReplicaHandler } from './replica-handler.js'
+import { giveUpOnSickReplicas } from './sick-replicas.js'
 import { StartingCores } from './starting-cores.js'
 
 /** The rest of the running node. `services` and the members below it are created after the request path, so the constructor must not read them. */
@@ -72,9 +73,6 @@ const FIRST_IDS = 3 * 2 ** 28
 
 /** How often requests are checked for lateness. The node's own tick is ten times slower when it was idle. */
 const LATE_CHECK_MS = 25
-
-/** A member that has recovered answers within this time. */
-const RECOVERED_MS = 100
 
 /** Of an operation whose result goes nowhere. */
 const UNAWAITED = { conversation: 0, peer: '', messageId: 0 } as const
@@ -276,6 +274,7 @@ export class RequestPath {
     const { health } = this.#node.peers
     this.conversations.findOverdue(nowMs - pausedMs, (member, id) => health.overdue(member, id, nowMs))
     this.conversations.expire(nowMs, pausedMs)
+    giveUpOnSickReplicas(this.conversations, this.#node, nowMs)
   }
 
   /** Sends a message that expects no answer. */
@@ -512,26 +511,9 @@ export class RequestPath {
   #sendToPeer(to: string, message: Message, conversation: number): void {
     if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
     else {
-      if (conversation !== 0 && isForReplica(message)) {
-        this.#node.replicaAnswers.sent(to)
-        if (this.#node.peers.health.isSick(to)) this.#suspectIfHopeless(to, conversation, message)
-      }
+      if (conversation !== 0 && isForReplica(message)) this.#node.replicaAnswers.sent(to)
       this.post(to, message, conversation)
     }
-  }
-
-  /**
-   * A sick replica that cannot answer before the deadline is down for this request, so that a fallback stands in. It
-   * still gets the message, and has a moment to show that it has recovered.
-   */
-  #suspectIfHopeless(to: string, conversation: number, { type }: Message): void {
-    const { clock, scheduler } = this.#ports
-    const expectedMs = this.#node.peers.health.expectedMs(to, 1, type !== 'replicaRead')
-    const untilMs = () => this.conversations.awaitedUntilMs(conversation) ?? Number.POSITIVE_INFINITY
-    if (clock.monotonicMs() + expectedMs < untilMs()) return
-    scheduler.after(RECOVERED_MS, () => {
-      if (!this.#stopped && Number.isFinite(untilMs())) this.#route(conversation, { kind: 'suspected', to })
-    })
   }
 
   /** A read that is put off keeps its ticket, since its conversation keeps its owners. */

@@ -182,6 +182,13 @@ export class QuorumTally {
     return this.#fallbacks?.ownerOf(node)
   }
 
+  /** The nodes that could count in place of `node`. Undefined if its reply is not awaited. */
+  fallbacksFor(node: string, placement: Placement): readonly string[] | undefined {
+    const isAwaited = holdersOf(placement).includes(node) ? this.isOpen(node) : this.#fallbacks?.isOpen(node)
+    if (isAwaited) return this.#sloppy ? placement.beyond : NONE
+    return undefined
+  }
+
   hasFallback(owner: string): boolean {
     return this.#fallbacks?.cover(owner) === true
   }
@@ -411,6 +418,10 @@ export class Fallbacks {
 
   fail(node: string): void {
     if (this.#asked.has(node) && !this.#counted.has(node)) this.#failed.add(node)
+  }
+
+  isOpen(node: string): boolean {
+    return this.#asked.has(node) && !this.#counted.has(node) && !this.#failed.has(node)
   }
 
   ownerOf(node: string): string | undefined {

@@ -83,6 +83,10 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     return Math.min(ofRead, this.#writing?.lateMs ?? ofRead)
   }
 
+  fallbacksFor(node: string): readonly string[] | undefined {
+    return (this.#writing ?? this.#reading)?.fallbacksFor(node)
+  }
+
   overdue(nowMs: number): readonly string[] {
     return (this.#writing ?? this.#reading)?.overdue(nowMs) ?? []
   }

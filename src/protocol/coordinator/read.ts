@@ -137,6 +137,10 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     return this.#merged?.length ?? 0
   }
 
+  fallbacksFor(node: string): readonly string[] | undefined {
+    return this.#tally.fallbacksFor(node, this.#placement)
+  }
+
   overdue(nowMs: number): readonly string[] {
     if (nowMs < this.#lateMs) return NO_NODES
     if (!this.#asked) return [this.#self]

@@ -87,6 +87,10 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     return mayHelp ? this.#durable.lateMs : Number.POSITIVE_INFINITY
   }
 
+  fallbacksFor(node: string): readonly string[] | undefined {
+    return this.#tally.fallbacksFor(node, this.#sender.placement)
+  }
+
   overdue(nowMs: number): readonly string[] {
     return nowMs < this.#diskLateMs ? NO_NODES : [this.#durable.expected!]
   }

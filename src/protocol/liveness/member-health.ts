@@ -65,6 +65,10 @@ export class MemberHealth {
     return this.#avoided.length
   }
 
+  get sick(): readonly string[] {
+    return this.#sick
+  }
+
   readonly isAvoided = (member: string): boolean => this.#avoided.includes(member)
   readonly isSick = (member: string): boolean => this.#sick.includes(member)
   readonly isFailing = (member: string): boolean => this.isSick(member) && this.of(member).isFailing
@@ -114,12 +118,15 @@ export class MemberHealth {
     this.doubt(member, nowMs, PROBATION_MS)
   }
 
+  /** True if it is sick while the others are calm. */
+  isToBlame(member: string): boolean {
+    return this.isSick(member) && this.#peak.delayMs < Math.max(CALM_MS, CALM_PART * this.of(member).delayMs)
+  }
+
   /** An ordered write through this member has failed. */
   failed(member: string, nowMs: number): void {
-    const standing = this.of(member)
-    const isCalm = this.#peak.delayMs < Math.max(CALM_MS, CALM_PART * standing.delayMs)
-    if (this.isSick(member) && isCalm) standing.isFailing = true
-    else standing.examine(nowMs)
+    if (this.isToBlame(member)) this.of(member).isFailing = true
+    else this.of(member).examine(nowMs)
   }
 
   /** Drops what is known of former members. */

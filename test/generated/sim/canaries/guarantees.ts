@@ -147,7 +147,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'two members with slow links',
       {
         file: 'src/node/requests/request-path.js',
-        find: 'this.#suspectIfHopeless(to, conversation, message);',
+        find: 'giveUpOnSickReplicas(this.conversations, this.#node, nowMs);',
         replace: ';',
       },
     ),
