@@ -21,7 +21,10 @@ for (const [title, name] of Object.entries(NAMED))
     t.deepEqual([...broken, ...slow], [])
   })
 
-for (let seed = 1; seed <= sized(3, 30); seed++)
+/** Two owners are slow, and flap or lose packets. */
+const FOUND = [2264, ...inFullRun(1095)]
+
+for (const seed of [...FOUND, ...Array.from({ length: sized(3, 30) }, (_, at) => at + 1)])
   test.serial(`no call keeps failing in state ${seed}`, async (t) => {
     const played = await play(drawState(seed))
     t.deepEqual(judge(played).broken, [], played.story)
