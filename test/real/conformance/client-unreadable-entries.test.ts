@@ -1,7 +1,7 @@
 /** Listings with entries that cannot be read, as any browser with a narrow token can store them. */
 import test from 'ava'
 import { CodecError, type Database, type ListError, SiblingsError } from '../../../src/client/node.js'
-import { all, rejection } from './client-world.js'
+import { all, manualClock, openedOn, rejection } from './client-world.js'
 import { db, newBucket, node, overHttp } from './expiry-world.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `order-${10 + at}`)
@@ -80,9 +80,12 @@ test('what onError throws ends the listing, and a timeout is not the fault of an
   const name = await filled('bucket')
   const onError = () => Promise.reject(new RangeError('enough'))
   await t.throwsAsync(db.bucket(name).page({ onError }), { instanceOf: RangeError })
-  const schema = {
-    '~standard': { version: 1, vendor: 'test', validate: () => new Promise<never>(() => {}) },
-  } as const
-  const stuck = db.bucket(name, { schema }).page({ start: GOOD[0], limit: 1, onError, timeoutMs: 200 })
-  await t.throwsAsync(stuck, { code: 'TIMEOUT' })
+  // Time passes only once the schema has the entry.
+  const clock = manualClock()
+  const timeoutMs = 60_000
+  const validate = () => new Promise<never>(() => setImmediate(clock.pass, timeoutMs))
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const
+  const orders = openedOn(t, clock, node.url).bucket(name, { schema })
+  const stuck = orders.page({ start: GOOD[0], limit: 1, onError, timeoutMs })
+  await t.throwsAsync(stuck, { code: 'TIMEOUT', message: /callback took longer/ })
 })
