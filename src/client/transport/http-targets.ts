@@ -526,9 +526,13 @@ class HttpTarget implements Target {
   }
 
   async #request(fields: Fields, signal: AbortSignal): Promise<Response> {
-    const token = await this.#token?.().catch((cause) => {
-      throw new Error(noTokenText(cause), { cause: { code: NO_TOKEN } })
-    })
+    // A health probe must time the node, not the `token` function.
+    if (fields.op !== 'ping' || this.standing.askedMs === undefined || !this.#all.token)
+      this.#all.token = await this.#token?.().catch((cause) => {
+        this.#all.token = undefined
+        throw new Error(noTokenText(cause), { cause: { code: NO_TOKEN } })
+      })
+    const { token } = this.#all
     const request: RequestInit = {
       method: operationNamed(fields.op)?.method ?? 'GET',
       headers: headersOf(fields, token),
@@ -574,6 +578,8 @@ class HttpTarget implements Target {
 
 export class HttpTargets implements Targets {
   readonly health: NodeHealth
+  /** That of the latest request. A node wants none for a probe, but a gateway may. */
+  token: string | undefined
   readonly #platform: Platform
   readonly #targets: readonly HttpTarget[]
   readonly #home: HomeZone

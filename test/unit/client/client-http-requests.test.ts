@@ -206,3 +206,26 @@ test('a closed watch over HTTP says nothing more, and pings no more', async (t) 
   await pass(10_000, 2_000)
   t.deepEqual([statuses(), state.pings, requests[0]!.init.signal!.aborted], [[], 0, true])
 })
+
+test('health probes carry the latest token, and do not call the token function', async (t) => {
+  const sent: (string | null)[] = []
+  const { time, platform } = playedPlatform(async (url, { headers }) => {
+    if (!url.endsWith('/health/live')) throw new Error('the connection broke')
+    sent.push(new Headers(headers).get('Authorization'))
+    return json({ live: true })
+  })
+  let asked = 0
+  const token = async () => (++asked === 1 ? 'first' : Promise.reject(new Error('signed out')))
+  const targets = new HttpTargets(platform, ['http://a:1', 'http://b:1'], token)
+  const query = { fields: { op: 'get', ...KEY }, isWrite: false, tried: [] }
+  const probesAfterLoss = async () => {
+    await new Promise((done) => targets.choose(query).ask(query.fields, done))
+    time.advance(1_000)
+    targets.choose(query)
+    await nextTurn()
+    return sent.splice(0)
+  }
+  t.deepEqual(await probesAfterLoss(), ['Bearer first', 'Bearer first'])
+  t.is(asked, 1)
+  t.deepEqual(await probesAfterLoss(), [], 'no probe has the token of a user who has signed out')
+})
