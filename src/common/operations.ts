@@ -12,8 +12,6 @@ export interface OperationEntry {
   readonly keys?: 'key' | 'range'
   /** A failure then says whether something may have been written. */
   readonly writes: boolean
-  /** Its label in metrics. */
-  readonly label: string
   /** Query parameters over HTTP, and fields of the same names over WebSocket. */
   readonly parameters: readonly string[]
 }
@@ -22,7 +20,6 @@ const ATOMIC_WRITE = { path: 'atomic', scope: 'write', keys: 'key', writes: true
 const ATOMIC_PUT = {
   ...ATOMIC_WRITE,
   method: 'PUT',
-  label: 'atomic_put',
   parameters: ['timeout', 'ttl', 'expiresAt'],
 } as const
 const LOCK_WRITE = {
@@ -36,7 +33,6 @@ const INDEX_CHANGE = {
   path: 'index',
   scope: 'admin',
   writes: true,
-  label: 'bucket',
   parameters: ['atomic', 'grouped', 'timeout'],
 } as const
 
@@ -47,7 +43,6 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'key',
     writes: false,
-    label: 'get',
     parameters: ['r', 'timeout'],
   },
   put: {
@@ -56,7 +51,6 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    label: 'put',
     parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen'],
   },
   delete: {
@@ -65,7 +59,6 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    label: 'delete',
     parameters: ['w', 'timeout', 'ordered'],
   },
   touch: {
@@ -74,7 +67,6 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    label: 'touch',
     parameters: ['ttl', 'w', 'timeout'],
   },
   /** Over HTTP it shares the route of `touch`, and is told from it by its body. */
@@ -84,7 +76,6 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    label: 'change',
     parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create', 'ordered'],
   },
   list: {
@@ -93,7 +84,6 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'range',
     writes: false,
-    label: 'list',
     parameters: [
       'prefix',
       'start',
@@ -120,7 +110,6 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'range',
     writes: true,
-    label: 'clear',
     parameters: ['prefix', 'cursor', 'w', 'timeout'],
   },
   buckets: {
@@ -128,7 +117,6 @@ export const OPERATIONS = {
     path: 'buckets',
     scope: 'status',
     writes: false,
-    label: 'bucket',
     parameters: ['prefix', 'limit', 'cursor', 'timeout', 'atomic'],
   },
   /** Over HTTP its fields are those of a JSON body. */
@@ -137,7 +125,6 @@ export const OPERATIONS = {
     path: 'narrow',
     scope: 'status',
     writes: false,
-    label: 'narrow',
     parameters: ['timeout'],
   },
   /** Its answer is a stream. Over HTTP it shares the routes of `get` and `list`. */
@@ -147,7 +134,6 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'range',
     writes: false,
-    label: 'watch',
     parameters: ['prefix', 'cursor', 'initial'],
   },
   'index.create': { ...INDEX_CHANGE, method: 'PUT' },
@@ -166,7 +152,6 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'key',
     writes: false,
-    label: 'atomic_get',
     parameters: ['timeout'],
   },
   /** Over HTTP these two share a route, and differ by their condition. */
@@ -178,31 +163,26 @@ export const OPERATIONS = {
   'atomic.delete': {
     ...ATOMIC_WRITE,
     method: 'DELETE',
-    label: 'atomic_delete',
     parameters: ['timeout', 'unconditional', 'return'],
   },
   'atomic.increment': {
     ...ATOMIC_WRITE,
     method: 'POST',
-    label: 'atomic_increment',
     parameters: ['increment', 'ttl', 'timeout'],
   },
   'lock.acquire': {
     ...LOCK_WRITE,
     method: 'POST',
-    label: 'lock_acquire',
     parameters: ['ttl', 'wait', 'label', 'timeout'],
   },
   'lock.renew': {
     ...LOCK_WRITE,
     method: 'PUT',
-    label: 'lock_renew',
     parameters: ['lease', 'ttl', 'timeout'],
   },
   'lock.release': {
     ...LOCK_WRITE,
     method: 'DELETE',
-    label: 'lock_release',
     parameters: ['lease', 'timeout'],
   },
   'lock.holder': {
@@ -210,7 +190,6 @@ export const OPERATIONS = {
     method: 'GET',
     scope: 'read',
     writes: false,
-    label: 'lock_holder',
     parameters: ['timeout'],
   },
 } as const satisfies Readonly<Record<string, OperationEntry>>

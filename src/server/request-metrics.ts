@@ -4,9 +4,10 @@
  */
 
 import { OPERATION_NAMES, OPERATIONS } from '../common/operations.js'
+import { LABEL_OF } from './operation-labels.js'
 
 const LABELS = [
-  ...new Set(OPERATION_NAMES.map((name) => OPERATIONS[name].label)),
+  ...new Set(OPERATION_NAMES.map((name) => LABEL_OF[name])),
   ...(['explain', 'cluster', 'backup', 'restore', 'metrics', 'health', 'other'] as const),
 ]
 
@@ -14,7 +15,7 @@ export type Operation = (typeof LABELS)[number]
 
 const KEY_ACCESS = new Map<unknown, 'read' | 'write'>(
   OPERATION_NAMES.filter((name) => name !== 'watch' && 'keys' in OPERATIONS[name]).map((name) => [
-    OPERATIONS[name].label,
+    LABEL_OF[name],
     OPERATIONS[name].writes ? 'write' : 'read',
   ]),
 )

@@ -7,6 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, RotundaError } from '../../common/errors.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../../common/operations.js'
 import { allowsOrigin, originRefusal, type Permission } from '../access.js'
+import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import { readBody, refuseBody } from './body-reader.js'
 import type { Exchange } from './exchange.js'
@@ -90,9 +91,9 @@ export function ofOperation<
   name: Name,
   query: Known,
 ): Pick<Route, 'method' | 'operation' | 'needs' | 'keys' | 'admits'> & { readonly query: Known } {
-  const { method, label, scope } = OPERATIONS[name]
+  const { method, scope } = OPERATIONS[name]
   const { keys }: OperationEntry = OPERATIONS[name]
-  return { method, operation: label, needs: scope, keys, admits: true, query }
+  return { method, operation: LABEL_OF[name], needs: scope, keys, admits: true, query }
 }
 
 const NONE = new Uint8Array(0)

@@ -25,6 +25,7 @@ import { auditedName } from '../http/audit.js'
 import { fieldOf } from '../indexes.js'
 import { knownRing } from '../known-cluster.js'
 import { narrowRequestOf } from '../narrow-token.js'
+import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { contextOf, expiresAt, featuresOf } from '../values.js'
@@ -133,12 +134,12 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
 /** The operations of the table, and those that only a connection has. */
 export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ...OPERATION_NAMES.map((name): [string, Op] => {
-    const { label, scope, parameters } = OPERATIONS[name]
+    const { scope, parameters } = OPERATIONS[name]
     const { keys }: OperationEntry = OPERATIONS[name]
     return [
       name,
       {
-        operation: label,
+        operation: LABEL_OF[name],
         needs: scope,
         keys,
         fields: fieldsOf(...FIELDS[name], ...parameters),
