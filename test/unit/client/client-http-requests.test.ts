@@ -66,10 +66,10 @@ function body(headers: object) {
   return { response: new Response(stream, { headers: { ...headers } }), write, end: () => controller.close() }
 }
 
-test('an HTTP request is given up a tenth after its timeout', async (t) => {
+test('an HTTP request is given up a twentieth after its timeout', async (t) => {
   const { target, replies, take, pass } = playedNode()
   target.ask({ op: 'put', ...KEY, timeout: 1_000 }, take)
-  await pass(1_099)
+  await pass(1_049)
   t.deepEqual(replies, [])
   await pass(2)
   t.deepEqual(replies, [{ status: 'lost', reason: 'no answer in time', mayHaveBegun: true }])
