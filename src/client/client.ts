@@ -4,7 +4,6 @@
 
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { type AtomicBucket, AtomicKeys } from './atomic/atomic.js'
-import { CallOrder } from './atomic/call-order.js'
 import { type Bucket, type BucketOptions, PlainBucket, type Quorum } from './bucket.js'
 import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
@@ -116,7 +115,6 @@ export interface Caller {
   release(deadline: Deadline): void
   /** The queue of a key's calls. A job or a read must be added at once. */
   queueOf(id: string): KeyQueue
-  readonly atomicOrder: CallOrder
 }
 
 /** How a client reaches its nodes: by WebSocket, by HTTP, or within the process. */
@@ -139,7 +137,6 @@ export class Client implements Caller {
   readonly #token: TokenSource | undefined
   readonly unsettled = new UnsettledChanges()
   readonly warnings = new Warnings()
-  readonly atomicOrder: CallOrder
   readonly #queues = new Map<string, KeyQueue>()
   /** The functions that end the open watches and locks. */
   readonly #onClose = new Set<() => void>()
@@ -156,7 +153,6 @@ export class Client implements Caller {
   /** `token`: the source that the transport uses too. */
   constructor(platform: Platform, transport: Transport, options: ClientOptions, token?: TokenSource) {
     this.#platform = platform
-    this.atomicOrder = new CallOrder(platform)
     this.#token = token ?? (options.token === undefined ? undefined : new TokenSource(options.token))
     this.#transport = transport
     this.#options = options

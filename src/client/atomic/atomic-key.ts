@@ -9,7 +9,6 @@ import type { Deadline } from '../deadline.js'
 import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
 import type { Fields, Reply } from '../transport/target.js'
-import type { CallKind, OrderedCall } from './call-order.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
 export type AtomicReply = Reply & {
@@ -115,19 +114,6 @@ export class AtomicKey {
     })
     await caller.queueOf(line + queueIdOf(fields.bucket, fields.key)).add({ kind: 'alone', send }, deadline)
     return result
-  }
-
-  inOrder<Result>(kind: CallKind, deadline: Deadline, call: OrderedCall<Result>): Promise<Result> {
-    const { bucket, key } = this.fields
-    return this.caller.atomicOrder.run(kind, queueIdOf(bucket, key), deadline, call)
-  }
-
-  /** Runs `work` after those of this client's earlier calls of the key that its kind waits for. */
-  afterEarlier(kind: CallKind, deadline: Deadline, work: () => Promise<AtomicReply>): Promise<AtomicReply> {
-    return this.inOrder(kind, deadline, (earlier) => {
-      const run = () => earlier()?.then(work) ?? work()
-      return kind === 'queued' ? this.inTurn('write ', deadline, run) : run()
-    })
   }
 
   ask(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {

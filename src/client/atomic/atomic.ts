@@ -40,7 +40,6 @@ import {
   refuseForeign,
 } from '../options/arguments.js'
 import { FOREIGN_SCOPES } from '../options/foreign-options.js'
-import { beginCallback, endCallback } from '../queue/running-callbacks.js'
 import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
@@ -197,7 +196,9 @@ export class AtomicKeys<Value, Input = never> {
   /** Shows every write that has finished before this call, through whichever client. */
   get(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
     this.#checkPlace('get', options)
-    return this.#call(key, options, (it, deadline) => this.#get(key, it, deadline))
+    return this.#call(key, options, async (it, deadline) =>
+      this.#toRead(key, await it.read(deadline), deadline),
+    )
   }
 
   /** A `get` of each key, within one timeout. Results are in the order of the keys. They are no snapshot of one moment. */
@@ -207,8 +208,8 @@ export class AtomicKeys<Value, Input = never> {
   ): Promise<(AtomicRead<Value> & MaybeUnreadable)[]> {
     refuseQuorums(options)
     this.#checkPlace('getMany', options)
-    const read = (key: Key, deadline: Deadline) =>
-      this.#get(key, new AtomicKey(this.#caller, this.#name, key), deadline)
+    const read = async (key: Key, deadline: Deadline) =>
+      this.#toRead(key, await new AtomicKey(this.#caller, this.#name, key).read(deadline), deadline)
     return await readMany(this.#caller, keys, options, read, { found: false })
   }
 
@@ -252,7 +253,7 @@ export class AtomicKeys<Value, Input = never> {
             (state) => (state.version ? it.delete(state.version, deadline) : undefined),
             () => it.unconditional('atomic.delete', {}, deadline),
           )
-        : it.afterEarlier('direct', deadline, () => it.delete(version, deadline)))
+        : it.delete(version, deadline))
       return this.#toOutcome(key, reply, deadline)
     })
   }
@@ -311,7 +312,7 @@ export class AtomicKeys<Value, Input = never> {
         const read = await this.#toRead(key, state, deadline)
         const stored = { value: state.value!, contentType: state.contentType }
         const encode = this.#coder.editor(key, read.found ? [[stored, read.value]] : [], deadline)
-        const returned = await this.#runCallback(() => deadline.holds(change(read.value)))
+        const returned = await deadline.holds(change(read.value))
         if (returned === SKIP) {
           unmarkElements(read.value)
           skipped = { skipped: true, value: read.value }
@@ -323,7 +324,7 @@ export class AtomicKeys<Value, Input = never> {
         const { contentType } = this.#coder.codec
         return writeOnce(it, state.version, { value: encoded.bytes, contentType, ...expiry }, deadline)
       }
-      const reply = await it.afterEarlier('queued', deadline, async () =>
+      const reply = await it.inTurn('write ', deadline, async () =>
         it.untilWritten(await it.read(deadline), deadline, attempt),
       )
       return skipped ?? { value, ...versionIn(reply) }
@@ -364,10 +365,7 @@ export class AtomicKeys<Value, Input = never> {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
         throw badArgument('a counter is JSON, which msgpack would misread')
-      const fields = { increment: by, ...ttlField(options.ttlMs) }
-      const reply = await it.afterEarlier('direct', deadline, () =>
-        it.ask('atomic.increment', fields, deadline),
-      )
+      const reply = await it.ask('atomic.increment', { increment: by, ...ttlField(options.ttlMs) }, deadline)
       return { value: reply.count as number, ...versionIn(reply) }
     })
   }
@@ -519,20 +517,6 @@ export class AtomicKeys<Value, Input = never> {
     return await asOneCall(this.#caller, deadline, () => work(it, deadline))
   }
 
-  async #get(key: Key, it: AtomicKey, deadline: Deadline): Promise<AtomicRead<Value>> {
-    return this.#toRead(key, await it.afterEarlier('read', deadline, () => it.read(deadline)), deadline)
-  }
-
-  /** Marks the calls that the function of an update makes, so that they do not wait for that update. */
-  async #runCallback(callback: () => Promise<unknown>): Promise<unknown> {
-    const { platform } = this.#caller
-    try {
-      return await beginCallback(platform, callback, callback)
-    } finally {
-      endCallback(platform, callback)
-    }
-  }
-
   #writeIf(
     key: Key,
     version: number | undefined,
@@ -540,12 +524,8 @@ export class AtomicKeys<Value, Input = never> {
     options: AtomicWriteOptions,
   ): Promise<AtomicOutcome<Value>> {
     return this.#call(key, options, async (it, deadline) => {
-      const reply = await it.inOrder('direct', deadline, async (earlier) => {
-        const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
-        await earlier()
-        return it.write(version, content, deadline)
-      })
-      return this.#toOutcome(key, reply, deadline)
+      const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
+      return this.#toOutcome(key, await it.write(version, content, deadline), deadline)
     })
   }
 
@@ -560,7 +540,7 @@ export class AtomicKeys<Value, Input = never> {
     atNode: () => Promise<AtomicReply | undefined>,
     read = () => readVersion(it, deadline),
   ): Promise<AtomicReply> {
-    return it.afterEarlier('queued', deadline, async () => {
+    return it.inTurn('write ', deadline, async () => {
       const state = await read()
       const reply = await conditional(state)
       if (reply === undefined || isWritten(reply)) return reply ?? state

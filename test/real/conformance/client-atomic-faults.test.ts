@@ -1,5 +1,4 @@
 /** What `db.atomic` does when answers get lost, nodes die or fall silent, and its own process is paused. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
@@ -7,7 +6,6 @@ import type { Fields, Reply, Target } from '../../../src/client/transport/target
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { TestServer } from '../../support/model/test-server.js'
-import { NEVER_MS } from '../../support/processes/until.js'
 import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 const LOST: Reply = { status: 'lost', reason: 'the connection broke', mayHaveBegun: true }
@@ -356,67 +354,4 @@ test('a held lock and a missing majority are different errors', async (t) => {
   await direct.lock('job', { label: 'cron' })
   const error = await rejection(direct.lock('job', options))
   t.like(error, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
-})
-
-type Keys = Awaited<ReturnType<typeof behind>>['keys']
-type Calls = Record<string, (keys: Keys, key: string, version: number) => Promise<unknown>>
-
-const READS: Calls = { get: (keys, key) => keys.get(key), getMany: (keys, key) => keys.getMany([key]) }
-const DIRECT: Calls = {
-  create: (keys, key) => keys.create(key, 2),
-  replace: (keys, key, version) => keys.replace(key, 3, { version }),
-  deleteVersion: (keys, key, version) => keys.delete(key, { version }),
-  increment: (keys, key) => keys.increment(key),
-}
-const QUEUED: Calls = {
-  set: (keys, key) => keys.set(key, 5),
-  update: (keys, key) => keys.update(key, async (n = 0) => 7 * n),
-  take: (keys, key) => keys.take(key),
-  delete: (keys, key) => keys.delete(key),
-}
-
-test('an atomic call does not overtake an earlier one that is not awaited', async (t) => {
-  let isNextSlow = false
-  const { keys } = await behind(t, async (_, pass) => {
-    const isSlow = isNextSlow
-    isNextSlow = false
-    if (isSlow) await sleep(10)
-    return pass()
-  })
-  const play = async (first: Calls[string], second: Calls[string], isAwaited: boolean) => {
-    const { version } = await keys.set('k', 1)
-    isNextSlow = !isAwaited
-    const call = first(keys, 'k', version)
-    const results = await Promise.all([isAwaited ? await call : call, second(keys, 'k', version)])
-    return JSON.stringify([results, await keys.get('k')], ['found', 'written', 'value'])
-  }
-  const all = { ...READS, ...DIRECT, ...QUEUED }
-  for (const [a, first] of Object.entries(all))
-    for (const [b, second] of Object.entries(all))
-      if (a in QUEUED || !(b in DIRECT))
-        t.is(await play(first, second, false), await play(first, second, true), `${a}, then ${b}`)
-})
-
-test('increments of one key are sent together, also between reads', async (t) => {
-  const increments = () => sent.filter((op) => op === 'atomic.increment').length
-  const { keys, sent } = await behind(t, async (_, pass): Promise<Reply> => {
-    await until(() => increments() === 3)
-    return pass()
-  })
-  const calls = [1, 2, 3].flatMap(() => [keys.increment('k'), keys.get('k')])
-  t.is((await Promise.all(calls)).at(-1)!.value, 3)
-})
-
-test('the function of an atomic update can await a get of its key', async (t) => {
-  const { keys } = await behind(t, (_, pass) => pass())
-  await keys.set('k', 1)
-  const patient = { timeoutMs: NEVER_MS }
-  const inside = keys.update('k', async () => {
-    await sleep(1)
-    return (await keys.get('k', patient)).value! + 1
-  })
-  t.is((await inside).value, 2)
-  const outside = keys.update('k', async (): Promise<number> => (await later).value! + 1)
-  const later = keys.get('k', { timeoutMs: 4_000 })
-  t.is((await outside).value, 3)
 })
