@@ -25,7 +25,7 @@ export const LEAVES_SICK_NODE = { status: 'lost', reason: 'the node is sick', ma
 export class NodeStanding extends Standing {
   readonly reads = new LatencyTracker()
   readonly writes = new LatencyTracker()
-  /** Its last probe was lost. */
+  /** Its last probe was lost, or a proxy has answered it with an error. */
   isDown = false
   saysSickSinceMs = 0
   forgetProbe: (() => void) | undefined
@@ -67,7 +67,7 @@ export class NodeHealth {
       standing.forgetProbe = node.ask({ op: 'ping' }, ({ status }) => {
         if (standing.askedMs !== nowMs) return
         standing.forgetProbe = undefined
-        standing.isDown = status === 'lost'
+        standing.isDown = status !== 'pong'
         if (!standing.isDown) return this.#judge.probed(standing, this.#platform.monotonicMs())
         standing.askedMs = undefined
         standing.delayMs = Number.POSITIVE_INFINITY

@@ -229,3 +229,26 @@ test('health probes carry the latest token, and do not call the token function',
   t.is(asked, 1)
   t.deepEqual(await probesAfterLoss(), [], 'no probe has the token of a user who has signed out')
 })
+
+test('a dead node behind a proxy gets no calls until it answers a probe', async (t) => {
+  let isDead = true
+  const { time, platform } = playedPlatform(async (url) =>
+    isDead && url.startsWith('http://a') ? new Response('', { status: 502 }) : json({ live: true }),
+  )
+  const targets = new HttpTargets(platform, ['http://a:1', 'http://b:1'], undefined)
+  const query = { fields: { op: 'ping' }, isWrite: false, tried: [] }
+  const callsOfA = async () => {
+    let calls = 0
+    for (let call = 0; call < 40; call++) {
+      const target = targets.choose(query)
+      if (target.address === 'http://a:1') calls++
+      await new Promise((done) => target.ask(query.fields, done))
+      await nextTurn()
+      time.advance(500)
+    }
+    return calls
+  }
+  t.is(await callsOfA(), 1)
+  isDead = false
+  t.true((await callsOfA()) > 10)
+})
