@@ -102,6 +102,6 @@ export class Connection {
       }
       to.network.process.enter(label, read)
     }
-    return new Pipe(this.#timeline, link, label, receive, () => to.network.fabric.spoiled(this))
+    return new Pipe(this.#timeline, link, label, receive, (flaw) => to.network.fabric.spoiled(this, flaw))
   }
 }

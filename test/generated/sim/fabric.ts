@@ -7,6 +7,7 @@
 import { Connection, type End } from './connection.js'
 import { Link, type LinkProfile } from './link.js'
 import type { SimNetwork } from './network.js'
+import type { Flaw } from './pipe.js'
 import type { Prng } from './prng.js'
 import type { SimProcess } from './process.js'
 import type { Timeline } from './timeline.js'
@@ -153,7 +154,8 @@ export class Fabric {
   }
 
   /** A frame did not arrive as it was sent: the connection is over. */
-  spoiled(connection: Connection): void {
+  spoiled(connection: Connection, flaw: Flaw): void {
+    if (flaw === 'silent') return this.#break(connection, 'silent: nothing arrives')
     this.damagedFrames += 1
     this.#break(connection, 'a piece failed its checksum')
   }

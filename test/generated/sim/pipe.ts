@@ -25,13 +25,18 @@ interface Flight {
 /** Frames up to this size travel in one piece; smaller ones sent after a larger one pass between its pieces. */
 const PIECE_BYTES = 65_524
 
+/** A real node closes a connection on which nothing has arrived for this long. */
+const SILENT_MS = 6_000
+
+export type Flaw = 'damaged' | 'silent'
+
 export class Pipe {
   readonly #timeline: Timeline
   readonly #link: Link
   readonly #label: string
   readonly #receive: Receive
-  /** A damaged frame was noticed. */
-  readonly #spoiled: () => void
+  /** The receiver gives the connection up. */
+  readonly #spoiled: (flaw: Flaw) => void
   #early: Flight[] = []
   #stalled: Flight[] = []
   readonly #outstanding = new Set<number>()
@@ -45,7 +50,13 @@ export class Pipe {
   /** Set once the sender has closed its end. */
   #onDrained: (() => void) | undefined
 
-  constructor(timeline: Timeline, link: Link, label: string, receive: Receive, spoiled: () => void) {
+  constructor(
+    timeline: Timeline,
+    link: Link,
+    label: string,
+    receive: Receive,
+    spoiled: (flaw: Flaw) => void,
+  ) {
     this.#timeline = timeline
     this.#link = link
     this.#label = label
@@ -109,8 +120,10 @@ export class Pipe {
   }
 
   #launch(flight: Flight): void {
-    const delayMs = this.#link.delayMs(flight.frame.length) + this.#link.retransmitMs()
-    this.#timeline.after(delayMs, this.#label, () => this.#arrive(flight))
+    const [delayMs, lostMs] = [this.#link.delayMs(flight.frame.length), this.#link.retransmitMs()]
+    this.#timeline.after(delayMs + lostMs, this.#label, () => this.#arrive(flight))
+    if (lostMs > SILENT_MS)
+      this.#timeline.after(SILENT_MS, this.#label, () => this.#closed || this.#spoiled('silent'))
   }
 
   #arrive(flight: Flight): void {
@@ -146,7 +159,7 @@ export class Pipe {
   #hand(frame: Uint8Array): void {
     const seen = this.#link.damages() ? damaged(frame, this.#link.prng) : frame
     if (seen === undefined) {
-      this.#spoiled()
+      this.#spoiled('damaged')
       return
     }
     this.#timeline.trace.bytes(seen)
