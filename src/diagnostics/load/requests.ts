@@ -35,7 +35,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   NOT_READY: {
     words: 'refused as not ready',
     remedy:
-      'Ask /health/ready of each member for the reason; queries also need a built index, and 0.5.0 on every member',
+      'Ask /health/ready of each member for the reason. A node also refuses writes just after a pause; queries need a built index, and 0.5.0 on every member',
   },
   INTERNAL: { words: 'met a bug', remedy: 'Report the lines of its log with "bug" or "request-failed"' },
 }
