@@ -54,6 +54,7 @@ function watchServer() {
   const token = { isRevoked: false }
   const access = {
     isOpenTo: () => false,
+    reportIfAnonymous() {},
     authorize() {
       if (token.isRevoked) throw new RotundaError('FORBIDDEN', 'revoked')
     },
