@@ -568,6 +568,8 @@ class HttpTarget implements Target {
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
       return this.#send({ ...fields, ttl: undefined }, signal, arriving)
+    // Other statuses prove nothing: a gateway may just not route the path of pings.
+    if (fields.op === 'ping' && response.status >= 500) return { ...reply, isUnreached: true }
     const has = (mark: string) => response.headers.has(`Rotunda-${mark}`)
     return markedAs(
       { status: '', sloppy: has('Sloppy'), unordered: has('Unordered') },

@@ -25,7 +25,7 @@ export const LEAVES_SICK_NODE = { status: 'lost', reason: 'the node is sick', ma
 export class NodeStanding extends Standing {
   readonly reads = new LatencyTracker()
   readonly writes = new LatencyTracker()
-  /** Its last probe was lost, or a proxy has answered it with an error. */
+  /** Its last probe was lost, or a proxy could not deliver it. */
   isDown = false
   saysSickSinceMs = 0
   forgetProbe: (() => void) | undefined
@@ -64,10 +64,10 @@ export class NodeHealth {
     const standings = nodes.map(({ standing }) => standing)
     for (const standing of this.#judge.due(nowMs, standings)) {
       const node = nodes[standings.indexOf(standing)]!
-      standing.forgetProbe = node.ask({ op: 'ping' }, ({ status }) => {
+      standing.forgetProbe = node.ask({ op: 'ping' }, (reply) => {
         if (standing.askedMs !== nowMs) return
         standing.forgetProbe = undefined
-        standing.isDown = status !== 'pong'
+        standing.isDown = reply.status === 'lost' || 'isUnreached' in reply
         if (!standing.isDown) return this.#judge.probed(standing, this.#platform.monotonicMs())
         standing.askedMs = undefined
         standing.delayMs = Number.POSITIVE_INFINITY
