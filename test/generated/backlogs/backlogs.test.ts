@@ -60,6 +60,8 @@ function play(backlog: Backlog, restart?: 'stop' | 'kill') {
       }
       due = undefined
     }
+    // A job may go on while its node drains, and must not get to its end meanwhile.
+    host.disk.slowMs = host.state === 'stopping' ? 5 * DISK_MS : DISK_MS
     if (host.state === 'off') {
       seen.leftAtStart = left()
       host.start(host.seeds)
