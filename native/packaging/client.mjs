@@ -25,7 +25,7 @@ export function stageClient(folder) {
 /** Editors show the documentation from the declarations, so the code goes without. ws.js keeps its notice. */
 function forUsers(file) {
   const text = read(file).replace(/^\/\/# sourceMappingURL=.*$/m, '')
-  return /(?<!\/ws)\.js$/.test(file) ? text.replace(/^ *\/\*\*.*?\*\/\n/gms, '') : text
+  return /(?<!\/ws)\.js$/.test(file) ? text.replace(/^ *(\/\*\*.*?\*\/|\/\/ [^\n]*)\n/gms, '') : text
 }
 
 function manifestOf({ version, license, repository, exports, typesVersions, ...rest }) {
