@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { WebSocket } from 'ws'
+import { until } from '../processes/until.js'
 import { startBrowser } from './browser-process.js'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
@@ -22,6 +23,8 @@ const FLAGS = [
   '--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1',
   '--remote-debugging-port=0',
 ]
+
+const NAVIGATED = /target navigated|context was destroyed|Cannot find (default execution )?context/
 
 interface Message {
   readonly id?: number
@@ -86,6 +89,21 @@ export class Page {
       throw new Error(`${expression} failed: ${JSON.stringify(exceptionDetails)}`)
     return value!.value
   }
+
+  /** Like `run`, for an expression without effects in a page that may load another document meanwhile. */
+  async read<Value>(expression: string): Promise<Value> {
+    let value: Value
+    await until('the page has a document', async () => {
+      try {
+        value = await this.run(expression)
+        return true
+      } catch (error) {
+        if (NAVIGATED.test((error as Error).message)) return false
+        throw error
+      }
+    })
+    return value!
+  }
 }
 
 export class Browser {
@@ -117,6 +135,10 @@ export class Browser {
     const { webSocketDebuggerUrl } = (await response.json()) as { webSocketDebuggerUrl: string }
     const socket = new WebSocket(webSocketDebuggerUrl)
     await once(socket, 'open')
-    return new Page(socket)
+    const page = new Page(socket)
+    // A new tab has an empty document at first.
+    if (url !== 'about:blank')
+      await until(`${url} is opened`, () => page.read("location.href !== 'about:blank'"))
+    return page
   }
 }

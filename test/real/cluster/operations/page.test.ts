@@ -38,10 +38,10 @@ function untilText(page: Page, selector: string, wanted: RegExp, timeoutMs?: num
   const text = `document.querySelector(${JSON.stringify(selector)})?.innerText ?? ''`
   return until(
     `${selector} says ${wanted}`,
-    async () => wanted.test(await page.run<string>(text)),
+    async () => wanted.test(await page.read<string>(text)),
     timeoutMs,
   ).catch(async (error: Error) => {
-    throw new Error(`${error.message}. It says: ${await page.run(text)}`)
+    throw new Error(`${error.message}. It says: ${await page.read(text)}`)
   })
 }
 
@@ -95,7 +95,7 @@ function press(page: Page, words: string): Promise<void> {
 /** Replaces a field's text, or only the part `old`. */
 async function type(page: Page, selector: string, text: string, old = /.*/s): Promise<void> {
   const field = `document.querySelector(${JSON.stringify(selector)})`
-  await until(`there is a field ${selector}`, () => page.run(`${field} !== null`))
+  await until(`there is a field ${selector}`, () => page.read(`${field} !== null`))
   await page.run(`${field}.value = ${field}.value.replace(${old}, ${JSON.stringify(text)})`)
   await page.run(`${field}.dispatchEvent(new Event('input', { bubbles: true }))`)
 }
