@@ -19,7 +19,6 @@ interface Token {
   readonly endsAt: string | null
   /** Earlier builds do not say it. */
   readonly byCertificate?: boolean
-  readonly lastUsedAt?: string | null
 }
 
 interface MadeToken extends Token {
@@ -111,15 +110,20 @@ function secretIn(file: string | undefined): string | undefined {
 export async function listTokens({ settings }: Invocation): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const answer = await ask(url, { method: 'GET', path: PATH, timeoutMs })
-  const { tokens, unheard } = json<{
+  const { unheard, ...listed } = json<{
     readonly tokens: readonly Token[]
+    readonly lastUsedAt?: Readonly<Record<string, string>>
     readonly unheard?: readonly string[]
   }>(answer, url, ['tokens'])
+  const tokens = listed.tokens.map((token) => ({
+    ...token,
+    lastUsedAt: listed.lastUsedAt?.[token.id] ?? null,
+  }))
   const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, lastUsedAt, byCertificate = false }) => [
     ...[id, name, byCertificate ? 'certificate' : 'token', scopes.join(' '), day(madeAt)],
     endsAt === null ? 'never' : day(endsAt),
     scopesInWords(scopes),
-    lastUsedAt == null ? 'unknown' : day(lastUsedAt),
+    lastUsedAt === null ? 'unknown' : day(lastUsedAt),
   ])
   if (settings.json) await printJson(tokens)
   else

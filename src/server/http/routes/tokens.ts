@@ -103,19 +103,14 @@ const SHOWN = object(
   },
   {},
 )
-const TOKEN = new NamedSchema(
-  'Token',
-  object(
-    { ...SHOWN.properties },
-    {
-      lastUsedAt: {
-        type: ['string', 'null'],
-        format: 'date-time',
-        description: 'Only in the list: the start of the hour of its last use. null: no use is known.',
-      },
-    },
-  ),
-)
+const TOKEN = new NamedSchema('Token', SHOWN)
+
+/** Apart from the tokens, whose descriptions never change, so that a script can compare them with a saved list. */
+const LAST_USED_AT = {
+  type: 'object',
+  additionalProperties: TIME,
+  description: "By a token's id: the start of the hour of its last use, if one is known.",
+}
 
 const UNHEARD = listOf(
   TEXT,
@@ -180,20 +175,22 @@ export const listTokens = defineRoute({
   operation: 'cluster',
   needs: 'operator',
   summary: 'The API tokens that were not revoked',
-  answers: { 200: { content: inJson(object({ tokens: listOf(TOKEN) }, { unheard: UNHEARD })) } },
+  answers: {
+    200: {
+      content: inJson(object({ tokens: listOf(TOKEN) }, { lastUsedAt: LAST_USED_AT, unheard: UNHEARD })),
+    },
+  },
   work({ exchange }) {
     const { live } = exchange.server.database.tokenBook
     const byName = withUniqueNames(live).sort((one, other) => (one.name < other.name ? -1 : 1))
     const lastUses = exchange.server.database.tokenMonitor?.lastUses
-    const tokens = byName.map((record) => {
+    const lastUsedAt: Record<string, string> = {}
+    for (const record of byName) {
       const hourMs = lastUses?.hourOf(record)
-      return {
-        ...tokenJson(record),
-        lastUsedAt: hourMs === undefined ? null : new Date(hourMs).toISOString(),
-      }
-    })
+      if (hourMs !== undefined) lastUsedAt[idOf(record)] = new Date(hourMs).toISOString()
+    }
     const unheard = lastUses?.unheard ?? []
-    sendJson(exchange, { tokens, ...(unheard.length > 0 && { unheard }) })
+    sendJson(exchange, { tokens: byName.map(tokenJson), lastUsedAt, ...(unheard.length > 0 && { unheard }) })
   },
 })
 
