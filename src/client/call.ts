@@ -3,6 +3,8 @@
  *
  * A late read is hedged, within a budget: a second node gets it too, and the first answer wins.
  *
+ * A sloppy miss is checked at other nodes: in a partial network partition, they may reach the key's owners.
+ *
  * A write goes to a second node only after the first attempt has failed or been abandoned. It keeps its operation id,
  * value and context, so the cluster treats all attempts as one write. An increment or an unconditional write of an
  * atomic key has no id, so it ends with the first attempt that may have begun.
@@ -62,6 +64,8 @@ const HEDGE_SHARE = 0.1
 const MAX_HEDGE_MS = 250
 /** After this share of the time, a read that has no other node to go to takes a second connection. */
 const RACE_SHARE = 0.2
+/** A sloppy miss stands once this many nodes were asked. Of five members, at most two are outside the majority. */
+const MAX_ASKED_FOR_MISS = 3
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
@@ -113,6 +117,8 @@ export class Call {
   #pauses = 0
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
+  /** The answer, unless another node gives a better one before a hedge would be due. */
+  #sloppyMiss: Reply | undefined
   /** When the first attempt was sent that may have been written. */
   #writtenSinceMs: number | undefined
   /** The targets that have refused a token, and so have had their one retry. */
@@ -188,7 +194,8 @@ export class Call {
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
     // A hedge may go to another zone, unless that could lack the write that a `local` read must see.
-    const areBusy = this.#tries.length > 0 ? fields.r === 'local' : this.#error?.code === 'OVERLOADED'
+    const isExtra = this.#tries.length > 0 || this.#sloppyMiss
+    const areBusy = isExtra ? fields.r === 'local' : this.#error?.code === 'OVERLOADED'
     return this.#targets.choose({ fields, isWrite, tried: this.#tried, areBusy })
   }
 
@@ -270,6 +277,7 @@ export class Call {
 
   /** Handles the timer: the deadline, the end of a backoff, or a late answer. */
   #wake(): void {
+    if (this.#sloppyMiss) return this.#end({ reply: this.#sloppyMiss })
     const leftMs = this.#leftMs
     const lateMs = this.#platform.monotonicMs() - this.#dueMs
     const isWaitEnding = this.#request.fields.wait && leftMs <= 0 && leftMs > -WAIT_PROBE_MS
@@ -313,6 +321,7 @@ export class Call {
     if (this.#leftMs <= 0) return false
     const target = this.#choose()
     if (target === undefined || this.#tried.includes(target)) return false
+    if (this.#sloppyMiss && target.standing?.isDoubted) return false
     this.#send(target)
     return true
   }
@@ -320,16 +329,25 @@ export class Call {
   #answered(one: Try, reply: Reply | Lost): void {
     this.#tries = this.#tries.filter((other) => other !== one)
     if (this.#isDone) return
-    const { code, forgotten } = reply as Reply
+    const { status, code, forgotten, sloppy, context } = reply as Reply
+    const hasFailed = status === 'lost' || status === 'error'
+    // With a context, the node has seen a delete.
+    const isSloppyMiss = status === 'missing' && sloppy && !context && !this.#request.isWrite
+    if (isSloppyMiss || (hasFailed && this.#sloppyMiss)) {
+      this.#sloppyMiss ??= reply as Reply
+      if (this.#tried.length >= MAX_ASKED_FOR_MISS || !this.#askAnother())
+        this.#end({ reply: this.#sloppyMiss })
+      return
+    }
     // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
     const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
-    if (isRefusal || code === 'LOCK_HELD' || (reply.status !== 'lost' && reply.status !== 'error')) {
+    if (isRefusal || code === 'LOCK_HELD' || !hasFailed) {
       const { fields, isWrite, hedges } = this.#request
       if (!isWrite) hedges.answered(fields, one.target, one.sinceMs, this.#platform.monotonicMs())
       this.#end({ reply: (isRefusal && this.#mayBeWritten ? { ...reply, isRepeat: true } : reply) as Reply })
       return
     }
-    const error = reply.status === 'error' ? (reply as ErrorReply) : undefined
+    const error = status === 'error' ? (reply as ErrorReply) : undefined
     const { reason, mayHaveBegun } = reply as Lost
     const mayBeWritten = error === undefined ? mayHaveBegun : error.written === 'maybe'
     if (this.#request.isWrite && mayBeWritten) this.#writtenSinceMs ??= one.sinceMs

@@ -106,6 +106,8 @@ export interface Target {
   readonly lastHeardMs: number
   /** True while a probe is unanswered. */
   readonly isSuspected?: boolean
+  /** The client's judgement of its node. */
+  readonly standing?: { readonly isDoubted: boolean }
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
   /**

@@ -21,8 +21,12 @@ for (const [title, name] of Object.entries(NAMED))
     t.deepEqual([...broken, ...slow], [])
   })
 
-/** Two owners are slow, and flap or lose packets. */
-const FOUND = [2264, ...inFullRun(1095)]
+const FOUND = [
+  // Two owners are slow, and flap or lose packets.
+  ...[2264, ...inFullRun(1095)],
+  // Two members lack their links to two others, and all still reach a majority.
+  4490,
+]
 
 for (const seed of [...FOUND, ...Array.from({ length: sized(3, 30) }, (_, at) => at + 1)])
   test.serial(`no call keeps failing in state ${seed}`, async (t) => {

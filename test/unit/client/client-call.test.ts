@@ -91,6 +91,38 @@ test('a read takes a second connection to its only node after a fifth of its tim
   }
 })
 
+const SLOPPY_MISS: Reply = { status: 'missing', sloppy: true }
+
+test('a sloppy miss is checked at two more nodes, and stands unless one of them knows better', (t) => {
+  const better: Reply[] = [{ status: 'value' }, { status: 'missing' }, { ...SLOPPY_MISS, context: 'deleted' }]
+  const useless = [SLOPPY_MISS, LOST, error('QUORUM_UNMET'), error('FORBIDDEN')]
+  for (const second of useless)
+    for (const third of [...better, ...useless]) {
+      const { outcomes, answer, asked } = started({ op: 'get' }, 'abcde')
+      for (const reply of [SLOPPY_MISS, second, third]) answer(reply)
+      t.deepEqual([asked(), outcomes], ['abc', [{ reply: useless.includes(third) ? SLOPPY_MISS : third }]])
+    }
+})
+
+test('a sloppy miss stands if the next node is late', (t) => {
+  const { time, tries, outcomes, answer } = started({ op: 'get' }, 'abc')
+  answer(SLOPPY_MISS)
+  time.advance(250)
+  t.deepEqual([outcomes, tries[1]!.isForgotten], [[{ reply: SLOPPY_MISS }], true])
+})
+
+test('a sloppy miss stands at once if it shows a delete, answers a write, or no other node is well', (t) => {
+  for (const [{ outcomes, answer, asked }, reply] of [
+    [started({ op: 'get' }), { ...SLOPPY_MISS, context: 'deleted' }],
+    [started({ op: 'touch' }), SLOPPY_MISS],
+    [started({ op: 'get' }, 'a'), SLOPPY_MISS],
+    [started({ op: 'get' }, 'ab', { standing: { isDoubted: true } }), SLOPPY_MISS],
+  ] as const) {
+    answer(reply)
+    t.deepEqual([asked(), outcomes], ['a', [{ reply }]])
+  }
+})
+
 test('a write is never hedged, and is in doubt if its node has not answered by the deadline', (t) => {
   const { time, tries, outcomes, asked } = started({ op: 'put', operation: 'o' })
   time.advance(4_999)
