@@ -31,6 +31,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
         'The refusal depended on timing, and broke programs of 0.7.0. A removal that finds nothing warns.',
     },
     {
+      file: 'cluster/cli',
+      title: 'status and ring tell of the whole cluster, also of a node that is down',
+      internal: 'It expects the wire version of its own release.',
+    },
+    {
       file: 'unit/cli/cli',
       title: 'put sends the argument, a file, or standard input, byte for byte',
       internal: 'It counts requests. A put without a context is now followed by a HEAD, to warn of siblings.',
