@@ -13,7 +13,7 @@ import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { isInMinority } from './quorum-reach.js'
+import { countsItself, isInMinority } from './quorum-reach.js'
 
 /** The probes of all peers share one read and one write in this time. */
 const DISK_PROBE_MS = 250
@@ -59,6 +59,9 @@ export class HealthProbes implements Service {
     if (!isPlanned) standing.fellSilent(clock.monotonicMs())
     standing.overdue = undefined
     if (kind === 'suspected') return
+    // A link that always breaks before a probe returns would count as one long silence.
+    if (!isPlanned && standing.hasBrokenLink) standing.strike(clock.monotonicMs())
+    standing.hasBrokenLink = !isPlanned
     standing.askedMs = undefined
     // Otherwise its opinions last until its next answer, since a bad link may break again and again.
     if (isPlanned) this.#heard(to, NO_OPINIONS)
@@ -90,7 +93,11 @@ export class HealthProbes implements Service {
     const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF_HEALTH_PROBES
     const probed = up.filter(isProbed)
     // Earlier releases answer no probe, so they come back when their time is over.
-    for (const one of up) if (!isProbed(one)) this.#heard(one.id, NO_OPINIONS).answered(nowMs, true)
+    for (const one of up) {
+      if (isProbed(one)) continue
+      this.#heard(one.id, NO_OPINIONS).answered(nowMs, true)
+      one.hasBrokenLink = false
+    }
     if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
     if (probed.length === 0) own.answered(nowMs, true)
     else for (const one of health.judge.due(nowMs, [own, ...probed])) this.#probe(one)
@@ -107,7 +114,8 @@ export class HealthProbes implements Service {
   #review(nowMs: number): void {
     const { peers, membership } = this.#deps
     const own = peers.health.of(membership.self)
-    const isWithUs = (id: string) => id === own.id || (peers.isUp(id) && !peers.health.of(id).findsUsSick)
+    const isWithUs = (id: string) =>
+      id === own.id ? countsItself(membership) : peers.isUp(id) && !peers.health.of(id).findsUsSick
     own.saysSick = this.isSick = this.#refuses || own.isOnProbation || isInMinority(membership, isWithUs)
     peers.health.review(nowMs, [own, ...peers.ids.map((id) => peers.health.of(id))])
   }
@@ -141,6 +149,7 @@ export class HealthProbes implements Service {
     const member = this.#heard(from, answer)
     if (member.askedMs === undefined || answer.id !== idOf(member)) return
     member.disk = answer
+    member.hasBrokenLink = false
     peers.health.judge.probed(member, clock.monotonicMs(), answer.readMs + answer.writeMs, answer.refuses)
   }
 

@@ -31,6 +31,11 @@ export function isInMinority(membership: Membership, counts: (id: string) => boo
   return !members.every(counts) && areFew(members) && areFew(servingSite(membership) ?? members)
 }
 
+/** A node that is being refilled counts for no read, so it needs a majority of others. */
+export function countsItself({ ring, self, state }: Membership): boolean {
+  return ring.hosts === 1 || factsOf(state, self)?.incomplete !== true
+}
+
 /** The partitions that lack a majority of reachable, complete owners. One is enough to fail a listing. */
 export function partitionsWithoutMajority(
   { ring, self, state }: Membership,

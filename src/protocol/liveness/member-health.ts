@@ -40,6 +40,8 @@ export class MemberStanding extends Standing {
   isFailing = false
   /** It has left a forwarded atomic request unanswered. The key may be the cause, so no other node is told. */
   isChoked = false
+  /** Its connection has broken since it last answered a probe. */
+  hasBrokenLink = false
   /** The one overdue answer that is being timed. */
   overdue: { readonly conversation: number; readonly sinceMs: number } | undefined
   /** What its disk took at the last probe. */

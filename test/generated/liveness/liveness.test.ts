@@ -13,11 +13,13 @@ const NAMED = {
     'aaaaa:peer-delay-1500,peer-delay-1500',
   'no call keeps failing or waiting beside two members that are cut off':
     'aaaaa:partition-halves,partition-halves',
+  'no call keeps failing or waiting beside a slow link that keeps breaking': 5029,
+  'no call keeps failing or waiting beside a refill with a cut link': 5076,
 }
 
 for (const [title, name] of Object.entries(NAMED))
   test.serial(title, async (t) => {
-    const { broken, slow } = judge(await play(stateNamed(name)))
+    const { broken, slow } = judge(await play(typeof name === 'number' ? drawState(name) : stateNamed(name)))
     t.deepEqual([...broken, ...slow], [])
   })
 
