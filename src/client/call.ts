@@ -64,8 +64,8 @@ const HEDGE_SHARE = 0.1
 const MAX_HEDGE_MS = 250
 /** After this share of the time, a read that has no other node to go to takes a second connection. */
 const RACE_SHARE = 0.2
-/** A sloppy miss stands once this many nodes were asked. Of five members, at most two are outside the majority. */
-const MAX_ASKED_FOR_MISS = 3
+/** A sloppy miss is checked at this many further nodes. Of five members, at most two are outside the majority. */
+const MISS_CHECKS = 2
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
@@ -119,6 +119,7 @@ export class Call {
   #error: ErrorReply | undefined
   /** The answer, unless another node gives a better one before a hedge would be due. */
   #sloppyMiss: Reply | undefined
+  #missChecks = 0
   /** When the first attempt was sent that may have been written. */
   #writtenSinceMs: number | undefined
   /** The targets that have refused a token, and so have had their one retry. */
@@ -335,10 +336,12 @@ export class Call {
     const isSloppyMiss = status === 'missing' && sloppy && !context && !this.#request.isWrite
     if (isSloppyMiss || (hasFailed && this.#sloppyMiss)) {
       this.#sloppyMiss ??= reply as Reply
-      if (this.#tried.length >= MAX_ASKED_FOR_MISS || !this.#askAnother())
-        this.#end({ reply: this.#sloppyMiss })
+      if (this.#missChecks++ < MISS_CHECKS) this.#askAnother()
+      if (this.#tries.length === 0) this.#end({ reply: this.#sloppyMiss })
       return
     }
+    // The mark stays: this may be another site's answer, which can lack the `local` writes of the first.
+    if (this.#sloppyMiss) return this.#end({ reply: { ...(reply as Reply), sloppy: true } })
     // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
     const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
     if (isRefusal || code === 'LOCK_HELD' || !hasFailed) {

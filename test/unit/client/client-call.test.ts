@@ -100,8 +100,19 @@ test('a sloppy miss is checked at two more nodes, and stands unless one of them 
     for (const third of [...better, ...useless]) {
       const { outcomes, answer, asked } = started({ op: 'get' }, 'abcde')
       for (const reply of [SLOPPY_MISS, second, third]) answer(reply)
-      t.deepEqual([asked(), outcomes], ['abc', [{ reply: useless.includes(third) ? SLOPPY_MISS : third }]])
+      t.deepEqual(
+        [asked(), outcomes],
+        ['abc', [{ reply: useless.includes(third) ? SLOPPY_MISS : { ...third, sloppy: true } }]],
+      )
     }
+})
+
+test('a sloppy miss of a hedge waits for the node that was late', (t) => {
+  const { time, tries, outcomes, answer } = started({ op: 'get' })
+  time.advance(250)
+  answer(SLOPPY_MISS)
+  tries[0]!.answer({ status: 'value' })
+  t.deepEqual(outcomes, [{ reply: { status: 'value', sloppy: true } }])
 })
 
 test('a sloppy miss stands if the next node is late', (t) => {
