@@ -13,7 +13,7 @@ import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { countsItself, isInMinority } from './quorum-reach.js'
+import { isInMinority } from './quorum-reach.js'
 
 /** The probes of all peers share one read and one write in this time. */
 const DISK_PROBE_MS = 250
@@ -114,8 +114,7 @@ export class HealthProbes implements Service {
   #review(nowMs: number): void {
     const { peers, membership } = this.#deps
     const own = peers.health.of(membership.self)
-    const isWithUs = (id: string) =>
-      id === own.id ? countsItself(membership) : peers.isUp(id) && !peers.health.of(id).findsUsSick
+    const isWithUs = (id: string) => id === own.id || (peers.isUp(id) && !peers.health.of(id).findsUsSick)
     own.saysSick = this.isSick = this.#refuses || own.isOnProbation || isInMinority(membership, isWithUs)
     peers.health.review(nowMs, [own, ...peers.ids.map((id) => peers.health.of(id))])
   }

@@ -23,17 +23,19 @@ function servingSite({ ring, self, buckets }: Membership): readonly string[] | u
   return hasLocal ? ring.zones.within(ring.members, ring.zones.of(self)) : undefined
 }
 
-/** True if the members with a process that `counts` are fewer than half. */
-export function isInMinority(membership: Membership, counts: (id: string) => boolean): boolean {
-  const { members } = membership.ring
+/**
+ * True if the members with a process that `isWithUs` are fewer than half. While this member is being refilled it counts
+ * for no read, so it needs a majority of others.
+ */
+export function isInMinority(membership: Membership, isWithUs: (id: string) => boolean): boolean {
+  const { ring, state, self } = membership
+  const { members } = ring
+  if (members.every(isWithUs)) return false
+  const uncounted = ring.hosts > 1 && factsOf(state, self)?.incomplete ? hostOf(state, self) : undefined
+  const counts = (id: string) => isWithUs(id) && hostOf(state, id) !== uncounted
   const areFew = (ids: readonly string[]) =>
     2 * membersOf(ids.filter(counts), membership).size < membersOf(ids, membership).size
-  return !members.every(counts) && areFew(members) && areFew(servingSite(membership) ?? members)
-}
-
-/** A node that is being refilled counts for no read, so it needs a majority of others. */
-export function countsItself({ ring, self, state }: Membership): boolean {
-  return ring.hosts === 1 || factsOf(state, self)?.incomplete !== true
+  return areFew(members) && areFew(servingSite(membership) ?? members)
 }
 
 /** The partitions that lack a majority of reachable, complete owners. One is enough to fail a listing. */

@@ -5,7 +5,7 @@ import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { HealthProbes } from '../health/health-probes.js'
 import { PoorLinks } from '../health/poor-links.js'
-import { countsItself, isInMinority } from '../health/quorum-reach.js'
+import { isInMinority } from '../health/quorum-reach.js'
 import { Readiness } from '../health/readiness.js'
 import { Restarts } from '../health/restarts.js'
 import { Settling } from '../health/settling.js'
@@ -42,7 +42,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
       guard.refusal(false) !== undefined ||
       slowDisk.commitMs > 0 ||
       poorLinks.found.length > 0 ||
-      isInMinority(membership, (id) => (id === membership.self ? countsItself(membership) : peers.isUp(id))),
+      isInMinority(membership, (id) => id === membership.self || peers.isUp(id)),
   })
   const slowDisk = new SlowDisk({ guard, sickness, peers })
   const asking = { wireWith, send, nextId: () => base.requests.conversations.nextId() }
