@@ -17,6 +17,8 @@ type Found = 'looking' | 'nobody' | MemberJson
 export class Failover {
   readonly #changed: () => void
   #found: Found | undefined
+  /** When to search again, if nobody has answered. */
+  #retryMs = Number.POSITIVE_INFINITY
   #leaving: ReturnType<typeof setTimeout> | undefined
 
   constructor(changed: () => void) {
@@ -26,7 +28,7 @@ export class Failover {
   /** Called whenever the page is drawn. */
   consider({ isLost, isOlder, cluster }: Snapshot): void {
     if (!isLost || isOlder) this.#forget()
-    else if (this.#found === undefined)
+    else if (this.#found === undefined || (this.#found === 'nobody' && performance.now() >= this.#retryMs))
       this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
   }
 
@@ -37,7 +39,7 @@ export class Failover {
       return ['The data shown is from that time. Looking for another member …']
     if (found === 'nobody')
       return [
-        'The data shown is from that time, and no other member answers this browser. The dashboard resumes when the node is back.',
+        'The data shown is from that time, and no other member answers this browser. The dashboard resumes when one is back.',
       ]
     const again = token.value === undefined ? '' : ' It will ask for your token again.'
     const isLeaving = this.#leaving !== undefined
@@ -51,9 +53,11 @@ export class Failover {
   }
 
   async #search(members: readonly MemberJson[]): Promise<void> {
-    this.#found = 'looking'
+    this.#found ??= 'looking'
+    this.#retryMs = Number.POSITIVE_INFINITY
     const answering = await Promise.any(members.map(answers)).catch(() => undefined)
-    if (this.#found !== 'looking') return
+    if (typeof this.#found !== 'string') return
+    this.#retryMs = performance.now() + TIMEOUT_MS
     this.#found = answering ?? 'nobody'
     if (answering !== undefined && !isInUse())
       this.#leaving = setTimeout(() => {
