@@ -131,6 +131,7 @@ async function askThroughout(
   const pushes = () => socket.received.filter(({ op }) => op === 'topology')
   if (serves()) await socket.until(() => pushes().length > 0)
   t.true(pushes().every(hasMembers))
+  if (serves()) t.not(pushes().length, 0)
   return reasons.join('; ')
 }
 

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
+import { text } from 'node:stream/consumers'
 import test from 'ava'
 import { startTestCluster } from '../../../../src/testing/index.js'
 import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
@@ -15,11 +16,14 @@ const onLinux = process.platform === 'linux' ? test.serial : test.skip
 async function exitCodeOf(line: string, input = '', output: number | 'pipe' = 'pipe'): Promise<number> {
   const child = spawn(process.execPath, [LAUNCHER, ...line.split(' ')], {
     env: cleanEnvironment({ ROTUNDA_URL: cluster.urls[0]! }),
-    stdio: ['pipe', output, 'ignore'],
+    stdio: ['pipe', output, 'pipe'],
   })
   child.stdout?.destroy()
   child.stdin!.end(input)
-  return (await once(child, 'exit'))[0]
+  const [[code], errors] = await Promise.all([once(child, 'exit'), text(child.stderr!)])
+  // A crash exits with 1 too.
+  if (/^ +at /m.test(errors)) throw new Error(errors)
+  return code
 }
 
 test.serial('a closed pipe does not change the exit code of an import', async (t) => {

@@ -84,6 +84,9 @@ test.serial(
     t.regex(await run('doctor'), /^now +The API token shop is in use, and expired .* ago: its calls fail/m)
     t.regex(await ask('/metrics'), /^rotunda_token_expired_refusals_total 1$/m)
     t.regex(await run('token', 'list'), /LAST USED\n.* idle .* unknown\n.* root .* \d\d:00\n/)
+    const { tokens, lastUsedAt } = JSON.parse(await ask('/v1/tokens'))
+    t.regex(lastUsedAt[tokens[1].id], /:00:00\.000Z$/)
+    t.false(tokens[0].id in lastUsedAt || 'lastUsedAt' in tokens[1])
     await ask('/v1/tokens/revoke', { token: 'shop' })
     t.notRegex(await run('doctor'), /token/)
   },

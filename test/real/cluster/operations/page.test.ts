@@ -292,8 +292,9 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
   await type(page, 'textarea', ', tea', /$/)
   await press(page, 'Write')
   await untilText(page, '#key', /Written at[\s\S]*has one value[\s\S]*salt, tea/)
-  await write('PUT', 'fish', '?ttl=2')
+  await write('PUT', 'fish')
   await untilText(page, '#key', /fish/)
+  await write('PUT', 'fish', '?ttl=2')
   await untilText(page, '#key', /holds nothing any more/)
   for (const count of [1, 2]) {
     const change = { headers: { 'content-type': 'application/json' }, body: '{"increment":{"milk":1}}' }
@@ -307,14 +308,12 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
     await until('the node pushes its state', async () => (await page.run(time)) !== before)
   }
   // After two quick changes the page pauses, and then reads the key once more.
-  for (let ticks = 0; ticks < 3; ticks++) await tick()
-  sent.length = 0
-  await tick()
-  await tick()
-  t.deepEqual(
-    sent.filter((what) => !/ping/.test(what)),
-    [],
-  )
+  const isQuiet = async () => {
+    sent.length = 0
+    for (let ticks = 0; ticks < 3; ticks++) await tick()
+    return sent.every((what) => /ping/.test(what))
+  }
+  await until('the page sends only pings', isQuiet, 60_000)
 
   await press(page, 'Delete the key')
   await press(page, 'Delete it')

@@ -109,7 +109,8 @@ withTerminal('a node stops cleanly when the reader of its log exits with the ter
 withTerminal('a node outlives its terminal if the reader of its log does', async (t) => {
   const { node, terminal } = await nodeInTerminal(t, (start) => piped(start, 'nohup cat > log'))
   await terminal.close()
-  await sleep(1_000)
+  // The node waits five seconds for its reader to exit.
+  await sleep(6_000)
   t.true(await node.isReady())
 })
 

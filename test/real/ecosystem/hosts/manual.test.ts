@@ -124,7 +124,8 @@ test('docs/client.md: the list of who is online shows who comes and goes', async
       log(names) {
         if (names.sort().join() !== wanted[0]) return
         wanted.shift()
-        if (wanted.length === 2) db.bucket('online').set('2', 'Bob', { ttlMs: 1_000 })
+        if (wanted.length === 2) db.bucket('online').set('2', 'Bob')
+        if (wanted.length === 1) db.bucket('online').set('2', 'Bob', { ttlMs: 1_000 })
         if (wanted.length === 0) process.exit(7)
       },
     }
