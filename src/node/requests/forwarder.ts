@@ -43,7 +43,7 @@ type Fallback = (() => void) | undefined
 const NOTHING = new Uint8Array(0)
 /** An owner that has refused a forwarded write is avoided at least this long. */
 const REFUSED_MS = 1_000
-/** About what a client gives its first attempt by default. A write with less time is tried, however hopeless. */
+/** About what a client gives its first attempt by default. A caller's shorter timeout moves no key. */
 const FAIR_TIME_MS = 2_000
 /** An ordered write is forwarded, and its owner then reads and writes. */
 const ORDERED_TRIPS = 3
@@ -62,13 +62,13 @@ export class Forwarder {
     const { rowKey, sloppy, deadlineMs } = read
     const r = forwardedChoice(read.r)
     const body = { type: 'forwardRead', r, strict: !sloppy, rowKey } as const
-    this.#forward(body, withinZone(placement, read.zone), '', deadlineMs, done, fallback)
+    this.#forward(body, withinZone(placement, read.zone), { deadlineMs }, done, fallback)
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
     const context = write.context && this.contextFor(placement.owners, write.context)
     const body = forwardBody(write, context)
-    this.#forward(body, withinZone(placement, write.zone), write.preferred, write.deadlineMs, done, fallback)
+    this.#forward(body, withinZone(placement, write.zone), write, done, fallback)
   }
 
   /** For an ordered write at an owner. It runs here only if no owner before this one in the preference list begins it. */
@@ -78,7 +78,7 @@ export class Forwarder {
     const owners = all.slice(0, all.indexOf(membership.self))
     if (!owners.some((owner) => peers.isUp(owner))) return runHere()
     const body = forwardBody(this.withOperationId(write), write.context)
-    this.#forward(body, { owners }, '', write.deadlineMs, done, runHere)
+    this.#forward(body, { owners }, write, done, runHere)
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
@@ -118,20 +118,20 @@ export class Forwarder {
   /**
    * Each change of the owner may merge updates. So a sick one keeps the ordered writes for as long as they work, and gets
    * them back only when it is well. One that stops could close its connection on a write, and leave it in doubt.
+   * A repeat has failed already, perhaps through another node, and has no time to fail here too.
    */
-  #mayOrder(owner: string, leftMs: number): boolean {
+  #mayOrder(owner: string, leftMs: number, isRepeat: boolean): boolean {
     const { peers, clock } = this.#deps
     const { health } = peers
-    const isHopeless = health.expectedMs(owner, ORDERED_TRIPS, true) > leftMs
-    if (isHopeless && leftMs >= FAIR_TIME_MS) health.failed(owner, clock.monotonicMs())
+    const timeMs = isRepeat ? leftMs : Math.max(leftMs, FAIR_TIME_MS)
+    if (health.expectedMs(owner, ORDERED_TRIPS, true) > timeMs) health.failed(owner, clock.monotonicMs())
     return !peers.isStopping(owner) && !health.isFailing(owner)
   }
 
   #forward<Body extends ForwardBody>(
     body: Body,
     placement: Pick<Placement, 'owners'>,
-    preferred: string,
-    deadlineMs: number,
+    { preferred = '', deadlineMs, order: change }: Partial<CoordinatedWrite> & { deadlineMs: number },
     done: (outcome: ForwardAnswer<Body>) => void,
     fallback: Fallback,
   ): void {
@@ -145,7 +145,8 @@ export class Forwarder {
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]
     const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
-    const owners = isOrdered(body) ? up.filter((owner) => this.#mayOrder(owner, deadlineMs - nowMs)) : order
+    const mayOrder = (owner: string) => this.#mayOrder(owner, deadlineMs - nowMs, change?.ageMs !== undefined)
+    const owners = isOrdered(body) ? up.filter(mayOrder) : order
     const targets = owners.map((owner) => ({
       id: owner,
       fresh: peers.isFresh(owner, nowMs),

@@ -26,7 +26,7 @@ export function judge({ calls, backMs }: Played) {
     timed: timed.length,
     atSickOwners: atSickOwners.length,
     slowAtSickOwners: atSickOwners.filter(isSlow).length,
-    longestAtOnsetMs: Math.max(...first.map(({ ms }) => ms)),
+    longestAtOnsetMs: Math.max(0, ...first.map(({ ms }) => ms)),
     marked: calls.filter(({ isMarked }) => isMarked).length,
     backMs,
   }

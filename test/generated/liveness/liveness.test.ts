@@ -2,24 +2,31 @@
 import test from 'ava'
 import { inFullRun, sized } from '../../support/full-run.js'
 import { judge } from './judge.js'
-import { drawState, play, stateNamed } from './play.js'
+import { drawSickOwners, drawState, play, stateNamed } from './play.js'
 
 const NAMED = {
-  'no call keeps failing or waiting beside a frozen member': 'aaa:long-pause',
-  'no call keeps failing or waiting beside slow links': 'aaa:peer-delay-1500',
-  'no call keeps failing or waiting beside a full disk and a cut link': 'aaa:nearly-full+partition-bridge',
-  'no call keeps failing or waiting beside two disks whose reads hang': 'aaaaa:hung-reads,hung-reads',
-  'no call keeps failing or waiting beside two members with slow links':
+  'no call keeps failing or waiting beside a frozen member': stateNamed('aaa:long-pause'),
+  'no call keeps failing or waiting beside slow links': stateNamed('aaa:peer-delay-1500'),
+  'no call keeps failing or waiting beside a full disk and a cut link': stateNamed(
+    'aaa:nearly-full+partition-bridge',
+  ),
+  'no call keeps failing or waiting beside two disks whose reads hang': stateNamed(
+    'aaaaa:hung-reads,hung-reads',
+  ),
+  'no call keeps failing or waiting beside two members with slow links': stateNamed(
     'aaaaa:peer-delay-1500,peer-delay-1500',
-  'no call keeps failing or waiting beside two members that are cut off':
+  ),
+  'no call keeps failing or waiting beside two members that are cut off': stateNamed(
     'aaaaa:partition-halves,partition-halves',
-  'no call keeps failing or waiting beside a slow link that keeps breaking': 5029,
-  'no call keeps failing or waiting beside a refill with a cut link': 5076,
+  ),
+  'no call keeps failing or waiting beside a slow link that keeps breaking': drawState(5029),
+  'no call keeps failing or waiting beside a refill with a cut link': drawState(5076),
+  'no call keeps failing or waiting beside two owners that are slow to read': drawSickOwners(7),
 }
 
-for (const [title, name] of Object.entries(NAMED))
+for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
-    const { broken, slow } = judge(await play(typeof name === 'number' ? drawState(name) : stateNamed(name)))
+    const { broken, slow } = judge(await play(state))
     t.deepEqual([...broken, ...slow], [])
   })
 

@@ -3,24 +3,30 @@
  *
  *   npm run liveness -- --states 500               fresh states; --from N names the first seed
  *   npm run liveness -- SEED…                      these states again
+ *   npm run liveness -- --sick-owners …            either of these, with only keys that have two slow owners
  *   npm run liveness -- aaaaa:hung-disk,pause+loss-5    members by zone, and the faults of each sick one
  */
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
 import { judge, QUICK_SHARE } from './judge.js'
-import { drawState, play, stateNamed } from './play.js'
+import { drawSickOwners, drawState, play, stateNamed } from './play.js'
 
 restartWithYoungFlags()
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { states: { type: 'string', default: '50' }, from: { type: 'string' } },
+  options: {
+    states: { type: 'string', default: '50' },
+    from: { type: 'string' },
+    'sick-owners': { type: 'boolean' },
+  },
 })
 const from = Number(values.from ?? Date.now())
+const draw = values['sick-owners'] ? drawSickOwners : drawState
 const states =
   positionals.length > 0
-    ? positionals.map((name) => (/^\d+$/.test(name) ? drawState(Number(name)) : stateNamed(name)))
-    : Array.from({ length: Number(values.states) }, (_, at) => drawState(from + at))
+    ? positionals.map((name) => (/^\d+$/.test(name) ? draw(Number(name)) : stateNamed(name)))
+    : Array.from({ length: Number(values.states) }, (_, at) => draw(from + at))
 if (states.length === 0 || Number.isNaN(from)) throw new Error('--states and --from are numbers')
 
 const results: ReturnType<typeof judge>[] = []

@@ -20,6 +20,8 @@ export interface State {
   readonly zones: string
   /** For each sick member. If all members have faults, all count as healthy. */
   readonly faults: readonly (readonly string[])[]
+  /** All calls are for keys with two sick owners, which are otherwise rare. */
+  readonly isAtSickOwners?: true
 }
 
 export interface Call {
@@ -60,6 +62,14 @@ export function drawState(seed: number): State {
   const first = draw([...names, disaster])
   if (zones.length === 3 || prng.chance(0.4)) return { seed, zones, faults: [first] }
   return { seed, zones, faults: [first, prng.chance(0.5) && !first.includes(disaster) ? first : draw(names)] }
+}
+
+/** Two of five members are slow enough to use up a call's time, yet too quick to count as down. */
+export function drawSickOwners(seed: number): State {
+  const prng = new Prng(`sick owners ${seed}`)
+  const slow = Object.keys(SICKNESSES).filter((name) => /delay|disk-|late|loss-|pauses|starved/.test(name))
+  const draw = () => prng.shuffled(slow).slice(0, prng.whole(1, 2))
+  return { seed, zones: 'aaaaa', faults: [draw(), draw()], isAtSickOwners: true }
 }
 
 /** Such as `aaaaa:hung-disk,pause+loss-5`. */
@@ -191,10 +201,15 @@ class Scene {
   async #keepCalling(ways: readonly Way[], kinds: typeof KINDS, untilMs: number): Promise<Call[]> {
     const hasMajorities = this.#cluster.hosts.length - this.#healthy.length < 2
     const promised = Object.entries(kinds).filter(([, { needs }]) => hasMajorities || needs !== 'all keys')
-    const inTurn = this.#prng.shuffled(promised)
+    const inTurn = this.#prng.shuffled(
+      promised.filter(([, { needs }]) => !(needs && this.#state.isAtSickOwners)),
+    )
     const calls: Promise<Call>[] = []
     while (this.#nowMs < untilMs) {
-      calls.push(this.#call(this.#prng.pick(ways), ...inTurn[calls.length % inTurn.length]!))
+      // Nodes learn from calls that fail at the onset. A rare kind of call must work without that.
+      const isEarly = this.#state.isAtSickOwners && this.#nowMs - this.#onsetMs < ONSET_MS
+      const name = isEarly ? this.#prng.pick(['get', 'put']) : inTurn[calls.length % inTurn.length]![0]
+      calls.push(this.#call(this.#prng.pick(ways), name, kinds[name]!))
       await this.network.sleep(this.#prng.between(0, 2 * CALL_EVERY_MS))
     }
     return Promise.all(calls)
@@ -210,6 +225,8 @@ class Scene {
     let key = `${way}-${isFresh || this.#prng.chance(0.5) ? this.#keys++ : 'cached'}`
     const lacksMajority = () => this.#healthyOwners(kind, key, needs === 'atomic key').length < 2
     while (needs !== undefined && lacksMajority()) key += '+'
+    // The sick members may share no partition.
+    while (this.#state.isAtSickOwners && kind in KINDS && !lacksMajority() && key.length < 60) key += '+'
     const atMs = this.#nowMs - this.#onsetMs
     let sinceMs = this.#nowMs
     const caller: Caller = {

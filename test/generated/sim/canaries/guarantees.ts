@@ -151,6 +151,16 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         replace: ';',
       },
     ),
+    besideSick(
+      'late-reruns-stay-with-sick-owners',
+      'An update whose read was slow is ordered by an owner that cannot answer in time.',
+      'two owners that are slow to read',
+      {
+        file: 'src/node/requests/forwarder.js',
+        find: 'isRepeat ? leftMs : Math.max(leftMs, FAIR_TIME_MS)',
+        replace: 'leftMs < FAIR_TIME_MS ? Infinity : leftMs',
+      },
+    ),
   ],
   'the fault has ended': [
     besideSick('probation-never-ends', 'A member that was sick is avoided for ever.', 'slow links', {
