@@ -382,7 +382,8 @@ test.serial('calls of one turn share a frame, and one failure is one failure', a
       },
     })
   }
-  const db = openedOn(t, { openSocket }, urlOf(server))
+  // No time passes, since a late answer would add a ping.
+  const db = openedOn(t, { ...manualClock(), openSocket }, urlOf(server))
   const bucket = db.bucket<number | string>('b')
   await bucket.set('k', 1)
   const before = frames
