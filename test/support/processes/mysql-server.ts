@@ -61,9 +61,14 @@ export class MysqlServer {
     return this.#child!.pid!
   }
 
+  /** A starting server deletes the temporary tables that it finds, so no two may share their folder. */
+  get #folders(): string[] {
+    return [`--datadir=${this.#data}`, `--tmpdir=${this.directory}`]
+  }
+
   /** Resolves when it serves. */
   async launch(...extra: string[]): Promise<void> {
-    const own = [`--datadir=${this.#data}`, `--socket=${this.socket}`, `--pid-file=${this.directory}/pid`]
+    const own = [...this.#folders, `--socket=${this.socket}`, `--pid-file=${this.directory}/pid`]
     const network = this.#flags.some((flag) => flag.startsWith('--port')) ? [] : ['--skip-networking']
     const args = [
       '--no-defaults',
@@ -143,14 +148,9 @@ export class MysqlServer {
     const [program, args] = isMaria
       ? [
           installer,
-          [
-            '--no-defaults',
-            '--auth-root-authentication-method=normal',
-            '--skip-test-db',
-            `--datadir=${this.#data}`,
-          ],
+          ['--no-defaults', '--auth-root-authentication-method=normal', '--skip-test-db', ...this.#folders],
         ]
-      : [this.#program, ['--no-defaults', '--initialize-insecure', `--datadir=${this.#data}`]]
+      : [this.#program, ['--no-defaults', '--initialize-insecure', ...this.#folders]]
     const { status, stderr, stdout } = spawnSync(program, args, { ...OWNER, encoding: 'utf8' })
     if (status !== 0 || !statSync(this.#data).isDirectory())
       throw new Error(`no database could be made:\n${stdout}\n${stderr}`)
