@@ -24,9 +24,11 @@ test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
 /** A clone before `prepare`, with the slow build outputs already in place. */
 function clone(folder: string): string {
   mkdirSync(folder, { recursive: true })
+  // An installed example links back to the checkout, and Node 24 follows that loop in a recursive listing.
+  const filter = (source: string) => path.basename(source) !== 'node_modules'
   for (const entry of readdirSync(ROOT)) {
-    if (!['.git', 'node_modules', 'target'].includes(entry))
-      cpSync(path.join(ROOT, entry), path.join(folder, entry), { recursive: true })
+    if (!['.git', 'target'].includes(entry))
+      cpSync(path.join(ROOT, entry), path.join(folder, entry), { recursive: true, filter })
   }
   symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, 'node_modules'), 'junction')
   return folder
