@@ -1,4 +1,4 @@
-/** Judges one import: each difference is named, each advice helps, and a clean table gets at most one line. */
+/** Judges one import: each difference is named, each advice helps, and a clean table gets no needless note. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
@@ -16,6 +16,7 @@ const WAY_ON = /--[a-z]+|HEX\(|to_json|INTO OUTFILE|jq -c|same line end/
 const REFUSAL = /^rotunda: line \d+(, record \d+)?: /
 const AFTER_REFUSALS = /^rotunda: (to store such records|and \d+ more)/
 const FLAGS_LINE = /^rotunda: to (convert text|sort keys)/
+const RESPELLED = /^rotunda: (".*") stays text, since (\S+) would read as /
 
 type Stored = ReadonlyMap<string, Untyped>
 
@@ -81,12 +82,20 @@ export class Round {
       const [, flag, value] = /(--null|--dialect) '?([\w\\-]+)/.exec(note) ?? []
       const tried = flag === undefined ? undefined : await this.#readWith(flag, value!)
       assert.notDeepEqual(tried, this.#stored, `this advice changes nothing: ${note}`)
-      if (!isClean || FLAGS_LINE.test(note) || dump.toldBy?.test(note)) continue
+      if (!isClean || FLAGS_LINE.test(note) || dump.toldBy?.test(note) || this.#namesRespelledCell(note))
+        continue
       const helps =
         tried?.size === this.#stored.size &&
         this.#differences(tried).length < this.#differences(this.#stored).length
       assert.ok(helps, `a clean table gets this note: ${note}`)
     }
+  }
+
+  /** No dump tells the price 3.10 from the version 3.10, so the user must choose. */
+  #namesRespelledCell(note: string): boolean {
+    const [, name, cell] = RESPELLED.exec(note) ?? []
+    if (name === undefined || `${Number(cell)}` === cell) return false
+    return [...this.#stored.values()].some((record) => record[JSON.parse(name)] === cell)
   }
 
   async #checkType(name: string, type: string): Promise<void> {
