@@ -47,9 +47,15 @@ export class MysqlServer {
     }
     const data = join(disk ?? directory, 'data')
     const server = new MysqlServer(directory, data, flags, MYSQLD)
-    if (!existsSync(data)) server.#install()
-    await server.launch()
-    await server.run('CREATE DATABASE IF NOT EXISTS rotunda')
+    try {
+      if (!existsSync(data)) server.#install()
+      await server.launch()
+      await server.run('CREATE DATABASE IF NOT EXISTS rotunda')
+    } catch (error) {
+      // A server that runs on would keep the test file from ending.
+      await server.remove()
+      throw error
+    }
     return server
   }
 
@@ -119,7 +125,13 @@ export class MysqlServer {
   /** Rows of one statement, as root. */
   async run(sql: string): Promise<unknown[][]> {
     const { createConnection } = (await import('mysql2')).default
-    const connection = createConnection({ socketPath: this.socket, user: 'root', rowsAsArray: true })
+    // Other tests of the file can hold up this process in the middle of the handshake.
+    const connection = createConnection({
+      socketPath: this.socket,
+      user: 'root',
+      rowsAsArray: true,
+      connectTimeout: 120_000,
+    })
     try {
       return await new Promise((resolve, reject) => {
         connection.on('error', reject)

@@ -121,8 +121,8 @@ class MixedCluster {
   }
 
   async untilWhole(): Promise<void> {
+    for (const node of this.nodes) await node.untilReady()
     for (const node of this.nodes) {
-      await node.untilReady()
       await until(`${node.setup.name} sees all members up`, async () => {
         const { members } = await node.json<{ members: { liveness: string }[] }>('/v1/cluster')
         return members.length === this.nodes.length && members.every((one) => /self|up/.test(one.liveness))
