@@ -43,8 +43,11 @@ export class FreeSpace {
   #freeBytes = Number.POSITIVE_INFINITY
   /** Bytes written since the last measurement began. */
   #unmeasuredBytes = 0
+  /** Bytes written since `Space.compactionBytes` was last measured. */
+  #grownBytes = 0
   #low = false
   #held = false
+  #isAllocating = false
   #measuring = false
   #askedMs = 0
   #error: EngineError | undefined
@@ -58,7 +61,16 @@ export class FreeSpace {
 
   /** True if rows must be refused. `bytesAhead` are accepted but not written yet. */
   isLow(bytesAhead: number): boolean {
-    return this.#low || this.#forRows - bytesAhead < this.#deps.minFreeBytes
+    const { space, minFreeBytes } = this.#deps
+    // A new row takes its size twice while the room for compaction grows with the database.
+    const compactionBytes =
+      space.compactionBytes === undefined
+        ? 0
+        : Math.min(space.compactionBytes + this.#grownBytes + bytesAhead, limits.compactionBytes)
+    return (
+      this.#low ||
+      Math.max(0, bytesForRows(this.#freeBytes, compactionBytes, minFreeBytes)) - bytesAhead < minFreeBytes
+    )
   }
 
   /** True if even deletes must be refused. */
@@ -89,6 +101,7 @@ export class FreeSpace {
     if (!this.#running) return
     this.#setFreeBytes(this.#freeBytes - bytes)
     this.#unmeasuredBytes += bytes
+    this.#grownBytes += bytes
     const isDue = this.#unmeasuredBytes > (this.#forRows - this.#deps.minFreeBytes) * UNMEASURED
     if (this.#isNear || isDue) this.measureNow()
   }
@@ -126,12 +139,17 @@ export class FreeSpace {
     this.#measuring = true
     this.#askedMs = this.#deps.clock.monotonicMs()
     this.#unmeasuredBytes = 0
+    const mayMissReserve = this.#isAllocating
     this.#deps.space.measure((error, freeBytes) => {
       this.#measuring = false
       this.#measured++
       this.#error = error
-      // The measurement may have missed the commits that ended meanwhile.
-      if (error === undefined) this.#setFreeBytes(freeBytes - this.#unmeasuredBytes)
+      if (error === undefined) {
+        this.#grownBytes = 0
+        // The measurement may have missed the commits that ended meanwhile.
+        const leftBytes = freeBytes - this.#unmeasuredBytes
+        this.#setFreeBytes(mayMissReserve ? Math.min(leftBytes, this.#freeBytes) : leftBytes)
+      }
       if (this.#running)
         this.#cancel = this.#deps.scheduler.after(limits.storageMeasureMs, () => this.#measure(() => {}))
       this.#holdReserve()
@@ -162,10 +180,13 @@ export class FreeSpace {
     const fits = this.#forRows - (space.reserveBytes ?? 0) >= 1.5 * minFreeBytes
     if (this.#held || early || this.#isNear || !fits || !this.#running) return
     this.#held = true
+    this.#isAllocating = true
+    this.#freeBytes -= space.reserveBytes ?? 0
     space.holdReserve((error) => this.#reserveTried(error))
   }
 
   #reserveTried(error: EngineError | undefined): void {
+    this.#isAllocating = false
     if (error === undefined) return
     this.#held = false
     this.#deps.log.warn('storage-no-reserve', { reason: error.message })

@@ -76,8 +76,11 @@ export class RocksdbRoom {
 
   async measure(): Promise<Room> {
     const tables = this.tables
-    const passingBytes = await this.#passingBytes(tables)
+    const passing = await this.#passingFiles(tables)
     const freeBytes = await toPromise<number>((done) => this.#disk.measure(done))
+    let passingBytes = 0
+    // A file that has been deleted meanwhile may be in `freeBytes` already.
+    for (const [name, bytes] of passing) passingBytes += Math.min(bytes, await this.#sizeOf(name))
     // A compaction has ended meanwhile, so its tables may have been counted twice.
     if (tables !== this.tables) return this.measure()
     const memtableBytes = Number(this.#property('rocksdb.cur-size-all-mem-tables') ?? 0)
@@ -86,18 +89,21 @@ export class RocksdbRoom {
     return { freeBytes: freeBytes + Math.min(passingBytes, compactionBytes), storedBytes, compactionBytes }
   }
 
-  /** The size of the table files that are not live. */
-  async #passingBytes(tables: readonly Table[]): Promise<number> {
+  /** The sizes of the table files that are not live, by name. */
+  async #passingFiles(tables: readonly Table[]): Promise<Map<string, number>> {
     const live = new Set(tables.map(({ number }) => number))
     // A process without a free file descriptor must still measure.
     const names = await readdir(this.#directory).catch(() => [])
-    let bytes = 0
-    for (const name of names) {
-      if (!name.endsWith('.sst') || live.has(Number.parseInt(name, 10))) continue
-      // It may have been deleted since the listing.
-      bytes += (await stat(join(this.#directory, name)).catch(() => undefined))?.size ?? 0
-    }
-    return bytes
+    const sizes = new Map<string, number>()
+    for (const name of names)
+      if (name.endsWith('.sst') && !live.has(Number.parseInt(name, 10)))
+        sizes.set(name, await this.#sizeOf(name))
+    return sizes
+  }
+
+  /** 0 if the file has been deleted. */
+  async #sizeOf(name: string): Promise<number> {
+    return (await stat(join(this.#directory, name)).catch(() => undefined))?.size ?? 0
   }
 }
 

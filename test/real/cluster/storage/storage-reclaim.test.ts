@@ -1,7 +1,7 @@
 /** A real node fills a small disk, and gets the space back when keys are deleted or values replaced. */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, statfsSync } from 'node:fs'
+import { existsSync, mkdirSync, statfsSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { inFullRun } from '../../../support/full-run.js'
 import { needing } from '../../../support/needing.js'
@@ -23,6 +23,9 @@ for (const engine of ['rocksdb', ...inFullRun('log', 'lmdb')])
     `a fast writer stops at the floor, and deleting a fifth frees the disk (${engine})`,
     async (t) => {
       const node = await start(t, engine)
+      // A reserve that came later would take the space that the deletes free.
+      if (engine === 'rocksdb')
+        await until('the reserve is held', () => existsSync(`${node.setup.directory}/reserve`))
       let leastBytes = freeBytes(node)
       const watch = setInterval(() => {
         leastBytes = Math.min(leastBytes, freeBytes(node))

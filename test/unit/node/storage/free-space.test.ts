@@ -10,7 +10,7 @@ const FLOOR = 800
 
 function started(freeBytes: number, sizes: { compactionBytes?: number; reserveBytes?: number } = {}) {
   const timeline = new Timeline()
-  const disk = { freeBytes, measurements: 0, holds: 0, isBroken: false, nowMs: 0 }
+  const disk = { freeBytes, measurements: 0, holds: 0, holdMs: 0, isBroken: false, nowMs: 0 }
   const error = () => (disk.isBroken ? new EngineError('io', 'broken') : undefined)
   const [stats, logged] = [{} as GuardStats, [] as string[]]
   const note = (event: string) => void logged.push(event)
@@ -25,7 +25,8 @@ function started(freeBytes: number, sizes: { compactionBytes?: number; reserveBy
       },
       holdReserve(done) {
         disk.holds++
-        done(error())
+        if (disk.holdMs > 0) timeline.scheduler.after(disk.holdMs, () => done(error()))
+        else done(error())
       },
       releaseReserve: (done) => done(error()),
     },
@@ -59,6 +60,36 @@ test('FreeSpace refuses rows below the floor, deletes below a quarter, and recov
   t.deepEqual(states, ['low', 'low', 'exhausted', 'low', 'free'])
   t.deepEqual(logged, ['storage-full', 'storage-has-room'])
   t.is(started(2_000, { compactionBytes: 1_000 }).stats.freeBytes, 1_400)
+})
+
+test('FreeSpace keeps room to compact the rows that are written while a measurement takes its time', (t) => {
+  for (const [compactionBytes, fit] of [
+    [1_000, 300],
+    [limits.compactionBytes, 600],
+  ] as const) {
+    const { space, pass } = started(compactionBytes + FLOOR / 2 + 600, { compactionBytes })
+    const fitsExactly = (bytes: number) => !space.isLow(bytes) && space.isLow(bytes + 1)
+    t.true(fitsExactly(fit))
+    space.wrote(100)
+    space.wrote(100)
+    t.true(fitsExactly(fit - 200))
+    pass(2)
+    t.true(fitsExactly(fit))
+  }
+})
+
+test('FreeSpace counts the reserve once, from the start of its allocation', (t) => {
+  const { space, disk, pass } = started(FLOOR + 5_000, { reserveBytes: 2_000 })
+  disk.holdMs = 3.5 * limits.storageMeasureMs
+  while (disk.holds === 0) pass(1)
+  for (const allocated of [0, 500, 2_000, 2_000, 2_000]) {
+    t.deepEqual([space.isLow(3_000), space.isLow(3_001)], [false, true])
+    disk.freeBytes = FLOOR + 5_000 - allocated
+    pass(1)
+  }
+  disk.freeBytes += 1
+  pass(1)
+  t.false(space.isLow(3_001))
 })
 
 test('FreeSpace measures early after an eighth of the room is written, and near the floor after every commit', (t) => {
