@@ -7,6 +7,7 @@ import { decodeObject, earliestExpiryMs, joinObjects } from '../../kernel/index.
 import { versionsToPurge } from '../../protocol/documents/deletes/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { Peers } from '../peers/peers.js'
 import type { Cleanup } from '../rebalance/cleanup.js'
@@ -103,6 +104,8 @@ export class OldValues {
       if (!gate.wasWhole(ticket)) return done(refill)
       for (const [id, report] of answers) {
         if (typeof report === 'string' || report.hasHints) continue
+        // Under another ring the peer compares other partitions with this node, or none.
+        if (!sameDigest(report.holders ?? ring.holdersDigest, ring.holdersDigest)) continue
         if (Math.max(report.comparedAgoMs, comparedAgoMs(id)) <= nowMs - this.#beganMs) this.#compared.add(id)
       }
       const isCompared = (id: string) => this.#compared.has(id)

@@ -78,7 +78,7 @@ export class SpaceReports implements Service {
   }
 
   answer({ wants, asker, counters }: SpaceRequest, done: (report: SpaceReport) => void): void {
-    const { clock, guard, counts, engineName, comparedAgoMs, hasHintsFor } = this.#deps
+    const { clock, guard, membership, counts, engineName, comparedAgoMs, hasHintsFor } = this.#deps
     const compaction = this.#deps.compaction()
     if (wants === 'compaction') compaction.begin()
     else if (wants === 'cancellation') compaction.cancel()
@@ -94,6 +94,7 @@ export class SpaceReports implements Service {
         hasMore: tally.hasOverflowed || all.length > limits.usageBuckets,
         compaction: compaction.report,
         comparedAgoMs: comparedAgoMs(asker),
+        holders: membership.ring.holdersDigest,
         hasHints: hasHintsFor(asker),
         // 0.5.0 would misread the name of a grouped index.
         indexes: this.#deps.indexBuilder.reports.filter(

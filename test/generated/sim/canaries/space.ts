@@ -16,6 +16,12 @@ export const SPACE_CANARIES: readonly Canary[] = [
     patches: without('inStaleRows'),
   },
   {
+    name: 'compaction-trusts-another-ring',
+    description: 'A peer whose ring shares no partition with this node counts as compared with it.',
+    test: { file: COMPACTION, title: 'a node with an outdated ring does not call its compaction complete' },
+    patches: [{ file: 'src/node/space/old-values.js', find: 'report.holders ?? ', replace: '' }],
+  },
+  {
     name: 'compaction-skips-hints',
     description: 'A hint keeps a deleted value through a compaction.',
     test: {

@@ -1,6 +1,6 @@
 /** What `rotunda compact` waits for, on simulated clusters. Their disks hold only rows and hints, and no dead bytes. */
 import test from 'ava'
-import type { Compacting, CompactRequest } from '../../../../src/node/administration.js'
+import type { Changed, Compacting, CompactRequest } from '../../../../src/node/administration.js'
 import type { Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
@@ -55,6 +55,33 @@ test('compaction waits until a replica has the delete that it missed', (t) => {
     cluster.filter()
     t.deepEqual(holders(cluster.hosts), [name])
     t.deepEqual([compact(cluster, [name]), holders(cluster.hosts)], [[], []])
+  }
+})
+
+test('a node with an outdated ring does not call its compaction complete', (t) => {
+  for (const at of [0, 1, 2]) {
+    const cluster = ScriptedCluster.formed(3, { hintBytes: 0, gcEveryMs: 0 })
+    const [stale, via] = [cluster.hosts[at]!, cluster.hosts[(at + 1) % 3]!]
+    write(cluster, 'a/k', SECRET, { w: 'all' })
+    const others = cluster.hosts.filter((host) => host !== stale)
+    cluster.cut([stale], others)
+    cluster.wait(20_000)
+    write(cluster, 'a/k', undefined, { via })
+    cluster.ask<Changed>(via, (node, deadlineMs, done) =>
+      node.change({ kind: 'remove', member: stale.name, deadlineMs }, done),
+    )
+    cluster.settle(others)
+    cluster.filter(({ type }, _, to) => to === stale && type.startsWith('gossip'))
+    cluster.cut([stale], others, false)
+    cluster.wait(10_000)
+    cluster.ask<Compacting>(stale, (node, deadlineMs, done) =>
+      node.compact({ wants: 'compaction', members: [stale.name], deadlineMs }, done),
+    )
+    cluster.wait(10_000)
+    t.deepEqual(
+      [holders(cluster.hosts), cluster.logged('compaction-began'), cluster.logged('compaction-ended')],
+      [[stale.name], [stale.name], []],
+    )
   }
 })
 
