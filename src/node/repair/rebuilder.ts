@@ -449,8 +449,10 @@ export class Rebuilder implements Service {
     if (this.#nowhere.size >= SUSPECT_ROWS) this.#nowhere.clear()
     this.#nowhere.set(name, isMissing)
     this.#deps.trees.invalidate(rowKey)
-    const { ring } = this.#deps.membership
-    const isInEveryQuorum = ring.ownersOf(rowKey).length === 2 && !ring.moving.has(ring.partitionOf(rowKey))
+    const { ring, self } = this.#deps.membership
+    const owners = ring.ownersOf(rowKey)
+    const isInEveryQuorum =
+      owners.length === 2 && owners.includes(self) && !ring.moving.has(ring.partitionOf(rowKey))
     if (isMissing && isInEveryQuorum && !isAtomicRowKey(rowKey)) this.#drop(name, rowKey)
   }
 

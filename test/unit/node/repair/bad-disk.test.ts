@@ -1,7 +1,7 @@
 /** One disk that goes back or loses rows, in whole clusters. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { Repaired } from '../../../../src/node/administration.js'
+import type { Changed, Repaired } from '../../../../src/node/administration.js'
 import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/records.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
@@ -191,6 +191,32 @@ test('with two owners, a row that both have lost is given up after the refill, n
   t.deepEqual(new ScriptedBucket(cluster, 'b').list(a), ['intact'])
   t.like(cluster.linesOf('row-given-up'), [{ fields: { bucket: 'b', key: 'k' } }])
   t.deepEqual(lossesAt(b), ['damage'])
+})
+
+test('a damaged row is no loss if its key moves away and is deleted while its recovery waits', (t) => {
+  t.plan(1)
+  for (const at of [0, 1, 2]) {
+    const cluster = ScriptedCluster.formed(3)
+    const [victim, via] = [cluster.hosts[at]!, cluster.hosts[(at + 1) % 3]!]
+    cluster.write(via, 'put', 'k')
+    cluster.kill([victim, via])
+    victim.disk.damaged.set(rowsOn(victim)[0]!, 'checksum')
+    cluster.start([victim])
+    cluster.wait(500)
+    // The recovery has failed without `via`. All that follows ends before its next attempt.
+    cluster.start([via])
+    cluster.wait(500)
+    cluster.write(via, 'put', 'k')
+    cluster.ask<Changed>(via, (node, deadlineMs, done) =>
+      node.change({ kind: 'copies', copies: 2, deadlineMs }, done),
+    )
+    cluster.until('moved', () => cluster.hosts.flatMap(rowsOn).length === 2)
+    const isStillOwner = rowsOn(victim).length > 0
+    if (isStillOwner) continue
+    cluster.write(via, 'delete', 'k')
+    cluster.wait(15_000)
+    t.deepEqual(lossesAt(via), [])
+  }
 })
 
 test('a directory that is set aside for a damaged record of progress is reported', (t) => {
