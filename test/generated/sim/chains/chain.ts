@@ -187,7 +187,11 @@ export class Chain {
     this.#endOutages()
     this.#run(400)
     const isSettled = ({ state, node, disk, mayShowOldCopy }: SimHost) =>
-      state === 'up' && !mayShowOldCopy && disk.damaged.size === 0 && node!.unsettled().length === 0
+      state === 'up' &&
+      !mayShowOldCopy &&
+      disk.damaged.size === 0 &&
+      !disk.hasDamagedTable &&
+      node!.unsettled().length === 0
     if (!this.#run(CALM_MS, () => world.hosts.every(isSettled))) return
     world.lossyHost = this.#prng.pick(world.hosts.filter((host) => host !== this.#victim))
     this.#snapshot = undefined
