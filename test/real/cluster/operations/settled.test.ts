@@ -130,6 +130,11 @@ onPosix('the steps for a site that is gone for good leave the other site in serv
   east[2]!.signal('SIGCONT')
   t.like(await lowered, { code: 0 })
   await until('all are settled', async () => (await passing('/health/settled')) === 3)
-  t.is(await passing('/health/settled?probe=readiness'), 3)
+  // The member that was frozen may count as sick for half a minute.
+  await until(
+    'all pods are ready',
+    async () => (await passing('/health/settled?probe=readiness')) === 3,
+    60_000,
+  )
   for (const key of keys) t.is(`${(await n1.request('GET', `${key}?r=all`)).body}`, key)
 })
