@@ -79,8 +79,11 @@ export class RocksdbRoom {
     const passing = await this.#passingFiles(tables)
     const freeBytes = await toPromise<number>((done) => this.#disk.measure(done))
     let passingBytes = 0
-    // A file that has been deleted meanwhile may be in `freeBytes` already.
-    for (const [name, bytes] of passing) passingBytes += Math.min(bytes, await this.#sizeOf(name))
+    for (const [name, bytes] of passing) {
+      // It has been deleted meanwhile, and may or may not be in `freeBytes`.
+      if ((await this.#sizeOf(name)) < bytes) return this.measure()
+      passingBytes += bytes
+    }
     // A compaction has ended meanwhile, so its tables may have been counted twice.
     if (tables !== this.tables) return this.measure()
     const memtableBytes = Number(this.#property('rocksdb.cur-size-all-mem-tables') ?? 0)

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -18,9 +18,12 @@ test('a replaced table counts as free space once, also if it is deleted during t
 
   DiskSpace.prototype.measure = (done) => done(undefined, 1_000)
   t.like(await room.measure(), { freeBytes: 1_300 })
-  DiskSpace.prototype.measure = (done) => {
-    rmSync(table)
-    done(undefined, 1_300)
+  for (const seenBytes of [1_000, 1_300]) {
+    writeFileSync(table, Buffer.alloc(300))
+    DiskSpace.prototype.measure = (done) => {
+      done(undefined, existsSync(table) ? seenBytes : 1_300)
+      rmSync(table, { force: true })
+    }
+    t.like(await room.measure(), { freeBytes: 1_300 })
   }
-  t.like(await room.measure(), { freeBytes: 1_300 })
 })
