@@ -424,6 +424,7 @@ export class Rebuilder implements Service {
     const partitions = [membership.ring.partitionOf(rowKey)]
     this.rowsRecovered++
     this.#nowhere.delete(latin1(rowKey))
+    if (!membership.ring.holdersOf(rowKey).includes(membership.self)) return
     if (sound === 0) losses.found('damage', partitions)
     else if (mayMissWrites(owners, sound)) losses.found('majority', partitions)
   }
