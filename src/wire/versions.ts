@@ -70,6 +70,7 @@ export interface SupportedVersions {
  * - 18: that of release 0.9.0. Members probe each other's health (messages 230 and 231). Pairwise.
  *   An answer about the clock tells of the sender's pauses (message 191). Pairwise.
  *   Members tell when API tokens were last used (message 76). Pairwise.
+ *   A report on disk space ends with the digest of the sender's ring, which earlier releases ignore.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 18 }, storage: { min: 1, max: 1 } }
 

@@ -43,7 +43,7 @@ type Fallback = (() => void) | undefined
 const NOTHING = new Uint8Array(0)
 /** An owner that has refused a forwarded write is avoided at least this long. */
 const REFUSED_MS = 1_000
-/** About what a client gives its first attempt by default. A caller's shorter timeout moves no key. */
+/** About what a client gives its first attempt by default. A first attempt with less time moves no key. */
 const FAIR_TIME_MS = 2_000
 /** An ordered write is forwarded, and its owner then reads and writes. */
 const ORDERED_TRIPS = 3
