@@ -169,7 +169,8 @@ export class SchemaPlay {
         // An add reads nothing for a text or number. loud-play.ts checks that a second form of one gets a warning.
         const longer = [...array, asJson(member)]
         const read = partAt(this.#readOf(editedAt(before, path, () => longer)), path)?.at(-1)
-        return !isStored && asJson(read) === asJson(member) ? longer : array
+        const isInput = typeof member !== 'object' && !asJson(elements).includes(member)
+        return !isStored && (isInput || asJson(read) === asJson(member)) ? longer : array
       })
     return {
       stored: storedAfter(stored),
