@@ -3,31 +3,17 @@
  * and the commands against this build. A FILE is such as `conformance/client`. Exit code 77: the history lacks the release.
  */
 import { execFile } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { join, sep } from 'node:path'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isInHistory, notRun, PREVIOUS, ROOT } from '../table.js'
 import { DIFFERENCES } from './differences.js'
+import { publicFiles } from './public-files.js'
 import { stage } from './stage.js'
 import { verdictOf } from './verdict.js'
 
-/** The files that test what programs and scripts see. */
-const PUBLIC = [
-  /^conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
-  /^conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
-  /^(manual\/|hosts\/(.*manual|test-cluster))/,
-  /^unit\/(cli\/(cli|import-)|config\/quantities)/,
-  /^cluster\/(cli|.*-commands?|backup.*|dev|doctor|entries|tokens|top)$/,
-]
 const FILES_AT_ONCE = 2
 const FILE_DEADLINE_MS = 900_000
 const FOLDER = join(ROOT, 'target', 'compatibility')
-
-function publicFiles(): string[] {
-  return readdirSync(join(FOLDER, 'test'), { recursive: true, encoding: 'utf8' })
-    .flatMap((file) => /^(.*)\.test\.ts$/.exec(file.replaceAll(sep, '/'))?.[1] ?? [])
-    .filter((file) => PUBLIC.some((pattern) => pattern.test(file)))
-}
 
 function tapOf(file: string): Promise<string> {
   const args = ['node_modules/ava/entrypoints/cli.mjs', '--tap', `dist/test/${file}.test.js`]
@@ -55,7 +41,7 @@ if (values.release === undefined && !isInHistory(PREVIOUS)) {
 const version = await stage(values.release ?? PREVIOUS.ref, FOLDER)
 const differences = DIFFERENCES[version] ?? []
 const files = new Set(
-  positionals.length > 0 ? positionals : [...publicFiles(), ...differences.map(({ file }) => file)],
+  positionals.length > 0 ? positionals : [...publicFiles(FOLDER), ...differences.map(({ file }) => file)],
 )
 console.log(`${files.size} test files of ${version}, in ${FOLDER}`)
 

@@ -1,0 +1,23 @@
+/** Picks the test files of a release that test what programs and scripts see. */
+import { readdirSync } from 'node:fs'
+import { join, sep } from 'node:path'
+
+/** The folders in brackets exist from 0.9.0 on. */
+const PUBLIC = [
+  /^(real\/)?conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
+  /^(real\/)?conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
+  /^(real\/)?manual\//,
+  /^(real\/ecosystem\/)?hosts\/(.*manual|test-cluster)/,
+  /^unit\/(cli\/(cli|import-)|config\/quantities)/,
+  /^(real\/)?cluster\/(.*\/)?(cli|.*-commands?|backup.*|dev|doctor|entries|tokens|top)$/,
+]
+
+/** Paths below test/, without `.test.ts`. Throws if a pattern finds nothing, as after its folder has moved. */
+export function publicFiles(checkout: string): string[] {
+  const files = readdirSync(join(checkout, 'test'), { recursive: true, encoding: 'utf8' }).flatMap(
+    (file) => /^(.*)\.test\.ts$/.exec(file.replaceAll(sep, '/'))?.[1] ?? [],
+  )
+  const stale = PUBLIC.find((pattern) => !files.some((file) => pattern.test(file)))
+  if (stale !== undefined) throw new Error(`No test file in ${checkout} matches ${stale}.`)
+  return files.filter((file) => PUBLIC.some((pattern) => pattern.test(file)))
+}

@@ -1,0 +1,19 @@
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { publicFiles } from '../../real/releases/compatibility/public-files.js'
+import { ROOT } from '../../real/releases/table.js'
+
+test('the next release will find the public tests of this one', (t) => {
+  const files = publicFiles(ROOT)
+  t.true(files.includes('real/cluster/commands/cli'))
+  t.false(files.includes('real/cluster/replication/handoff'))
+})
+
+test('publicFiles throws if the tests have moved', (t) => {
+  const checkout = mkdtempSync(join(tmpdir(), 'rotunda-public-files-'))
+  t.teardown(() => rmSync(checkout, { recursive: true }))
+  mkdirSync(join(checkout, 'test'))
+  t.throws(() => publicFiles(checkout), { message: /No test file .* matches .*conformance/ })
+})
