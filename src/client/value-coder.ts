@@ -265,7 +265,12 @@ export class ValueCoder<Value> {
     if (this.schema === undefined) return value as Value
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
     if (checked.issues === undefined) {
-      this.#noteRead(key, bytes, value, checked.value, deadline.isBackfill)
+      try {
+        this.#noteRead(key, bytes, value, checked.value, deadline.isBackfill)
+      } catch {
+        // The output cannot be compared, as when its `toJSON` throws. That fails no read.
+        this.noteUses(DIFFERS, [{ path: '' }])
+      }
       return checked.value
     }
     throw new CodecError(

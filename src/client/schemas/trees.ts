@@ -101,7 +101,12 @@ export function isSame(one: unknown, other: unknown): boolean {
       Object.keys(one).every((name) => isSame(one[name], fieldOf(other, name))) &&
       Object.keys(other).every((name) => other[name] === undefined || Object.hasOwn(one, name))
     )
-  return typeof one === 'object' && typeof other === 'object' && fingerprint(one) === fingerprint(other)
+  // An instance may be circular, so it is not read for a comparison with plain data.
+  return isObjectLeaf(one) && isObjectLeaf(other) && fingerprint(one) === fingerprint(other)
+}
+
+function isObjectLeaf(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !isFields(value) && !Array.isArray(value)
 }
 
 /** An edited element is looked for this far from its place, so that long arrays take linear time. */

@@ -556,6 +556,24 @@ test('an update of a class converts back by its toJSON, and keeps unknown fields
   t.deepEqual([value instanceof Wallet, await stored()], [true, { balance: 2_600, site: 'Bonn' }])
 })
 
+for (const kind of KINDS)
+  test(`${kind}: a read gives a class that is circular, or whose toJSON throws`, async (t) => {
+    class Order {
+      lines = [{ order: this }]
+    }
+    class Secret {
+      toJSON() {
+        throw new Error('not to be printed')
+      }
+    }
+    for (const Class of [Order, Secret])
+      for (const part of [{ lines: [{ n: 1 }] }, { other: 1 }, [], null]) {
+        const schema = z.object({ part: z.any().transform(() => new Class()) })
+        const { typed } = await opened(kind, schema, { part })
+        t.true((await typed.get('k')).value!.part instanceof Class)
+      }
+  })
+
 test('an update without the schema removes its element after a backfill of random ids and another removal', async (t) => {
   const schema = z.object({
     team: z.array(z.object({ name: z.string(), id: z.string().default(() => crypto.randomUUID()) })),
