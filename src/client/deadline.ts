@@ -59,7 +59,7 @@ export class Deadline {
    */
   share(share: number): Deadline {
     const endMs = this.endMs - this.leftMs * (1 - (share * this.leftMs) / this.timeoutMs)
-    return Object.assign(this.withSignal(this.signal, endMs), { isOptional: true })
+    return this.withSignal(this.signal, endMs)
   }
 
   /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. */

@@ -391,6 +391,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     for (const [at, quorum] of quorums.entries())
       try {
         const within = deadline.share(at < 2 ? READ_SHARE : LAST_READ_SHARE)
+        // A remove needs its read, also if only a new token allows that.
+        within.isOptional = !change.remove
         const versions = versionsOf(
           await this.#caller.call({ op: 'get', bucket: this.#name, key, r: quorum }, false, within),
         )

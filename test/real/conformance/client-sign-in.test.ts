@@ -1,5 +1,6 @@
 /** A page whose user signs in and out, on a test cluster that has had no preparation. */
 import test, { type ExecutionContext } from 'ava'
+import { z } from 'zod'
 import { open } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { turns } from '../../support/processes/until.js'
@@ -48,6 +49,17 @@ for (const transport of ['websocket', 'http'] as const) {
     await t.throwsAsync(carts.change('guest', MILK), { code: 'FORBIDDEN' })
     // Over HTTP the first request asks too.
     t.is(page.asked, transport === 'http' ? 2 : 1)
+  })
+
+  test.serial(`${transport}: a remove through a schema finds its element with a new token`, async (t) => {
+    const { page, db, shop, bucket } = await opened(t, transport)
+    const piece = z.object({ id: z.number(), gift: z.boolean().default(false) })
+    const carts = db.documents(bucket, { schema: z.object({ pieces: z.array(piece).optional() }) })
+    await shop.change('alice', { add: { pieces: [{ id: 1 }] } }, { w: 'all', ...PATIENT })
+    await carts.get('guest')
+    page.user = 'alice'
+    await carts.change('alice', { remove: { pieces: [{ id: 1, gift: false }] } }, PATIENT)
+    t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })
 
   test.serial(`${transport}: a mirror of one key needs only its token, also after a sign-in`, async (t) => {
