@@ -43,10 +43,9 @@ export class HintReplay implements Service {
 
   constructor(deps: HintReplayDeps) {
     this.#deps = deps
-    // Each delivery would start a running count again.
     this.#scheduler = new ReplayScheduler(
       (hints, bytes) =>
-        deps.replica.hints.isCounted && deps.governor.take('handoff', hints * UNITS + bytes / BYTES_PER_UNIT),
+        deps.replica.hints.mayReplay && deps.governor.take('handoff', hints * UNITS + bytes / BYTES_PER_UNIT),
     )
   }
 

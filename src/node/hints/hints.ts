@@ -87,6 +87,8 @@ export class Hints {
   readonly #grown = new Map<HintOperation, number>()
   /** True until the hints on disk are counted. Meanwhile new hints are refused and the filter is bypassed. */
   #loading = true
+  /** The running count cannot read its next page, as in a damaged table. */
+  #isCountStuck = false
   #isRetired = false
   #draining = false
   #generation = 0
@@ -107,6 +109,11 @@ export class Hints {
 
   get isCounted(): boolean {
     return !this.#loading
+  }
+
+  /** Each delivery starts a running count again. So the replay waits for it, unless it is stuck. */
+  get mayReplay(): boolean {
+    return !this.#loading || this.#isCountStuck
   }
 
   /** What to report. During a count, these are the last known totals until it has found more. */
@@ -264,7 +271,7 @@ export class Hints {
 
   /**
    * Updates the counters. A running load may or may not have seen this commit, so it starts over. That terminates,
-   * because new hints, their replay and their compaction all wait for the count.
+   * because new hints and their compaction wait for the count, and each replay leaves one hint fewer.
    */
   #counted({ rowKey, before, record }: HintCommit): void {
     if (this.#loading) return this.recount()
@@ -327,6 +334,7 @@ export class Hints {
   #beginCount(): number {
     this.#lastKnown = { hints: this.held.hints, bytes: this.held.bytes }
     this.#loading = true
+    this.#isCountStuck = false
     this.count.clear()
     return ++this.#generation
   }
@@ -380,6 +388,7 @@ export class Hints {
       if (from === undefined) return done()
       guard.scanRecords(space, { from, maxRows: PAGE_ROWS }, (page) => {
         if (generation !== this.#generation) return
+        this.#isCountStuck = page.failed
         if (page.failed) return void scheduler.after(LOAD_RETRY_MS, () => read(from))
         const operations = visit(page)
         // After a failed write the replay finds too few entries, and has them counted again.

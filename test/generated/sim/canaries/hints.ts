@@ -164,7 +164,7 @@ export const HINT_CANARIES: readonly Canary[] = [
       title: 'HintReplay delivers nothing while the hints are counted',
     },
     patches: [
-      { file: 'src/node/hints/hint-replay.js', find: 'deps.replica.hints.isCounted &&', replace: '' },
+      { file: 'src/node/hints/hint-replay.js', find: 'deps.replica.hints.mayReplay &&', replace: '' },
     ],
   },
   {

@@ -11,7 +11,7 @@ function replaying(twist = AS_IS) {
   const count = { hints: 1, targets: [B], replayed: 0, hintsFor: (id: string) => Number(id === B) }
   const scan = (_: string, _from: unknown, done: (found: HintRef[]) => void) =>
     done([{ rowKey: KEY, bytes: 1 }])
-  Object.assign(node.replica.hints, { count, scan, isCounted: true, mayHoldFor: (id: string) => id === B })
+  Object.assign(node.replica.hints, { count, scan, mayReplay: true, mayHoldFor: (id: string) => id === B })
   twist(node)
   const replay = new HintReplay(node.deps({ coordinator: { placement: node.ring.placementOf } }))
   node.tick(replay)
@@ -31,9 +31,9 @@ test('HintReplay replays to a target that is up or removed, until it is stopped'
 })
 
 test('HintReplay delivers nothing while the hints are counted', (t) => {
-  const { node, replay } = replaying(({ replica }) => Object.assign(replica.hints, { isCounted: false }))
+  const { node, replay } = replaying(({ replica }) => Object.assign(replica.hints, { mayReplay: false }))
   t.is(node.begun.length, 0)
-  Object.assign(node.replica.hints, { isCounted: true })
+  Object.assign(node.replica.hints, { mayReplay: true })
   node.tick(replay)
   t.is(node.begun.length, 1)
 })

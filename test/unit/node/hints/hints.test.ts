@@ -176,6 +176,21 @@ test('until stored hints are counted, new ones are refused and every lookup read
   t.is(hints.count.hints, 1)
 })
 
+test('the replay waits for a count, unless a page of it cannot be read', (t) => {
+  const scene = new Scene()
+  const { hints, world } = scene
+  scene.keep('one', A)
+  world.engine.failScans.push('io')
+  hints.recount()
+  t.false(hints.mayReplay)
+  world.timeline.run()
+  t.deepEqual([hints.isCounted, hints.mayReplay], [false, true])
+  hints.recount()
+  t.false(hints.mayReplay, 'the next count may succeed')
+  world.timeline.run()
+  t.deepEqual([hints.isCounted, hints.mayReplay], [true, true])
+})
+
 test('a hint that is committed during the count is counted once', (t) => {
   const scene = new Scene()
   scene.keep('one', A, B)
