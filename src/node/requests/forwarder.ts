@@ -146,7 +146,9 @@ export class Forwarder {
     const first = near.includes(preferred) ? preferred : near[turn]
     const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
     const mayOrder = (owner: string) => this.#mayOrder(owner, deadlineMs - nowMs, change?.ageMs !== undefined)
-    const owners = isOrdered(body) ? up.filter(mayOrder) : order
+    const chosen = isOrdered(body) ? up.filter(mayOrder) : order
+    // Without a fallback, failing owners are the only chance.
+    const owners = chosen.length > 0 || fallback ? chosen : up.filter((owner) => !peers.isStopping(owner))
     const targets = owners.map((owner) => ({
       id: owner,
       fresh: peers.isFresh(owner, nowMs),

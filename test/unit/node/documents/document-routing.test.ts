@@ -13,8 +13,8 @@ const VISIT = { increment: { visits: 1 } }
 const PLUS_ONE = { update: { from: { n: 0 }, to: { n: 1 }, digest: md5Hex(Buffer.from('{"n":0}')) } }
 
 /** A cluster that holds `{ n: 0 }`. */
-function world(size: number) {
-  const cluster = ScriptedCluster.formed(size, { expiryGraceMs: 2_000 })
+function world(size: number, options = {}) {
+  const cluster = ScriptedCluster.formed(size, { expiryGraceMs: 2_000, ...options })
   /** Returns a function that waits for the outcome. */
   const send = (host: SimHost, change: Change, more: Partial<DocumentRequest> = {}) => {
     let outcome: Written | Failure | undefined
@@ -90,6 +90,18 @@ test('only ordered changes wait for a silent first owner, and the next one takes
   cluster.wait(5_000)
   const outcomes = [second, third].map((host) => send(host, PLUS_ONE)).map((outcome) => outcome())
   t.deepEqual(outcomes.sort(), ['STALE_READ', 'ok'])
+})
+
+test('a strict ordered change tries a failing owner if the key has no other', (t) => {
+  const { cluster, send } = world(3, { n: 1 })
+  const hasRow = ({ disk }: SimHost) => disk.keys().some((key) => key.startsWith('d'))
+  const owner = cluster.hosts.find(hasRow)!
+  const [asker] = cluster.hosts.filter((host) => host !== owner) as [SimHost]
+  const strict = { isOrdered: true, sloppy: false }
+  owner.disk.slowMs = 900
+  for (let turn = 0; turn < 8; turn++) send(asker, VISIT)()
+  t.is(send(asker, VISIT, { ...strict, deadlineMs: asker.clock.monotonicMs() + 300 })(), 'TIMEOUT')
+  t.is(send(asker, VISIT, strict)(), 'ok')
 })
 
 test('no write is forwarded to a first owner that has said that it stops', (t) => {
