@@ -87,8 +87,9 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     return mayHelp ? this.#durable.lateMs : Number.POSITIVE_INFINITY
   }
 
+  /** No owner is awaited before the write has been applied here and sent. */
   fallbacksFor(node: string): readonly string[] | undefined {
-    return this.#tally.fallbacksFor(node, this.#sender.placement)
+    return this.#object && this.#tally.fallbacksFor(node, this.#sender.placement)
   }
 
   overdue(nowMs: number): readonly string[] {

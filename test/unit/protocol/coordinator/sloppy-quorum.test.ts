@@ -72,6 +72,13 @@ const kept = (out: readonly Effect[]) =>
     effect.kind === 'merge' && effect.conversation === 0 ? (effect.hintFor ?? []) : [],
   )
 
+test('a write awaits no owner before it has been sent, so none is given up for being sick', (t) => {
+  const machine = writing(2)
+  t.is(machine.fallbacksFor('b'), undefined)
+  run(machine, applied)
+  t.deepEqual(machine.fallbacksFor('b'), ['d', 'e'])
+})
+
 test('tally: fallbacks count only as far as the owners cannot', (t) => {
   const tally = new QuorumTally(['a', 'b', 'c'], 2, true)
   tally.count('a')
