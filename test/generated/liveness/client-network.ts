@@ -109,7 +109,9 @@ export class ClientNetwork {
     const check = (isOver: boolean): void => {
       if (listens && process!.alive && !isOver) return
       this.#checks.delete(check)
-      down(reset)
+      // At the end no time passes, and Node.js keeps all that an open HTTP request reaches.
+      if (isOver) reset()
+      else down(reset)
       dispose()
     }
     this.#checks.add(check)
