@@ -11,6 +11,7 @@
  *     live ── the backlog is full ──▶ paused ── both steps are done ──▶ rejoined ── the replay is done ──▶ live
  */
 import { limits } from '../../common/limits.js'
+import { hasMajorities } from '../../protocol/membership/majorities.js'
 import { BEGINNING } from '../../protocol/watch/change-log.js'
 import type { Basis } from '../../protocol/watch/changed-keys.js'
 import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../protocol/watch/cursor.js'
@@ -205,11 +206,19 @@ export class PrefixWatcher extends Watcher {
       const closesGap = this.#intake === 'live' && this.#gaps?.waitFor(member, mark, this.host.tickedMs)
       if (this.#follows(member, mark) && !closesGap) continue
       // A new watch has all acknowledged writes from a majority, so a sick member's log can follow after `ready`.
-      const mayFollow = this.#isNew && !this.isReady && this.topic.isSick(member)
+      const mayFollow = !this.isReady && (this.#isNew ? this.topic.isSick(member) : this.#canSpare(member))
       if (this.topic.isUp(member) && !mayFollow) behind.set(member, mark)
       else this.#awaitsMember = true
     }
     return behind
+  }
+
+  /** True if the member is sick or down, and the unbroken logs of healthy members name all acknowledged writes. */
+  #canSpare(member: string): boolean {
+    const { topic } = this
+    const isWell = (one: string) => topic.isUp(one) && !topic.isSick(one)
+    const tellsAll = (one: string) => isWell(one) && this.#liveAfter.has(one) && !this.#gaps?.has(one)
+    return !isWell(member) && hasMajorities(topic.scope, tellsAll)
   }
 
   /** True if the member's live feed goes on where this mark ends. */
@@ -286,7 +295,8 @@ export class PrefixWatcher extends Watcher {
     }
     if (gaps.size < open) this.moved()
     if (gaps.size === 0) this.#gaps = undefined
-    return this.isReady || !gaps.areInDoubt
+    // A member with a failing disk cannot say whether it has kept its rows.
+    return this.isReady || gaps.inDoubt.every((member) => this.#canSpare(member))
   }
 
   get #reasonOfLoss(): RestartReason {

@@ -53,9 +53,13 @@ export class Gaps {
     return this.#gaps.size
   }
 
-  /** True while it is unknown whether some gap can be bridged. */
-  get areInDoubt(): boolean {
-    return [...this.#gaps.values()].some(({ stage }) => stage.name === 'found')
+  has(member: string): boolean {
+    return this.#gaps.has(member)
+  }
+
+  /** The members that have not said yet whether their gaps can be bridged. */
+  get inDoubt(): string[] {
+    return [...this.#gaps].flatMap(([member, { stage }]) => (stage.name === 'found' ? member : []))
   }
 
   /** The member cannot tell its changes between `mark` and now. */

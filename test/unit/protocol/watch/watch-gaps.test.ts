@@ -62,9 +62,9 @@ test('a gap is in doubt until a later report, and ends the watch if the member h
   gaps.found('c', LOST, 100)
   t.true(gaps.review(report(50), positions(0), 200))
   t.true(gaps.review(report(150, { history: undefined }), positions(0), 200))
-  t.true(gaps.areInDoubt)
+  t.deepEqual(gaps.inDoubt, ['c'])
   t.true(gaps.review(report(250), positions(0), 300))
-  t.false(gaps.areInDoubt)
+  t.deepEqual(gaps.inDoubt, [])
   t.false(gaps.review(report(350, { history: { ring, logs: [] } }), positions(0), 400))
 })
 

@@ -1,0 +1,66 @@
+/** A watch that goes on from a cursor, beside a sick member that cannot tell what it has changed since. */
+import test from 'ava'
+import type { RotundaNode } from '../../../../src/node/node.js'
+import type { Watch } from '../../../../src/node/requests.js'
+import type { SimHost } from '../../../generated/sim/host.js'
+import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
+
+/** The key `new` was written after the cursor. The sick member's answers of this type are lost. */
+function world(lost: 'watchReplayed' | 'watchGapAnswer') {
+  const cluster = ScriptedCluster.formed(3, { minFreeBytes: 2 ** 20 })
+  const [asked, other, sick] = cluster.hosts as [SimHost, SimHost, SimHost]
+  /** Returns what a watch shows within a second. */
+  const watchFrom = (cursor?: Uint8Array) => {
+    const request = { bucket: BUCKET, prefix: Buffer.alloc(0), exact: false, initial: false, cursor }
+    const shown = { events: [] as string[], cursor }
+    let watch: Watch
+    const take = () => {
+      for (let event = watch.next(); event !== undefined; event = watch.next()) {
+        if (event.type === 'ready') shown.cursor = event.cursor
+        if (event.type === 'change') shown.events.push(`${Buffer.from(event.key)}`)
+        else if (event.type !== 'cursor') shown.events.push(event.type)
+      }
+    }
+    asked.process!.enter('request', () => {
+      watch = (asked.node as RotundaNode).watch(request, take) as Watch
+      take()
+    })
+    cluster.wait(1_000)
+    return shown
+  }
+  const { cursor } = watchFrom()
+  cluster.write(asked, 'put', 'new')
+  const crash = (host: SimHost) => {
+    cluster.kill([host])
+    cluster.start([host])
+    cluster.settle()
+  }
+  if (lost === 'watchGapAnswer') crash(sick)
+  const resume = () => {
+    sick.disk.sizeBytes = 1
+    cluster.until('sick', () => (sick.node as RotundaNode).isSick)
+    cluster.wait(3_000)
+    cluster.filter(({ type }, from) => type === lost && from === sick)
+    return [...new Set(watchFrom(cursor).events)]
+  }
+  return { cluster, other, crash, resume }
+}
+
+test('a watch from a cursor gets ready without the log of a sick member', (t) => {
+  t.deepEqual(world('watchReplayed').resume(), ['new', 'ready'])
+})
+
+test('a watch from a cursor gets ready although a sick member does not report on its gap', (t) => {
+  t.deepEqual(world('watchGapAnswer').resume(), ['new', 'ready'])
+})
+
+test('a watch from a cursor waits for a sick member if the healthy logs are no majority', (t) => {
+  for (const lost of ['watchReplayed', 'watchGapAnswer'] as const) {
+    const { cluster, other, resume } = world(lost)
+    cluster.kill([other])
+    t.false(resume().includes('ready'), lost)
+  }
+  const { other, crash, resume } = world('watchReplayed')
+  crash(other)
+  t.false(resume().includes('ready'), 'a healthy member has a gap')
+})
