@@ -1,10 +1,13 @@
 /** Every kind of call, as a program makes it. */
 import type { Client } from '../../../src/client/client.js'
+import type { WatchOptions } from '../../../src/client/watch/watch.js'
 
 export interface Caller {
   readonly db: Client
   readonly bucket: string
   readonly key: string
+  /** Where a watch of all listed keys ended before the fault. */
+  readonly cursor: string
   /** Stores a document through a healthy owner. The call's time begins after that. */
   store(bucket: string, key: string): Promise<void>
   /** Resolves when the watch that the client began before the fault shows this key. */
@@ -28,6 +31,12 @@ export const WATCHED = 'watched'
 
 const count = (before: unknown) => ({ count: (Object(before).count ?? 0) + 1 })
 const ADD_ONE = { increment: { count: 1 } }
+
+/** Watches the listed keys until it has caught up, and returns its cursor. */
+export async function watchUntilReady(db: Client, options: WatchOptions): Promise<string> {
+  for await (const event of db.bucket(LISTED).watch(options)) if (event.type === 'ready') return event.cursor
+  throw new Error('the watch has ended')
+}
 
 function ofStored(use: Kind['make']): Kind {
   return {
@@ -76,10 +85,9 @@ export const KINDS: Readonly<Record<string, Kind>> = {
   'start of a watch': {
     needs: 'all keys',
     isFresh: true,
-    async make({ db, key }) {
-      for await (const { type } of db.bucket(LISTED).watch({ prefix: key })) if (type === 'ready') return
-    },
+    make: ({ db, key }) => watchUntilReady(db, { prefix: key }),
   },
+  'watch from a cursor': { needs: 'all keys', make: ({ db, cursor }) => watchUntilReady(db, { cursor }) },
   'event of a watch': {
     needs: 'all keys',
     isFresh: true,

@@ -10,7 +10,7 @@ import { DISASTERS, type Fault } from '../sim/faults.js'
 import type { SimHost } from '../sim/host.js'
 import { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES } from '../verdicts/states.js'
-import { type Caller, KINDS, type Kind, LISTED, OPERATOR_KINDS, WATCHED } from './calls.js'
+import { type Caller, KINDS, type Kind, LISTED, OPERATOR_KINDS, WATCHED, watchUntilReady } from './calls.js'
 import { CLIENTS, ClientNetwork } from './client-network.js'
 import { cureOf, SICKNESSES } from './sicknesses.js'
 
@@ -106,6 +106,7 @@ class Scene {
   readonly #shown = new Map<unknown, () => void>()
   #onsetMs = 0
   #keys = 0
+  #cursor = ''
 
   constructor(state: State) {
     const { seed, zones, faults } = state
@@ -195,6 +196,7 @@ class Scene {
       for (const key of 'abcde') await way.db.bucket(LISTED).set(key, { count: 1 })
       void watch(way)
     }
+    this.#cursor = await watchUntilReady(db, {})
     await this.network.sleep(2_000)
   }
 
@@ -230,7 +232,7 @@ class Scene {
     const atMs = this.#nowMs - this.#onsetMs
     let sinceMs = this.#nowMs
     const caller: Caller = {
-      ...{ db, bucket: kind, key },
+      ...{ db, bucket: kind, key, cursor: this.#cursor },
       store: async (bucket, key) => {
         const documents = this.#healthyOwners(bucket, key)[0]!.db.documents(bucket)
         await documents.change(key, { set: { count: 1 } })

@@ -228,6 +228,24 @@ export const WATCH_CANARIES: readonly Canary[] = [
     patches: [{ file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' }],
   },
   {
+    name: 'ready-awaits-a-sick-gap',
+    description: 'A watch does not get ready until a member with a failing disk has reported on its gap.',
+    test: {
+      file: 'unit/node/watch/watch-sick-members',
+      title: 'a watch from a cursor gets ready although a sick member does not report on its gap',
+    },
+    patches: [{ file: PREFIX_WATCHER, find: '(member) => this.#canSpare(member)', replace: '() => false' }],
+  },
+  {
+    name: 'ready-by-a-minority-of-logs',
+    description: 'A watch gets ready without a sick member, although only that one can name a write.',
+    test: {
+      file: 'unit/node/watch/watch-sick-members',
+      title: 'a watch from a cursor waits for a sick member if the healthy logs are no majority',
+    },
+    patches: [{ file: PREFIX_WATCHER, find: ' && hasMajorities(topic.scope, tellsAll)', replace: '' }],
+  },
+  {
     name: 'change-before-ready',
     description: 'A watch without `initial` shows a change before it has a cursor.',
     test: {
