@@ -1,5 +1,6 @@
 /** Asks the members what watches need to know about a gap in one member's log (protocol/watch/gaps.ts). */
 import type { Clock } from '../../ports/clock.js'
+import type { Scheduler } from '../../ports/scheduler.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
 import { ReplicaStatus, type WatchGapAnswer } from '../../wire/messages.js'
@@ -7,6 +8,7 @@ import type { QuorumReads } from './quorum-reads.js'
 
 export interface GapReportsDeps {
   readonly clock: Clock
+  readonly scheduler: Scheduler
   readonly membership: Membership
   readonly reads: Pick<QuorumReads, 'askAboutGap'>
   /** True if the member is connected and runs a build that keeps no history of its logs. */
@@ -16,6 +18,8 @@ export interface GapReportsDeps {
 interface Subject {
   /** The members that watches have wanted to hear since the last question. */
   readonly wanted: Set<string>
+  /** Called when the next question has been answered. Each is of a watch that is not ready. */
+  readonly waiting: (() => void)[]
   /** Makes a report from the last answers of these members. */
   reportOf: ((members: readonly string[]) => GapReport) | undefined
   wantedMs: number
@@ -42,6 +46,7 @@ export class GapReports {
   on(member: string, among: readonly string[]): GapReport | undefined {
     const subject = this.#subjects.get(member) ?? {
       wanted: new Set<string>(),
+      waiting: [],
       reportOf: undefined,
       wantedMs: 0,
       dueMs: 0,
@@ -50,6 +55,20 @@ export class GapReports {
     this.#subjects.set(member, subject)
     for (const one of among) subject.wanted.add(one)
     return subject.reportOf?.(among)
+  }
+
+  /** Fetches a report without waiting for a tick. */
+  hurry(member: string, among: readonly string[], reported: () => void): void {
+    this.on(member, among)
+    const subject = this.#subjects.get(member)!
+    if (subject.waiting.push(reported) === 1) this.#askSoon(subject)
+  }
+
+  /** Only a question that is later than a gap counts for it. */
+  #askSoon(subject: Subject): void {
+    if (subject.dueMs === Number.POSITIVE_INFINITY) return
+    subject.dueMs = 0
+    this.#deps.scheduler.after(1, () => this.tick(this.#deps.clock.monotonicMs()))
   }
 
   tick(nowMs: number): void {
@@ -63,6 +82,7 @@ export class GapReports {
     const { membership, reads, lacksHistory } = this.#deps
     const { moving, digest: ring } = membership.ring
     const asked = [...subject.wanted]
+    const waiting = subject.waiting.splice(0)
     subject.wanted.clear()
     subject.dueMs = Number.POSITIVE_INFINITY
     reads.askAboutGap(member, asked, (all) => {
@@ -80,6 +100,8 @@ export class GapReports {
           heads: isWhole ? new Map(theirs.map(({ head }, at) => [members[at]!, head])) : undefined,
         }
       }
+      if (subject.waiting.length > 0) this.#askSoon(subject)
+      for (const reported of waiting) reported()
     })
   }
 }

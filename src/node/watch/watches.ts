@@ -175,6 +175,10 @@ export class Watches implements Service, WatcherHost {
     return this.#gapReports.on(member, among)
   }
 
+  hurryGapReport(member: string, among: readonly string[], reported: () => void): void {
+    this.#gapReports.hurry(member, among, reported)
+  }
+
   startTicks(watcher: Watcher): void {
     this.#tickedWatchers.add(watcher)
   }

@@ -237,6 +237,17 @@ export const WATCH_CANARIES: readonly Canary[] = [
     patches: [{ file: PREFIX_WATCHER, find: '(member) => this.#canSpare(member)', replace: '() => false' }],
   },
   {
+    name: 'gap-report-awaits-sick-members',
+    description: "The report on a healthy member's gap waits for a sick member until the watch gives up.",
+    test: {
+      file: 'unit/node/watch/watch-sick-members',
+      title: "a watch from a cursor gets ready although a sick member does not report on another's gap",
+    },
+    patches: [
+      { file: 'src/node/watch/quorum-reads.js', find: 'members.filter(isAwaited)', replace: 'members' },
+    ],
+  },
+  {
     name: 'ready-by-a-minority-of-logs',
     description: 'A watch gets ready without a sick member, although only that one can name a write.',
     test: {

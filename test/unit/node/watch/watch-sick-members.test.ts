@@ -6,8 +6,8 @@ import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 /** The key `new` was written after the cursor. The sick member's answers of this type are lost. */
-function world(lost: 'watchReplayed' | 'watchGapAnswer') {
-  const cluster = ScriptedCluster.formed(3, { minFreeBytes: 2 ** 20 })
+function world(lost: 'watchReplayed' | 'watchGapAnswer', size = 3) {
+  const cluster = ScriptedCluster.formed(size, { minFreeBytes: 2 ** 20 })
   const [asked, other, sick] = cluster.hosts as [SimHost, SimHost, SimHost]
   /** Returns what a watch shows within a second. */
   const watchFrom = (cursor?: Uint8Array) => {
@@ -35,7 +35,6 @@ function world(lost: 'watchReplayed' | 'watchGapAnswer') {
     cluster.start([host])
     cluster.settle()
   }
-  if (lost === 'watchGapAnswer') crash(sick)
   const resume = () => {
     sick.disk.sizeBytes = 1
     cluster.until('sick', () => (sick.node as RotundaNode).isSick)
@@ -43,7 +42,7 @@ function world(lost: 'watchReplayed' | 'watchGapAnswer') {
     cluster.filter(({ type }, from) => type === lost && from === sick)
     return [...new Set(watchFrom(cursor).events)]
   }
-  return { cluster, other, crash, resume }
+  return { cluster, other, sick, crash, resume }
 }
 
 test('a watch from a cursor gets ready without the log of a sick member', (t) => {
@@ -51,12 +50,21 @@ test('a watch from a cursor gets ready without the log of a sick member', (t) =>
 })
 
 test('a watch from a cursor gets ready although a sick member does not report on its gap', (t) => {
-  t.deepEqual(world('watchGapAnswer').resume(), ['new', 'ready'])
+  const { sick, crash, resume } = world('watchGapAnswer')
+  crash(sick)
+  t.deepEqual(resume(), ['new', 'ready'])
+})
+
+test("a watch from a cursor gets ready although a sick member does not report on another's gap", (t) => {
+  const { other, crash, resume } = world('watchGapAnswer', 5)
+  crash(other)
+  t.deepEqual(resume(), ['new', 'ready'])
 })
 
 test('a watch from a cursor waits for a sick member if the healthy logs are no majority', (t) => {
   for (const lost of ['watchReplayed', 'watchGapAnswer'] as const) {
-    const { cluster, other, resume } = world(lost)
+    const { cluster, other, sick, crash, resume } = world(lost)
+    if (lost === 'watchGapAnswer') crash(sick)
     cluster.kill([other])
     t.false(resume().includes('ready'), lost)
   }
