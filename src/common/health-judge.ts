@@ -121,7 +121,7 @@ export class HealthJudge<Member extends Standing> {
 
   /** True if this is far more than the last probes took, or long where there were none. */
   isSlow(delayMs: number, nowMs: number): boolean {
-    return delayMs > SLOW_MS + (nowMs - this.#roundMs < PROBATION_MS ? SLOW_TIMES * this.#usualDelayMs : 0)
+    return isSlowBeside(delayMs, nowMs - this.#roundMs < PROBATION_MS ? this.#usualDelayMs : 0)
   }
 
   /** Takes the time of any answer. */
@@ -161,13 +161,13 @@ export class HealthJudge<Member extends Standing> {
   }
 
   /** Takes the answer to the open probe. `workMs`: what the member says that its work takes. */
-  probed(member: Member, nowMs: number, workMs = 0, refuses = false): void {
+  probed(member: Member, nowMs: number, workMs = 0, isBad = false): void {
     const ms = nowMs - member.askedMs!
     member.askedMs = undefined
     member.distanceMs = Math.min(member.distanceMs + DRIFT_MS, FARTHEST_MS, ms)
     member.delayMs = ms - member.distanceMs + workMs
     this.#compare(nowMs)
-    member.answered(nowMs, !refuses && !this.isSlow(member.delayMs, nowMs))
+    member.answered(nowMs, !isBad && !this.isSlow(member.delayMs, nowMs))
   }
 
   /** Open probes count with their age, so that a pause of this process delays all alike. */
@@ -181,6 +181,10 @@ export class HealthJudge<Member extends Standing> {
       if (below < 0) return
     }
   }
+}
+
+export function isSlowBeside(delayMs: number, usualMs: number): boolean {
+  return delayMs > SLOW_MS + SLOW_TIMES * usualMs
 }
 
 /** The members on probation. If most are, the fault is more likely the judge's own, and none counts. */

@@ -2,6 +2,7 @@
  * Sends and answers the probes of protocol/liveness/member-health.ts. A probe travels with the requests, and makes its
  * receiver read and write its disk. It also decides whether this node is sick.
  */
+import { isSlowBeside } from '../../common/health-judge.js'
 import type { Clock } from '../../ports/clock.js'
 import type { MemberStanding } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -144,12 +145,21 @@ export class HealthProbes implements Service {
   }
 
   #answered(from: string, answer: HealthAnswer): void {
-    const { peers, clock } = this.#deps
+    const { peers, clock, membership } = this.#deps
     const member = this.#heard(from, answer)
     if (member.askedMs === undefined || answer.id !== idOf(member)) return
     member.disk = answer
     member.hasBrokenLink = false
-    peers.health.judge.probed(member, clock.monotonicMs(), answer.readMs + answer.writeMs, answer.refuses)
+    const diskMs = answer.readMs + answer.writeMs
+    const isBad = answer.refuses || (from === membership.self && this.#lagsOnlyPeer(diskMs))
+    peers.health.judge.probed(member, clock.monotonicMs(), diskMs, isBad)
+  }
+
+  /** The median of two members is the slower one. So a node that reaches one peer compares its disk with that peer. */
+  #lagsOnlyPeer(diskMs: number): boolean {
+    const { peers, wireWith } = this.#deps
+    const [peer, another] = peers.ids.filter((id) => peers.isUp(id) && wireWith(id) >= WIRE_OF_HEALTH_PROBES)
+    return peer !== undefined && another === undefined && isSlowBeside(diskMs, peers.health.of(peer).delayMs)
   }
 
   /**

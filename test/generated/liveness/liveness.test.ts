@@ -21,6 +21,8 @@ const NAMED = {
   ),
   'no call keeps failing or waiting beside a slow link that keeps breaking': drawState(5029),
   'no call keeps failing or waiting beside a refill with a cut link': drawState(5076),
+  'no call keeps failing or waiting beside a slow disk and a cut link': drawState(11056),
+  'no call keeps failing or waiting beside a member that has lost rows': stateNamed('aaa:revert'),
   'no call keeps failing or waiting beside two owners that are slow to read': drawSickOwners(7),
 }
 

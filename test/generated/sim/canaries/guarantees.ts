@@ -139,6 +139,12 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         replace: '',
       },
     ),
+    besideSick(
+      'two-members-find-none-slow',
+      'A node that reaches one peer takes its own slow disk for usual.',
+      'a slow disk and a cut link',
+      { file: 'src/node/health/health-probes.js', find: 'this.#lagsOnlyPeer(diskMs)', replace: 'false' },
+    ),
   ],
   'two owners of a key are sick': [
     besideSick(
