@@ -7,6 +7,7 @@ import { drawSickOwners, drawState, play, stateNamed } from './play.js'
 const NAMED = {
   'no call keeps failing or waiting beside a frozen member': stateNamed('aaa:long-pause'),
   'no call keeps failing or waiting beside slow links': stateNamed('aaa:peer-delay-1500'),
+  'no call keeps failing or waiting beside links of 400 ms': stateNamed('aaa:peer-delay-400'),
   'no call keeps failing or waiting beside a full disk and a cut link': stateNamed(
     'aaa:nearly-full+partition-bridge',
   ),

@@ -130,9 +130,9 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       replace: 'false',
     }),
     besideSick(
-      'client-stays-with-a-minority',
+      'client-stays-with-a-sick-node',
       'A client ignores that a node calls itself sick.',
-      'two members that are cut off',
+      'links of 400 ms',
       {
         file: 'src/client/transport/node-health.js',
         find: 'standing.saysSick = sick === true;',

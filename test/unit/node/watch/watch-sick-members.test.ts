@@ -35,12 +35,18 @@ function world(lost: 'watchReplayed' | 'watchGapAnswer', size = 3) {
     cluster.start([host])
     cluster.settle()
   }
-  const resume = () => {
+  const fallSick = () => {
     sick.disk.sizeBytes = 1
     cluster.until('sick', () => (sick.node as RotundaNode).isSick)
-    cluster.wait(3_000)
+    cluster.wait(1_000)
+  }
+  /** A gap is found before `ready` only in the log of a member that is not known to be sick yet. */
+  const resume = (isSickFirst = true) => {
+    if (isSickFirst) fallSick()
     cluster.filter(({ type }, from) => type === lost && from === sick)
-    return [...new Set(watchFrom(cursor).events)]
+    const { events } = watchFrom(cursor)
+    if (!isSickFirst) fallSick()
+    return [...new Set(events)]
   }
   return { cluster, other, sick, crash, resume }
 }
@@ -52,7 +58,7 @@ test('a watch from a cursor gets ready without the log of a sick member', (t) =>
 test('a watch from a cursor gets ready although a sick member does not report on its gap', (t) => {
   const { sick, crash, resume } = world('watchGapAnswer')
   crash(sick)
-  t.deepEqual(resume(), ['new', 'ready'])
+  t.deepEqual(resume(false), ['new', 'ready'])
 })
 
 test("a watch from a cursor gets ready although a sick member does not report on another's gap", (t) => {
