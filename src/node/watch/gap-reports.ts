@@ -18,7 +18,7 @@ export interface GapReportsDeps {
 interface Subject {
   /** The members that watches have wanted to hear since the last question. */
   readonly wanted: Set<string>
-  /** Called when the next question has been answered. Each is of a watch that is not ready. */
+  /** The watches that wait for the next hurried question. */
   readonly waiting: (() => void)[]
   /** Makes a report from the last answers of these members. */
   reportOf: ((members: readonly string[]) => GapReport) | undefined
@@ -28,6 +28,8 @@ interface Subject {
 }
 
 const ASK_EVERY_MS = 400
+/** Watches that find a gap within this time share one hurried question. */
+const HURRY_MS = 10
 /** A member that no watch has asked about for this long is forgotten. */
 const WANTED_MS = 2_000
 /** An age was measured by another node's clock, which may be slower. */
@@ -57,18 +59,20 @@ export class GapReports {
     return subject.reportOf?.(among)
   }
 
-  /** Fetches a report without waiting for a tick. */
-  hurry(member: string, among: readonly string[], reported: () => void): void {
-    this.on(member, among)
+  /**
+   * Asks only that member, for a watch that is not ready. The other questions wait for a tick and for all members,
+   * also sick ones, since a gap closes only if all have answered.
+   */
+  hurry(member: string, reported: () => void): void {
+    this.on(member, [])
     const subject = this.#subjects.get(member)!
-    if (subject.waiting.push(reported) === 1) this.#askSoon(subject)
-  }
-
-  /** Only a question that is later than a gap counts for it. */
-  #askSoon(subject: Subject): void {
-    if (subject.dueMs === Number.POSITIVE_INFINITY) return
-    subject.dueMs = 0
-    this.#deps.scheduler.after(1, () => this.tick(this.#deps.clock.monotonicMs()))
+    if (subject.waiting.push(reported) > 1) return
+    this.#deps.scheduler.after(HURRY_MS, () => {
+      const waiting = subject.waiting.splice(0)
+      this.#fetch(member, subject, [member], () => {
+        for (const wake of waiting) wake()
+      })
+    })
   }
 
   tick(nowMs: number): void {
@@ -79,17 +83,22 @@ export class GapReports {
   }
 
   #ask(member: string, subject: Subject, askedMs: number): void {
-    const { membership, reads, lacksHistory } = this.#deps
-    const { moving, digest: ring } = membership.ring
     const asked = [...subject.wanted]
-    const waiting = subject.waiting.splice(0)
     subject.wanted.clear()
     subject.dueMs = Number.POSITIVE_INFINITY
+    this.#fetch(member, subject, asked, () => {
+      subject.dueMs = askedMs + ASK_EVERY_MS
+    })
+  }
+
+  #fetch(member: string, subject: Subject, asked: readonly string[], done: () => void): void {
+    const { clock, membership, reads, lacksHistory } = this.#deps
+    const { moving, digest: ring } = membership.ring
+    const askedMs = clock.monotonicMs()
     reads.askAboutGap(member, asked, (all) => {
       const answers = new Map([...all].filter(([, { status }]) => status === ReplicaStatus.ok))
       // No member has a history during a move. It would hardly ever say so, since its ring keeps differing from this one.
       const logs = lacksHistory(member) || moving.size > 0 ? [] : answers.get(member)?.logs
-      subject.dueMs = askedMs + ASK_EVERY_MS
       subject.reportOf = (members) => {
         const theirs = members.flatMap((one) => answers.get(one) ?? [])
         const isWhole = theirs.length === members.length
@@ -100,8 +109,7 @@ export class GapReports {
           heads: isWhole ? new Map(theirs.map(({ head }, at) => [members[at]!, head])) : undefined,
         }
       }
-      if (subject.waiting.length > 0) this.#askSoon(subject)
-      for (const reported of waiting) reported()
+      done()
     })
   }
 }

@@ -279,7 +279,7 @@ export class PrefixWatcher extends Watcher {
       this.#gaps ??= new Gaps()
       this.#gaps.found(member, marks.get(member) ?? BEGINNING, this.host.clock.monotonicMs())
       marks.set(member, feedStart)
-      if (!this.isReady) this.host.hurryGapReport(member, this.topic.scope.members, () => this.advance())
+      if (!this.isReady) this.host.hurryGapReport(member, () => this.advance())
     }
     if (this.#gaps?.areMinority(this.topic.owners) === false) this.restart(this.#reasonOfLoss)
   }

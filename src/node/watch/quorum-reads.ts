@@ -151,18 +151,12 @@ export class QuorumReads implements Service {
     members: readonly string[],
     done: (answers: ReadonlyMap<string, WatchGapAnswer>) => void,
   ): void {
-    const { membership, peers } = this.#deps
-    const { digest } = membership.ring
-    // Healthy members are awaited however far they are, since a gap closes only if all have answered.
-    const isAwaited = (one: string) =>
-      one === member || one === membership.self || (peers.isUp(one) && !peers.health.isSick(one))
-    const isEnough = (answers: ReadonlyMap<string, Message>) =>
-      members.filter(isAwaited).every((one) => answers.has(one))
+    const { digest } = this.#deps.membership.ring
     this.#ask(
       members,
       (id) => ({ type: 'watchGap', id, ring: digest, member }),
       (answers) => done(ofType(answers, 'watchGapAnswer')),
-      { wire: WIRE_OF_LOG_GAPS, isEnough },
+      { wire: WIRE_OF_LOG_GAPS },
     )
   }
 

@@ -33,7 +33,7 @@ export interface WatcherHost {
   readonly maxKeys: number
   readonly counts: { changes: number; readonly restarts: Record<RestartReason, number> }
   gapReportOn(member: string, among: readonly string[]): GapReport | undefined
-  hurryGapReport(member: string, among: readonly string[], reported: () => void): void
+  hurryGapReport(member: string, reported: () => void): void
   /** Calls `wake` soon, in a later step of the event loop. */
   wakeLater(wake: () => void): void
   /** Ticks the watcher for as long as it `needsTicks`. */

@@ -175,8 +175,8 @@ export class Watches implements Service, WatcherHost {
     return this.#gapReports.on(member, among)
   }
 
-  hurryGapReport(member: string, among: readonly string[], reported: () => void): void {
-    this.#gapReports.hurry(member, among, reported)
+  hurryGapReport(member: string, reported: () => void): void {
+    this.#gapReports.hurry(member, reported)
   }
 
   startTicks(watcher: Watcher): void {

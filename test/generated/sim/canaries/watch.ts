@@ -244,7 +244,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
       title: "a watch from a cursor gets ready although a sick member does not report on another's gap",
     },
     patches: [
-      { file: 'src/node/watch/quorum-reads.js', find: 'members.filter(isAwaited)', replace: 'members' },
+      { file: PREFIX_WATCHER, find: 'this.host.hurryGapReport(member, () => this.advance());', replace: ';' },
     ],
   },
   {
