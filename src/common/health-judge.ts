@@ -161,13 +161,13 @@ export class HealthJudge<Member extends Standing> {
   }
 
   /** Takes the answer to the open probe. `workMs`: what the member says that its work takes. */
-  probed(member: Member, nowMs: number, workMs = 0, isBad = false): void {
+  probed(member: Member, nowMs: number, workMs = 0, refuses = false): void {
     const ms = nowMs - member.askedMs!
     member.askedMs = undefined
     member.distanceMs = Math.min(member.distanceMs + DRIFT_MS, FARTHEST_MS, ms)
     member.delayMs = ms - member.distanceMs + workMs
     this.#compare(nowMs)
-    member.answered(nowMs, !isBad && !this.isSlow(member.delayMs, nowMs))
+    member.answered(nowMs, !refuses && !this.isSlow(member.delayMs, nowMs))
   }
 
   /** Open probes count with their age, so that a pause of this process delays all alike. */

@@ -18,6 +18,8 @@ import { isInMinority } from './quorum-reach.js'
 
 /** The probes of all peers share one read and one write in this time. */
 const DISK_PROBE_MS = 250
+/** Longer than the longest time between two probes. */
+const LAG_EXAMINED_MS = 3_000
 const NO_OPINIONS: Opinions = { isSick: false, findsYouSick: false }
 
 interface HealthProbesDeps {
@@ -39,6 +41,8 @@ export class HealthProbes implements Service {
   /** What each peer was last told. */
   readonly #told = new Map<string, Opinions>()
   #diskProbe = { sinceMs: Number.NEGATIVE_INFINITY, commits: 0 }
+  /** How many answers in a row have shown that this node's disk is much slower than its only peer. */
+  #lagCount = 0
   /** True if this node's disk is bad, or if it has no good links to a majority. */
   isSick = false
 
@@ -150,16 +154,22 @@ export class HealthProbes implements Service {
     if (member.askedMs === undefined || answer.id !== idOf(member)) return
     member.disk = answer
     member.hasBrokenLink = false
-    const diskMs = answer.readMs + answer.writeMs
-    const isBad = answer.refuses || (from === membership.self && this.#lagsOnlyPeer(diskMs))
-    peers.health.judge.probed(member, clock.monotonicMs(), diskMs, isBad)
+    peers.health.judge.probed(member, clock.monotonicMs(), answer.readMs + answer.writeMs, answer.refuses)
+    if (from !== membership.self) this.#compareWithOnlyPeer(member)
   }
 
-  /** The median of two members is the slower one. So a node that reaches one peer compares its disk with that peer. */
-  #lagsOnlyPeer(diskMs: number): boolean {
-    const { peers, wireWith } = this.#deps
-    const [peer, another] = peers.ids.filter((id) => peers.isUp(id) && wireWith(id) >= WIRE_OF_HEALTH_PROBES)
-    return peer !== undefined && another === undefined && isSlowBeside(diskMs, peers.health.of(peer).delayMs)
+  /**
+   * The median of two members is the slower one. So a node that reaches one peer compares its disk with that peer. One
+   * lag does not count: the two may have measured at different ends of a stall that they share.
+   */
+  #compareWithOnlyPeer({ delayMs }: MemberStanding): void {
+    const { peers, guard, clock, membership } = this.#deps
+    const [own, nowMs] = [peers.health.of(membership.self), clock.monotonicMs()]
+    const hasOnePeer = peers.ids.filter((one) => peers.isUp(one)).length === 1
+    const lags = hasOnePeer && isSlowBeside(guard.readMs + guard.batchMs, delayMs)
+    this.#lagCount = lags ? this.#lagCount + 1 : 0
+    if (lags) own.examine(nowMs, LAG_EXAMINED_MS)
+    if (this.#lagCount > 1) own.strike(nowMs)
   }
 
   /**

@@ -143,7 +143,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'two-members-find-none-slow',
       'A node that reaches one peer takes its own slow disk for usual.',
       'a slow disk and a cut link',
-      { file: 'src/node/health/health-probes.js', find: 'this.#lagsOnlyPeer(diskMs)', replace: 'false' },
+      { file: 'src/node/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
     ),
   ],
   'two owners of a key are sick': [

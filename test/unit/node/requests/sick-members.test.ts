@@ -46,3 +46,23 @@ test('reads that alternate with writes ask each owner', (t) => {
   }
   for (const name of ['n2', 'n3']) t.true(asked.filter((one) => one === name).length > 20, name)
 })
+
+test('of two members, one is sick for its own slow disk, and none for stalls that they share', (t) => {
+  const cluster = ScriptedCluster.formed(2, QUIET)
+  const seen = new Set<string>()
+  const writeWith = (slow: readonly SimHost[], turns: number) => {
+    for (const host of cluster.hosts) host.disk.slowMs = slow.includes(host) ? 150 : 0
+    for (let turn = 0; turn < turns; turn++) {
+      cluster.write(cluster.hosts[turn % 2]!, 'put', 'k')
+      cluster.wait(100)
+      for (const name of sickOf(cluster)) seen.add(name)
+    }
+  }
+  for (let stall = 0; stall < 4; stall++) {
+    writeWith(cluster.hosts, 3)
+    writeWith([], 120)
+  }
+  t.deepEqual([...seen], [])
+  writeWith(cluster.hosts.slice(1), 30)
+  t.deepEqual([...seen], ['n2'])
+})
