@@ -642,7 +642,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'ordered-write-meets-a-stop',
     'Updates with rerun go on to a first owner that stops, and end in doubt when it closes its connections.',
     ['node/documents/document-routing', 'no write is forwarded to a first owner that has said that it stops'],
-    { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner)', replace: 'true' },
+    { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner) &&', replace: '' },
   ),
   canary(
     'stop-outruns-its-notice',
