@@ -94,6 +94,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   readonly #name: Key
   readonly #schema: Schema | undefined
   readonly #ofClient: OfClient | undefined
+  /** The last read before a remove was FORBIDDEN also with a new token, and no write was FORBIDDEN since. */
+  #isWriteOnly = false
 
   static {
     traceMethods<DocumentBucket<object>>(DocumentBucket, ['change'], (bucket) => ({
@@ -392,15 +394,18 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       try {
         const within = deadline.share(at < 2 ? READ_SHARE : LAST_READ_SHARE)
         // A remove needs its read, also if only a new token allows that.
-        within.isOptional = !change.remove
+        within.isOptional = !change.remove || this.#isWriteOnly
         const versions = versionsOf(
           await this.#caller.call({ op: 'get', bucket: this.#name, key, r: quorum }, false, within),
         )
+        this.#isWriteOnly = false
         const found = versions.length > 0 ? versions.map(({ value }) => jsonIn(value)) : [undefined]
         if (quorum === r || isOne(r) || found.every((one) => holdsRemoved(one, change))) return found
       } catch (error) {
+        const isForbidden = (error as RotundaError)?.code === 'FORBIDDEN'
+        if (isForbidden && change.remove) this.#isWriteOnly = true
         // A token that may only write has read no element either.
-        if ((error as RotundaError)?.code === 'FORBIDDEN') return []
+        if (isForbidden) return []
         if (!(error as RotundaError)?.isRetryable) throw error
       }
     for (const { path } of touchedBy({ remove: change.remove ?? {} }))
@@ -425,6 +430,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       return { ...read, context: read.context ?? reply.context, versions: [{ value: encoder.encode('{}') }] }
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
+      if (error.code === 'FORBIDDEN') this.#isWriteOnly = false
       // The change was applied, and only the read has failed.
       if (reply !== undefined) {
         this.#remember(key, text, how, sinceMs)

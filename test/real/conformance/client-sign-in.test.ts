@@ -56,9 +56,10 @@ for (const transport of ['websocket', 'http'] as const) {
     const piece = z.object({ id: z.number(), gift: z.boolean().default(false) })
     const carts = db.documents(bucket, { schema: z.object({ pieces: z.array(piece).optional() }) })
     await shop.change('alice', { add: { pieces: [{ id: 1 }] } }, { w: 'all', ...PATIENT })
-    await carts.get('guest')
+    const remove = () => carts.change('alice', { remove: { pieces: [{ id: 1, gift: false }] } }, PATIENT)
+    await t.throwsAsync(remove(), { code: 'FORBIDDEN' })
     page.user = 'alice'
-    await carts.change('alice', { remove: { pieces: [{ id: 1, gift: false }] } }, PATIENT)
+    await remove()
     t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })
 
