@@ -307,6 +307,16 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     parts: readonly DocumentChange[],
   ): Promise<Reply> {
     const given = JSON.parse(text)
+    if (given.remove && this.#isWriteOnly && !how.return && !deadline.isOptional)
+      try {
+        const withOldToken = deadline.withSignal(deadline.signal)
+        withOldToken.isOptional = true
+        return await this.#sendChecked(key, text, how, withOldToken, parts)
+      } catch (error) {
+        // The write needs a new token, which may allow the read too.
+        const { code, isIndeterminate } = Object(error)
+        if (code !== 'FORBIDDEN' || isIndeterminate) throw error
+      }
     const withNulls = await deadline.awaits(withRequiredNulls(this.#schema!, given))
     const change = await this.#inStoredForm(key, withNulls ?? given, how, deadline)
     const creator = parts.find((part) => !isRemoval(JSON.parse(part.text)))
@@ -394,7 +404,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       try {
         const within = deadline.share(at < 2 ? READ_SHARE : LAST_READ_SHARE)
         // A remove needs its read, also if only a new token allows that.
-        within.isOptional = !change.remove || this.#isWriteOnly
+        within.isOptional = !change.remove || deadline.isOptional
         const versions = versionsOf(
           await this.#caller.call({ op: 'get', bucket: this.#name, key, r: quorum }, false, within),
         )

@@ -12,6 +12,9 @@ test.after.always(() => cluster.stop())
 const SIGNED_OUT = Object.assign(new Error('please sign in'), { code: 'UNAUTHENTICATED' })
 const OFFLINE = new Error('the shop does not answer')
 const MILK = { increment: { milk: 1 } }
+const PIECE = z.object({ id: z.number(), gift: z.boolean().default(false) })
+const PIECES = z.object({ pieces: z.array(PIECE).optional() })
+const REMOVAL = { remove: { pieces: [{ id: 1, gift: false }] } }
 const PATIENT = { timeoutMs: 60_000 }
 
 let buckets = 0
@@ -19,10 +22,16 @@ let buckets = 0
 /** `page.user` is a name, or the error that the token function throws. */
 async function opened(t: ExecutionContext, transport: 'websocket' | 'http') {
   const bucket = `carts${buckets++}`
-  const page = { user: 'guest' as string | Error, asked: 0, gate: undefined as Promise<unknown> | undefined }
+  const page = {
+    user: 'guest' as string | Error,
+    asked: 0,
+    gate: undefined as Promise<unknown> | undefined,
+    onAsk() {},
+  }
   const token = async (): Promise<string> => {
     const { user, gate } = page
     page.asked++
+    page.onAsk()
     await gate
     if (typeof user !== 'string') throw user
     return (await cluster.narrowToken({ allow: [{ bucket, key: user, write: true }], ...PATIENT })).token
@@ -53,13 +62,29 @@ for (const transport of ['websocket', 'http'] as const) {
 
   test.serial(`${transport}: a remove through a schema finds its element with a new token`, async (t) => {
     const { page, db, shop, bucket } = await opened(t, transport)
-    const piece = z.object({ id: z.number(), gift: z.boolean().default(false) })
-    const carts = db.documents(bucket, { schema: z.object({ pieces: z.array(piece).optional() }) })
+    const carts = db.documents(bucket, { schema: PIECES })
     await shop.change('alice', { add: { pieces: [{ id: 1 }] } }, { w: 'all', ...PATIENT })
-    const remove = () => carts.change('alice', { remove: { pieces: [{ id: 1, gift: false }] } }, PATIENT)
+    const remove = () => carts.change('alice', REMOVAL, PATIENT)
     await t.throwsAsync(remove(), { code: 'FORBIDDEN' })
     page.user = 'alice'
     await remove()
+    t.deepEqual((await carts.get('alice')).value?.pieces, [])
+  })
+
+  test.serial(`${transport}: a remove finds its element, also if the guest gave one up`, async (t) => {
+    const { page, db, shop, bucket } = await opened(t, transport)
+    const carts = db.documents(bucket, { schema: PIECES })
+    await shop.change('alice', { add: { pieces: [{ id: 1 }] } }, { w: 'all', ...PATIENT })
+    await carts.get('guest')
+    // The read asks for a token first, and then the write.
+    const [leaving, forWrite] = [new AbortController(), page.asked + 2]
+    page.onAsk = () => page.asked === forWrite && leaving.abort()
+    await t.throwsAsync(carts.change('alice', REMOVAL, { signal: leaving.signal, ...PATIENT }), {
+      name: 'AbortError',
+    })
+    await carts.get('guest')
+    page.user = 'alice'
+    await carts.change('alice', REMOVAL, PATIENT)
     t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })
 
