@@ -163,6 +163,7 @@ export class ValueCoder<Value> {
     for (const path of normalized.kept)
       this.#caller.warnings.warn(
         `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
+        'kept',
       )
     return normalized
   }
@@ -185,6 +186,7 @@ export class ValueCoder<Value> {
     for (const path of paths)
       this.#caller.warnings.warn(
         `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
+        'input',
       )
     return paths
   }
@@ -202,6 +204,7 @@ export class ValueCoder<Value> {
       if (shown.has(isLost ? path : path + fingerprint(wanted)))
         this.#caller.warnings.warn(
           `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
+          'moved',
         )
     }
   }
@@ -214,6 +217,7 @@ export class ValueCoder<Value> {
     for (const path of found)
       this.#caller.warnings.warn(
         `change acts on the stored value of ${path.slice(1) || 'documents'} in ${this.#bucket}, which a read has shown as something else. Use update, or backfill first with its option normalize`,
+        'change',
       )
     return found.length > 0
   }

@@ -92,16 +92,18 @@ const OPTIONS = new Map(
 /** What a read, a write or a watch gives may be passed on for its context or version. Its other fields are no options. */
 const OF_RESULTS = ['context', 'version', 'key', 'cursor']
 
-/** Enough for every mistake of a program. Buckets and fields can be countless. */
+/** For each kind. Enough for every mistake of a program, but buckets and the keys of maps can be countless. */
 const MAX_WARNINGS = 1_000
 
 /** The warnings of one client. Each is printed once. */
 export class Warnings {
-  readonly #given = new Set<string>()
+  readonly #given: Record<string, Set<string>> = {}
 
-  warn(text: string): void {
-    if (this.#given.has(text) || this.#given.size >= MAX_WARNINGS) return
-    this.#given.add(text)
+  /** A text with a field's path needs a `kind` of its own, so that it cannot crowd out the others. */
+  warn(text: string, kind = ''): void {
+    const given = this.#given[kind] ?? new Set()
+    if (given.has(text) || given.size >= MAX_WARNINGS) return
+    this.#given[kind] = given.add(text)
     // biome-ignore lint/suspicious/noConsole: browsers have no other place for it
     console.warn(`rotunda: ${text}`)
   }

@@ -6,11 +6,11 @@ import test, { type ExecutionContext } from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { Client } from '../../../src/client/client.js'
-import { type Bucket, newest, perField, type Schema, SKIP } from '../../../src/client/node.js'
+import { type Bucket, connect, newest, perField, type Schema, SKIP } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { rejection } from './client-world.js'
-import { db, HOUR_MS, hoursLeft, newBucket, overHttp } from './expiry-world.js'
+import { db, HOUR_MS, hoursLeft, newBucket, node, overHttp } from './expiry-world.js'
 
 interface Device {
   name: string
@@ -639,6 +639,22 @@ test.serial(
     t.deepEqual(await stored(), { plan: 'team', owner: { plan: 'free', phone: 2 } })
   },
 )
+
+test.serial('warnings about the keys of a large map do not silence other warnings', async (t) => {
+  const warnings = warningsOf(t)
+  const own = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => own.close())
+  const names = own.bucket(await newBucket(), {
+    schema: z.record(
+      z.string(),
+      z.string().transform((name) => name.length),
+    ),
+  })
+  await names.set('k', Object.fromEntries(Array.from({ length: 1_200 }, (_, at) => [`user${at}`, 'Ada'])))
+  t.is(warnings().length, 1_000)
+  await own.bucket(await newBucket()).update('k', () => 1, { normalize: true })
+  t.regex(warnings().at(-1)!, /ignores the option normalize/)
+})
 
 test('a default does not overwrite a concurrent change of a document', async (t) => {
   const look = z.object({ size: z.number().default(1), hue: z.number().default(1) }).prefault({})
