@@ -15,13 +15,18 @@ export interface GapReportsDeps {
   lacksHistory(member: string): boolean
 }
 
+/** Makes a report from the answers of these members. */
+type ReportOf = (members: readonly string[]) => GapReport
+
 interface Subject {
   /** The members that watches have wanted to hear since the last question. */
   readonly wanted: Set<string>
   /** The watches that wait for the next hurried question. */
   readonly waiting: (() => void)[]
-  /** Makes a report from the last answers of these members. */
-  reportOf: ((members: readonly string[]) => GapReport) | undefined
+  /** Of the last question to all wanted members. */
+  full: ReportOf | undefined
+  /** Of the last hurried question. It closes no gap, so it must not replace the full one. */
+  hurried: ReportOf | undefined
   wantedMs: number
   /** When to ask again; never while a question is open. */
   dueMs: number
@@ -45,18 +50,19 @@ export class GapReports {
   }
 
   /** The latest report on this member by those of a scope. Newer ones are fetched for as long as this is called. */
-  on(member: string, among: readonly string[]): GapReport | undefined {
+  on(member: string, among: readonly string[], isHurried: boolean): GapReport | undefined {
     const subject = this.#subjects.get(member) ?? {
       wanted: new Set<string>(),
       waiting: [],
-      reportOf: undefined,
+      full: undefined,
+      hurried: undefined,
       wantedMs: 0,
       dueMs: 0,
     }
     subject.wantedMs = this.#deps.clock.monotonicMs()
     this.#subjects.set(member, subject)
     for (const one of among) subject.wanted.add(one)
-    return subject.reportOf?.(among)
+    return ((isHurried && subject.hurried) || subject.full)?.(among)
   }
 
   /**
@@ -64,12 +70,13 @@ export class GapReports {
    * also sick ones, since a gap closes only if all have answered.
    */
   hurry(member: string, reported: () => void): void {
-    this.on(member, [])
+    this.on(member, [], true)
     const subject = this.#subjects.get(member)!
     if (subject.waiting.push(reported) > 1) return
     this.#deps.scheduler.after(HURRY_MS, () => {
       const waiting = subject.waiting.splice(0)
-      this.#fetch(member, subject, [member], () => {
+      this.#fetch(member, [member], (reportOf) => {
+        subject.hurried = reportOf
         for (const wake of waiting) wake()
       })
     })
@@ -86,12 +93,14 @@ export class GapReports {
     const asked = [...subject.wanted]
     subject.wanted.clear()
     subject.dueMs = Number.POSITIVE_INFINITY
-    this.#fetch(member, subject, asked, () => {
+    this.#fetch(member, asked, (reportOf) => {
+      subject.full = reportOf
+      subject.hurried = undefined
       subject.dueMs = askedMs + ASK_EVERY_MS
     })
   }
 
-  #fetch(member: string, subject: Subject, asked: readonly string[], done: () => void): void {
+  #fetch(member: string, asked: readonly string[], done: (reportOf: ReportOf) => void): void {
     const { clock, membership, reads, lacksHistory } = this.#deps
     const { moving, digest: ring } = membership.ring
     const askedMs = clock.monotonicMs()
@@ -99,7 +108,7 @@ export class GapReports {
       const answers = new Map([...all].filter(([, { status }]) => status === ReplicaStatus.ok))
       // No member has a history during a move. It would hardly ever say so, since its ring keeps differing from this one.
       const logs = lacksHistory(member) || moving.size > 0 ? [] : answers.get(member)?.logs
-      subject.reportOf = (members) => {
+      done((members) => {
         const theirs = members.flatMap((one) => answers.get(one) ?? [])
         const isWhole = theirs.length === members.length
         return {
@@ -108,8 +117,7 @@ export class GapReports {
           comparedMs: isWhole ? askedMs - DRIFT * oldestAgeMs(theirs) : Number.NEGATIVE_INFINITY,
           heads: isWhole ? new Map(theirs.map(({ head }, at) => [members[at]!, head])) : undefined,
         }
-      }
-      done()
+      })
     })
   }
 }

@@ -289,7 +289,8 @@ export class PrefixWatcher extends Watcher {
     const gaps = this.#gaps
     if (gaps === undefined) return true
     const open = gaps.size
-    const reportOn = (member: string) => this.host.gapReportOn(member, this.topic.scope.members)
+    const reportOn = (member: string) =>
+      this.host.gapReportOn(member, this.topic.scope.members, !this.isReady)
     if (!gaps.review(reportOn, marks, this.host.clock.monotonicMs())) {
       this.restart(this.#reasonOfLoss)
       return false

@@ -32,7 +32,7 @@ export interface WatcherHost {
   readonly memory: BacklogMemory
   readonly maxKeys: number
   readonly counts: { changes: number; readonly restarts: Record<RestartReason, number> }
-  gapReportOn(member: string, among: readonly string[]): GapReport | undefined
+  gapReportOn(member: string, among: readonly string[], isHurried: boolean): GapReport | undefined
   hurryGapReport(member: string, reported: () => void): void
   /** Calls `wake` soon, in a later step of the event loop. */
   wakeLater(wake: () => void): void

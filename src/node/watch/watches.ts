@@ -171,8 +171,8 @@ export class Watches implements Service, WatcherHost {
     this.#topics.delete(topicName(topic.range))
   }
 
-  gapReportOn(member: string, among: readonly string[]): GapReport | undefined {
-    return this.#gapReports.on(member, among)
+  gapReportOn(member: string, among: readonly string[], isHurried: boolean): GapReport | undefined {
+    return this.#gapReports.on(member, among, isHurried)
   }
 
   hurryGapReport(member: string, reported: () => void): void {
