@@ -11,7 +11,7 @@ export const LEFT: StartFailure = {
     'This node has left the cluster: all that it held is with other members. To join again, start it with an empty data directory; on Kubernetes, delete its volume claim and its pod.',
 }
 
-export const LEFT_WITH_ROWS: StartFailure = {
+const LEFT_WITH_ROWS: StartFailure = {
   kind: 'left',
   unmerged: 'old-copy',
   message:

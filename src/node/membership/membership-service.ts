@@ -42,7 +42,7 @@ import type { Replica } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { type ChangesDeps, MembershipChanges } from './changes.js'
-import { judgeDeparture, LEFT, LEFT_WITH_ROWS } from './departure.js'
+import { judgeDeparture, LEFT } from './departure.js'
 
 const PERSIST_AGAIN_MS = 500
 /** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */
@@ -366,18 +366,17 @@ export class MembershipService implements Service {
   }
 
   #adopted(ringChanged: boolean): void {
-    const { membership, guard, replica } = this.#deps
+    const { membership, guard } = this.#deps
     this.#connect()
     this.versions.adopted()
     this.#noteSavedLoss()
+    if (membership.hasLeft) this.#beginLeaving()
     if (removed(membership.state).includes(membership.self)) {
       // A cancel that comes too late ends in a removal.
-      if (membership.hasLeft)
-        this.#deps.fatal((this.#hasHandedOver ?? replica.isRetired) ? LEFT : LEFT_WITH_ROWS)
+      if (membership.hasLeft) this.#exit()
       else this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
       return
     }
-    if (membership.hasLeft) this.#beginLeaving()
     if (membership.ring.members.length > 1) guard.sharedWithOthers()
     if (ringChanged) this.#logRing()
     this.#run((out) => this.#sponsor.adopted(out))
@@ -414,11 +413,17 @@ export class MembershipService implements Service {
     this.#exitOnceAcknowledged()
   }
 
+  #exit(): void {
+    const { guard, fatal } = this.#deps
+    if (this.#hasHandedOver) fatal(LEFT)
+    else judgeDeparture(guard, fatal)
+  }
+
   #exitOnceAcknowledged(): void {
-    const { scheduler, log, guard, fatal } = this.#deps
+    const { scheduler, log } = this.#deps
     scheduler.after(LEAVE_WAIT_MS, () => {
       if (this.#stopped) return
-      if (this.#mayExit()) return this.#hasHandedOver ? fatal(LEFT) : judgeDeparture(guard, fatal)
+      if (this.#mayExit()) return this.#exit()
       log.warn('leaving-unheard', { peers: this.#deps.peers.ids.length })
       this.#exitOnceAcknowledged()
     })

@@ -158,6 +158,20 @@ test('a cancel that the leaver hears of too late leaves nothing waiting for it',
   t.true(hasAll())
 })
 
+test('a leaver that restarts before it hears of a late cancel reports no rows', (t) => {
+  const { cluster, hosts, n4, change } = filled(4)
+  const hasLeft = () => n4.node?.cluster().members.some(({ status }) => status === 'removed') === true
+  cluster.filter((_, from) => from === n4 && hasLeft())
+  change(LEAVE)
+  cluster.until('n4 has recorded its leave', hasLeft)
+  cluster.kill([n4])
+  t.is(change(CANCEL).status, 'ok')
+  cluster.filter()
+  cluster.start([n4], hosts.slice(0, 3))
+  cluster.until('n4 has exited', () => cluster.ended.length === 1)
+  t.like(cluster.ended[0], { kind: 'left', unmerged: undefined })
+})
+
 test('a member of two processes stays with both after a cancel, and leaves with both', (t) => {
   const { cluster, hosts, n1, n4, change, limit, untilStalled, hasAll } = filled(4)
   const { options } = cluster
