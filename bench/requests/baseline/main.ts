@@ -3,7 +3,7 @@
  * one by the key's checksum and the two after it. A put is written on all three and answered when two have synced it; a get reads one, here if it can, asks both others for a digest and
  * is answered with the first of them. No versions, no contexts, no membership, no repair, no deadlines.
  *
- *     node baseline/main.js <number> <directory> <client ports, by number> <peer ports, by number>
+ *     node requests/baseline/main.js <number> <directory> <client ports, by number> <peer ports, by number>
  */
 import { crc32 } from 'node:zlib'
 import fastify from 'fastify'

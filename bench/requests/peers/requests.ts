@@ -23,7 +23,7 @@ const given = options({
   rate: option.whole(300, 'requests a second in the rows with few'),
   seconds: option.seconds(0.5),
   rounds: option.rounds(20),
-  // See `settle` of peers/main.ts.
+  // See `settle` of requests/peers/main.ts.
   settle: option.real(60, 'seconds of load before the first window: a young cluster is slower'),
   cold: option.flag('no warm-up of the rows with few, as after a start'),
   valueBytes: option.valueBytes(),

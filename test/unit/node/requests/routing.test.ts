@@ -382,3 +382,27 @@ test('Forwarder asks nobody while all owners are down', (t) => {
   put()
   t.like(outcome(begin(node.begun[0]!.machine)), { status: 'unreached' })
 })
+
+test('Forwarder avoids an owner for a second after it has refused a write', (t) => {
+  const { node, coordinator } = routing(NO_OWNER)
+  const { health } = node.peers
+  const sinceMs = node.clock.monotonicMs()
+  health.review(
+    sinceMs,
+    [B, C, D].map((id) => health.of(id)),
+  )
+  const isAvoidedAfter = (ms: number) => {
+    health.of(B).answered(sinceMs + ms, true)
+    health.review(sinceMs + ms)
+    return health.isAvoided(B)
+  }
+  const refuse = (begun: boolean) =>
+    coordinator.forwarder.writeDone(B, {
+      id: 1,
+      outcome: { status: 'error', code: 'NOT_READY', begun },
+    } as never)
+  refuse(true)
+  t.false(health.isAvoided(B))
+  refuse(false)
+  t.deepEqual([999, 1_000].map(isAvoidedAfter), [true, false])
+})
