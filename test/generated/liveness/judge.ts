@@ -18,7 +18,7 @@ export function judge({ calls, backMs }: Played) {
   const isSlow = ({ ms }: Call) => ms > SLOW_MS
   return {
     broken: [
-      ...lasting.filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
+      ...[...first, ...lasting].filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
       ...first.filter(({ ms }) => ms > LONGEST_AT_ONSET_MS).map((call) => `long at the onset: ${told(call)}`),
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
     ],
