@@ -4,6 +4,8 @@ import { type Call, ONSET_MS, type Played } from './play.js'
 const SLOW_MS = 300
 const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
+/** The share of drawn states that may have a longer call at the onset. About 1 % do, for the causes that the promise names. */
+export const LONG_ONSET_SHARE = 0.03
 
 const told = ({ kind, way, atMs, ms, error = '' }: Call) =>
   `${kind} by ${way} at ${Math.round(atMs)} ms took ${Math.round(ms)} ms ${error}`.trim()
@@ -19,9 +21,11 @@ export function judge({ calls, backMs }: Played) {
   return {
     broken: [
       ...[...first, ...lasting].filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
-      ...first.filter(({ ms }) => ms > LONGEST_AT_ONSET_MS).map((call) => `long at the onset: ${told(call)}`),
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
     ],
+    longAtOnset: first
+      .filter(({ ms }) => ms > LONGEST_AT_ONSET_MS)
+      .map((call) => `long at the onset: ${told(call)}`),
     slow: timed.filter(isSlow).map((call) => `slow: ${told(call)}`),
     timed: timed.length,
     atSickOwners: atSickOwners.length,

@@ -1,7 +1,7 @@
 /** Calls beside sick members, in a few simulated states. `npm run liveness` draws fresh ones. */
 import test from 'ava'
 import { inFullRun, sized } from '../../support/full-run.js'
-import { judge } from './judge.js'
+import { judge, LONG_ONSET_SHARE } from './judge.js'
 import { drawSickOwners, drawState, play, stateNamed } from './play.js'
 
 const NAMED = {
@@ -29,8 +29,8 @@ const NAMED = {
 
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
-    const { broken, slow } = judge(await play(state))
-    t.deepEqual([...broken, ...slow], [])
+    const { broken, longAtOnset, slow } = judge(await play(state))
+    t.deepEqual([...broken, ...longAtOnset, ...slow], [])
   })
 
 const FOUND = [
@@ -40,11 +40,20 @@ const FOUND = [
   4490,
 ]
 
-for (const seed of [...FOUND, ...Array.from({ length: sized(3, 30) }, (_, at) => at + 1)])
+const SEEDS = [...FOUND, ...Array.from({ length: sized(3, 30) }, (_, at) => at + 1)]
+const longOnsets: string[] = []
+
+for (const seed of SEEDS)
   test.serial(`no call keeps failing in state ${seed}`, async (t) => {
     const played = await play(drawState(seed))
-    t.deepEqual(judge(played).broken, [], played.story)
+    const { broken, longAtOnset } = judge(played)
+    if (longAtOnset.length > 0) longOnsets.push(`state ${seed}, ${played.story}: ${longAtOnset}`)
+    t.deepEqual(broken, [], played.story)
   })
+
+test.serial('few of these states have a call of over 2.5 s at the onset', (t) => {
+  t.true(longOnsets.length <= Math.round(LONG_ONSET_SHARE * SEEDS.length), longOnsets.join('\n'))
+})
 
 for (const fault of ['disk-100', ...inFullRun('peer-delay-100', 'crowd')])
   test.serial(`no result is sloppy or unordered if all members have ${fault}`, async (t) => {

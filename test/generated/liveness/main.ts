@@ -8,7 +8,7 @@
  */
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
-import { judge, QUICK_SHARE } from './judge.js'
+import { judge, LONG_ONSET_SHARE, QUICK_SHARE } from './judge.js'
 import { drawSickOwners, drawState, play, stateNamed } from './play.js'
 
 restartWithYoungFlags()
@@ -35,7 +35,7 @@ for (const state of states) {
   try {
     const played = await play(state)
     const result = judge(played)
-    const lines = [...result.broken, ...result.slow]
+    const lines = [...result.broken, ...result.longAtOnset, ...result.slow]
     results.push(result)
     if (result.broken.length > 0) wrong++
     if (lines.length > 0)
@@ -51,9 +51,11 @@ type Figure = (result: (typeof results)[0]) => number
 const sum = (of: Figure) => results.reduce((all, result) => all + of(result), 0)
 const most = (of: Figure) => Math.round(Math.max(...results.map(of)))
 const [slow, timed] = [sum((one) => one.slow.length), sum((one) => one.timed)]
+const longOnsets = sum((one) => Math.sign(one.longAtOnset.length))
 console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wrong, in ${Math.round(process.cpuUsage().user / 1e6)} s of processor time
   slow calls: ${slow} of ${timed}; with two sick owners ${sum((one) => one.slowAtSickOwners)} of ${sum((one) => one.atSickOwners)}
-  the longest get, put or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms
+  the longest get, put or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms; states with one over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
   results marked sloppy or unordered: ${sum((one) => one.marked)}`)
-process.exit(wrong === 0 && timed - slow >= QUICK_SHARE * timed ? 0 : 1)
+const isQuick = timed - slow >= QUICK_SHARE * timed && longOnsets <= LONG_ONSET_SHARE * states.length
+process.exit(wrong === 0 && isQuick ? 0 : 1)
