@@ -21,12 +21,6 @@ const HISTORIES = {
 for (const [title, plan] of Object.entries(HISTORIES))
   test(title, (t) => t.deepEqual(play(parsePlan(plan)), []))
 
-// Timing decides which read is held, so a single history may stop reaching this race.
-test('a read that is held across the end of a refill does not count', (t) => {
-  for (const plan of ['member,wipe,alone,wipe', 'founder,kill,long-alone,wipe', 'leaver,wipe,alone,wipe'])
-    t.deepEqual(play(parsePlan(plan)), [], plan)
-})
-
 test('the pairs of accidents cover every stored record, role and run', (t) => {
   const plans = [...pairs(1, true)]
   const names = Object.values(OWN_RECORDS).flatMap(({ name, read }) => (read === 'never' ? [] : name))

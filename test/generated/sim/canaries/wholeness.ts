@@ -12,7 +12,7 @@ export const WHOLENESS_CANARIES: readonly Canary[] = [
   canary(
     'read-spans-the-end-of-a-refill',
     'A lookup that began during a refill counts if the refill has ended when it returns.',
-    [ACCIDENTS, 'a read that is held across the end of a refill does not count'],
+    ['unit/node/repair/refill-reads', 'a read that is held across the end of a refill does not count'],
     {
       file: 'src/protocol/replica/read-gate.js',
       find: '#wholeSince = ++this.#now',
