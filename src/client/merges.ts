@@ -85,6 +85,7 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       if (merge === undefined && alternatives[0] === false && alternatives.at(-1) === true)
         warnings.warn(
           `perField lets true beat false in the field ${JSON.stringify(name)}, even if false is newer; give that field a function, such as (values) => values.every(Boolean), or use a document`,
+          'perField',
         )
       return [
         name,

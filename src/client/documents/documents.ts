@@ -94,7 +94,9 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   readonly #name: Key
   readonly #schema: Schema | undefined
   readonly #ofClient: OfClient | undefined
-  /** The last read before a remove was FORBIDDEN also with a new token, and no write was FORBIDDEN since. */
+  /** The deadline of the last remove whose read was FORBIDDEN. */
+  #unreadRemove: Deadline | undefined
+  /** Such a remove was then written. Since then no read was allowed, and no write was FORBIDDEN. */
   #isWriteOnly = false
 
   static {
@@ -413,7 +415,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         if (quorum === r || isOne(r) || found.every((one) => holdsRemoved(one, change))) return found
       } catch (error) {
         const isForbidden = (error as RotundaError)?.code === 'FORBIDDEN'
-        if (isForbidden && change.remove) this.#isWriteOnly = true
+        if (isForbidden && change.remove) this.#unreadRemove = deadline
         // A token that may only write has read no element either.
         if (isForbidden) return []
         if (!(error as RotundaError)?.isRetryable) throw error
@@ -421,6 +423,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     for (const { path } of touchedBy({ remove: change.remove ?? {} }))
       this.#caller.warnings.warn(
         `too few nodes answered a read of ${path.slice(1)} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,
+        'unread',
       )
     return []
   }
@@ -430,6 +433,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const sinceMs = this.#caller.platform.wallMs()
     try {
       reply = await this.#request(key, text, how, deadline)
+      if (this.#unreadRemove === deadline) this.#isWriteOnly = true
       if (how.return === undefined) return reply
       // A node that is short of memory leaves the document out.
       const read =

@@ -79,12 +79,12 @@ for (const transport of ['websocket', 'http'] as const) {
     // The read asks for a token first, and then the write.
     const [leaving, forWrite] = [new AbortController(), page.asked + 2]
     page.onAsk = () => page.asked === forWrite && leaving.abort()
-    await t.throwsAsync(carts.change('alice', REMOVAL, { signal: leaving.signal, ...PATIENT }), {
-      name: 'AbortError',
-    })
+    const givenUp = carts.change('alice', REMOVAL, { signal: leaving.signal, ...PATIENT })
+    t.is(await givenUp.catch((error) => error), leaving.signal.reason)
     await carts.get('guest')
     page.user = 'alice'
-    await carts.change('alice', REMOVAL, PATIENT)
+    // The other call renews the token between the read and the write of the remove.
+    await Promise.all([db.atomic(bucket).get('alice', PATIENT), carts.change('alice', REMOVAL, PATIENT)])
     t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })
 
