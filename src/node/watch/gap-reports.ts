@@ -95,7 +95,8 @@ export class GapReports {
     subject.dueMs = Number.POSITIVE_INFINITY
     this.#fetch(member, asked, (reportOf) => {
       subject.full = reportOf
-      subject.hurried = undefined
+      // A watch ignores a report that was asked for before it found its gap.
+      if (subject.hurried && subject.hurried([]).askedMs <= askedMs) subject.hurried = undefined
       subject.dueMs = askedMs + ASK_EVERY_MS
     })
   }
