@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import * as option from '../../support/harness/options.js'
 import { writeJson } from '../../support/harness/report.js'
-import { atEnd, fail, options, withCleanup } from '../../support/harness/run.js'
+import { atEnd, ENDING_SIGNALS, fail, options, withCleanup } from '../../support/harness/run.js'
 import { CALL_MS, CONTENDERS, VARIANTS } from './contenders.js'
 import type { Loaded, LoadPlan } from './load-thread.js'
 import { columnOf, HEALTHY_SECONDS, type Outcome, pictureOf, printTables } from './report.js'
@@ -33,6 +33,8 @@ if (given.faults.includes('hung-disk') && process.getuid?.() !== 0)
 
 /** Steady load that is not measured. */
 const CALM_MS = 2_000
+/** The leader is looked up this long before the fault, so that no election is likely to come between. */
+const CHOICE_MS = 500
 const SHORT_ATTEMPT_MS = 1_000
 
 function processorTimes(): { idleMs: number; allMs: number } {
@@ -65,12 +67,12 @@ async function prepare(played: Case): Promise<{ stage: Stage; load: Worker } | u
 async function measure(stage: Stage, load: Worker): Promise<Outcome> {
   const { played } = stage
   const name = `${played.fault}: ${columnOf(played)}`
-  await stage.chooseVictim()
   const beforeMs = CALM_MS + 1_000 * HEALTHY_SECONDS
   load.postMessage(beforeMs + 1_000 * given.seconds)
+  const chosen = sleep(beforeMs - CHOICE_MS).then(() => stage.chooseVictim())
   const [[{ calls, pauseMs }]] = await Promise.all([
     once(load, 'message') as Promise<[Loaded]>,
-    sleep(beforeMs).then(() => stage.strike(given.delayMs)),
+    Promise.all([chosen, sleep(beforeMs)]).then(() => stage.strike(given.delayMs)),
   ])
   if (!(await stage.showsFault())) throw new Error('the fault had no effect')
   const errors = calls.flatMap(({ error }) => error ?? [])
@@ -102,7 +104,7 @@ async function playSideBySide(cases: readonly Case[]): Promise<void> {
 }
 
 let isInterrupted = false
-for (const signal of ['SIGINT', 'SIGTERM'])
+for (const signal of ENDING_SIGNALS)
   process.once(signal, () => {
     isInterrupted = true
   })

@@ -123,14 +123,19 @@ function signal(pids: readonly number[], name: NodeJS.Signals): void {
 async function mountDisk(dataDirectory: string): Promise<string> {
   const parent = freshDirectory()
   const disk = new NodeDisk(parent, 'data', 'loop')
-  await disk.prepare()
-  atEnd(() => disk.end())
+  await undoneAtEnd(disk.prepare(), () => disk.end())
   mkdirSync(disk.directory, { mode: 0o700 })
   // fsfreeze would freeze the host's file system.
   if (statSync(disk.directory).dev === statSync(parent).dev)
     throw new Error(`nothing is mounted in ${parent}`)
   mkdirSync(dataDirectory)
-  await command('mount', '--bind', disk.directory, dataDirectory)
-  atEnd(() => command('umount', '-l', dataDirectory))
+  const binding = command('mount', '--bind', disk.directory, dataDirectory)
+  await undoneAtEnd(binding, () => command('umount', '-l', dataDirectory))
   return dirname(disk.directory)
+}
+
+/** Also if the benchmark is interrupted while `work` is under way. */
+function undoneAtEnd(work: Promise<unknown>, undo: () => unknown): Promise<unknown> {
+  atEnd(() => work.then(undo, () => undefined))
+  return work
 }

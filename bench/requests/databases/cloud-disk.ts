@@ -73,7 +73,10 @@ const systems = new Map([['Rotunda', await rotunda()]])
 if (given.build !== undefined) systems.set('the other build', await rotunda(given.build))
 try {
   // Its manual advises a quarter of the memory.
-  systems.set('PostgreSQL', await startPostgres(plan, `${Math.floor(given.memory / 4)}MB`))
+  const buffers = `${Math.floor(given.memory / 4)}MB`
+  // Each connection waits for one read at a time. Its default allows 100.
+  const connections = Math.min(given.inFlight, 100)
+  systems.set('PostgreSQL', await startPostgres(plan, { buffers, connections }))
 } catch (error) {
   if (!(error instanceof Missing)) throw error
   console.error(`PostgreSQL is left out: ${error.message}`)

@@ -16,6 +16,7 @@ interface Pool {
 }
 
 const INSTALL = "install PostgreSQL's server, and add its folder bin to the PATH"
+/** More only compete for the cores, unless they wait for a disk. */
 const CONNECTIONS = 20
 /** The defaults are for a small machine. With these the load forces no checkpoint. */
 const SETTINGS = `
@@ -29,13 +30,14 @@ const WITH_STANDBYS = "synchronous_standby_names = 'ANY 1 (*)'\n"
 /** A plan with one node gets no standbys. */
 export async function startPostgres(
   { nodes, tables, hasSmallCaches }: Plan,
-  buffers = hasSmallCaches ? '128MB' : '1GB',
+  { buffers = hasSmallCaches ? '128MB' : '1GB', connections = CONNECTIONS } = {},
 ): Promise<Database> {
   const directory = freshDirectory()
   const { pids, pool } = await startServers(
     directory,
     `${SETTINGS}shared_buffers = ${buffers}\n${nodes > 1 ? WITH_STANDBYS : ''}`,
     nodes > 1 ? 3 : 1,
+    connections,
   )
   // Free space in each page lets an update stay there, and leave the indexes alone.
   for (const table of tables)
@@ -66,6 +68,7 @@ async function startServers(
   cwd: string,
   settings: string,
   servers: number,
+  connections: number,
 ): Promise<{ pids: number[]; pool: Pool }> {
   const server = programOf('postgres', INSTALL)
   const driver = (await packageOf('pg', '8')) as { Pool: new (options: object) => Pool }
@@ -83,7 +86,7 @@ async function startServers(
     host: '127.0.0.1',
     port,
     user: 'postgres',
-    max: CONNECTIONS,
+    max: connections,
     idleTimeoutMillis: 0,
   })
   await eventually(() => pool.query('select 1'))

@@ -1,4 +1,7 @@
-/** NATS JetStream KV: three servers, three replicas, through its own client. One replica answers each get. */
+/**
+ * NATS JetStream KV: three servers, three replicas, through its own client. The leader answers a get. One that may be
+ * stale is a direct get, which is cheaper, and which any replica answers.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,7 +18,7 @@ export const STEADFAST = {
 }
 /** JetStream's error codes for a failed condition. The second says that another write of the key is under way. */
 const WRONG_LAST_SEQUENCE = [10_071, 10_164]
-const INSTALL = 'go install github.com/nats-io/nats-server/v2@v2.15.2'
+const INSTALL = 'go install github.com/nats-io/nats-server/v2@v2.15.3'
 
 interface Store {
   readonly js: { readonly consumers: { getPushConsumer(stream: string, config: object): Promise<unknown> } }
@@ -42,7 +45,7 @@ interface Buckets {
     connectionOrStreams: object,
   ) => {
     create(name: string, options: object): Promise<Store>
-    open(name: string): Promise<Store>
+    open(name: string, options?: { allow_direct: boolean }): Promise<Store>
   }
 }
 
@@ -106,9 +109,10 @@ cluster { name: bench, listen: 127.0.0.1:${ports[3 + number]}, advertise: 127.0.
       const servers = hostsFrom(told, number).slice(0, toAll ? 3 : 1)
       const connection = await connect({ servers, ...STEADFAST })
       const store = await new Kvm(connection).open('bench')
+      const direct = await new Kvm(connection).open('bench', { allow_direct: true })
       return {
         put: (key, value) => store.put(key, value),
-        get: async (key) => (await store.get(key))?.value,
+        get: async (key, ofOne) => (await (ofOne ? direct : store).get(key))?.value,
         registers: registersOf(store),
         close: () => connection.close(),
       }

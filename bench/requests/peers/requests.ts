@@ -11,7 +11,7 @@ import { inTurns, median } from '../../support/measure/statistics.js'
 import { type Row, Subject, type Window } from './subject.js'
 import { SYSTEMS, startSystem } from './systems.js'
 
-const ROWS = ['put-few', 'get-few', 'get-one-few', 'put', 'get'] as const
+const ROWS = ['put-few', 'get-few', 'get-one-few', 'put', 'get', 'get-one'] as const
 const IN_FLIGHT = 128
 const KEYS = 10_000
 

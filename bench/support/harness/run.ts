@@ -2,12 +2,13 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { helpOf, parse, type Table, text, UsageError } from './options.js'
 
 /** Linux magic numbers of tmpfs and ramfs (statfs(2)), where syncs cost nothing. */
 const IN_MEMORY = new Set([0x01021994, 0x858458f6])
+export const ENDING_SIGNALS = ['SIGHUP', 'SIGINT', 'SIGTERM'] as const
 const STOP_MS = 15_000
 const DIR = text(undefined, 'where data is kept meanwhile, on a disk; default: the temporary folder')
 
@@ -28,7 +29,7 @@ export async function runBenchmark(name: string, args: string[], script: () => P
     for (const cleanup of cleanups.reverse()) await (async () => cleanup())().catch(console.error)
     process.stdout.write('', () => process.exit(code ?? process.exitCode))
   }
-  process.on('SIGINT', () => end(130)).on('SIGTERM', () => end(143))
+  for (const signal of ENDING_SIGNALS) process.on(signal, () => end(128 + constants.signals[signal]))
   process.on('uncaughtException', (error) => end(1, error))
   await script().then(
     () => end(undefined),
