@@ -18,14 +18,16 @@ export function judge({ calls, backMs }: Played) {
     ({ atMs, kind, needsSickOwner }) => atMs < ONSET_MS && !needsSickOwner && /^(get|put|change)$/.test(kind),
   )
   const isSlow = ({ ms }: Call) => ms > SLOW_MS
+  const long = first.filter(({ ms }) => ms > LONGEST_AT_ONSET_MS)
+  const isExcused = ({ ms, attempts, mayBeDelayed }: Call) =>
+    mayBeDelayed || ms <= attempts * LONGEST_AT_ONSET_MS
   return {
     broken: [
       ...[...first, ...lasting].filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
+      ...long.filter((call) => !isExcused(call)).map((call) => `long without a cause: ${told(call)}`),
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
     ],
-    longAtOnset: first
-      .filter(({ ms }) => ms > LONGEST_AT_ONSET_MS)
-      .map((call) => `long at the onset: ${told(call)}`),
+    longAtOnset: long.map((call) => `long at the onset: ${told(call)}, in ${call.attempts} attempts`),
     slow: timed.filter(isSlow).map((call) => `slow: ${told(call)}`),
     timed: timed.length,
     atSickOwners: atSickOwners.length,

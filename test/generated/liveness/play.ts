@@ -12,7 +12,7 @@ import { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES } from '../verdicts/states.js'
 import { type Caller, KINDS, type Kind, LISTED, OPERATOR_KINDS, WATCHED, watchUntilReady } from './calls.js'
 import { CLIENTS, ClientNetwork } from './client-network.js'
-import { cureOf, SICKNESSES } from './sicknesses.js'
+import { cureOf, PAUSING, SICKNESSES, SLOWING_CLIENTS } from './sicknesses.js'
 
 export interface State {
   readonly seed: number
@@ -36,6 +36,10 @@ export interface Call {
   readonly mayWait: boolean
   /** Most owners of its key are sick. No fallback stands in for one that is only slow. */
   readonly needsSickOwner: boolean
+  /** How often the client sent it. */
+  readonly attempts: number
+  /** A member that it needs may have paused, or the client's link to one was slow. */
+  readonly mayBeDelayed: boolean
 }
 
 export interface Played {
@@ -89,8 +93,8 @@ export function play(state: State): Promise<Played> {
 interface Way {
   readonly name: string
   readonly db: Client
-  /** The members to which it has sent puts since this was emptied. */
-  readonly putsTo: SimHost[]
+  /** Its frames and requests since this was emptied. */
+  readonly sent: { readonly to: SimHost; readonly text: string }[]
 }
 
 class Scene {
@@ -178,10 +182,10 @@ class Scene {
   }
 
   #open(name: string, hosts: readonly SimHost[], options: ClientOptions): Way {
-    const putsTo: SimHost[] = []
-    const platform = this.network.platform((to, text) => /^PUT|op.put/.test(text) && putsTo.push(to))
+    const sent: Way['sent'] = []
+    const platform = this.network.platform((to, text) => sent.push({ to, text }))
     const urls = hosts.map(({ identity }) => identity.address)
-    return { name, putsTo, db: openOn(platform, true, urls, options) }
+    return { name, sent, db: openOn(platform, true, urls, options) }
   }
 
   async #prepare(ways: readonly Way[]): Promise<void> {
@@ -223,7 +227,15 @@ class Scene {
     return this.#pinned.filter((way) => owners.some(({ name }) => name === way.name))
   }
 
-  async #call({ name: way, db }: Way, kind: string, { needs, isFresh, mayWait, make }: Kind): Promise<Call> {
+  #has(host: SimHost, sickness: RegExp): boolean {
+    return this.#state.faults[this.#sick.indexOf(host)]?.some((name) => sickness.test(name)) === true
+  }
+
+  async #call(
+    { name: way, db, sent }: Way,
+    kind: string,
+    { needs, isFresh, mayWait, make }: Kind,
+  ): Promise<Call> {
     let key = `${way}-${isFresh || this.#prng.chance(0.5) ? this.#keys++ : 'cached'}`
     const lacksMajority = () => this.#healthyOwners(kind, key, needs === 'atomic key').length < 2
     while (needs !== undefined && lacksMajority()) key += '+'
@@ -231,6 +243,7 @@ class Scene {
     while (this.#state.isAtSickOwners && kind in KINDS && !lacksMajority() && key.length < 60) key += '+'
     const atMs = this.#nowMs - this.#onsetMs
     let sinceMs = this.#nowMs
+    const sentBefore = sent.length
     const caller: Caller = {
       ...{ db, bucket: kind, key, cursor: this.#cursor },
       store: async (bucket, key) => {
@@ -254,20 +267,31 @@ class Scene {
         this.network.sleep(NO_END_MS).then(() => ({ error: 'it has not ended' })),
       ]),
     )
+    const asked = sent
+      .slice(sentBefore)
+      .flatMap(({ to, text }) => (text.includes(kind) && text.includes(key) ? to : []))
+    const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
+    const reached = [...asked, ...this.#sick.filter(({ name }) => owners.includes(name))]
     return {
       ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, error, mayWait: mayWait === true },
       isMarked: sloppy === true || unordered === true,
       needsSickOwner: kind in KINDS && lacksMajority(),
+      attempts: asked.length,
+      mayBeDelayed:
+        reached.some((host) => this.#has(host, PAUSING)) ||
+        asked.some((host) => this.#has(host, SLOWING_CLIENTS)),
     }
   }
 
   /** How many of some puts each client sends to each of the sick members. */
   async #shares(ways: readonly Way[]): Promise<number[]> {
-    for (const { db, putsTo } of ways) {
-      putsTo.length = 0
+    for (const { db, sent } of ways) {
+      sent.length = 0
       for (let key = 0; key < SHARE_KEYS; key++) await db.bucket('shares').set(`${key}`, 1)
     }
-    return ways.flatMap(({ putsTo }) => this.#sick.map((host) => putsTo.filter((to) => to === host).length))
+    return ways.flatMap(({ sent }) =>
+      this.#sick.map((host) => sent.filter(({ to, text }) => to === host && /^PUT|op.put/.test(text)).length),
+    )
   }
 
   /** Waits until no node avoids a member, and the clients send the sick ones half of their usual puts. */

@@ -139,3 +139,7 @@ export function cureOf(patient: Patient): () => void {
     else host.resume()
   }
 }
+
+/** Those that make a member pause again and again, or slow down its links to the clients. */
+export const PAUSING = /^(pause|short-pauses|starved|crowd)$/
+export const SLOWING_CLIENTS = /^(loss|delay)-|^flapping$/
