@@ -83,7 +83,7 @@ for (const transport of ['websocket', 'http'] as const) {
     t.is(await givenUp.catch((error) => error), leaving.signal.reason)
     await carts.get('guest')
     page.user = 'alice'
-    // The other call renews the token between the read and the write of the remove.
+    // The other call may renew the token between the read and the write of the remove.
     await Promise.all([db.atomic(bucket).get('alice', PATIENT), carts.change('alice', REMOVAL, PATIENT)])
     t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })

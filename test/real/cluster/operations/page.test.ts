@@ -307,13 +307,13 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
     const before = await page.run(time)
     await until('the node pushes its state', async () => (await page.run(time)) !== before)
   }
-  // After two quick changes the page pauses, and then reads the key once more.
+  // After two quick changes the page pauses, and then reads the key once more. Eight ticks outlast a poll of 15 s.
   const isQuiet = async () => {
     sent.length = 0
-    for (let ticks = 0; ticks < 3; ticks++) await tick()
+    for (let ticks = 0; ticks < 8; ticks++) await tick()
     return sent.every((what) => /ping/.test(what))
   }
-  await until('the page sends only pings', isQuiet, 60_000)
+  await until('the page sends only pings', isQuiet, 90_000)
 
   await press(page, 'Delete the key')
   await press(page, 'Delete it')

@@ -83,7 +83,11 @@ async function check(lab, base, programs, tarball) {
     for (const pod of ['rotunda-0', 'rotunda-1', 'rotunda-2']) await eventually(() => evict(run, pod))
     await run(ALL_READY)
   })
-  await step('one pod restarts', () => paste(restart))
+  await step('one pod restarts', async () => {
+    // The shell goes on if `ok-to-stop` refuses, since it stands before `&&`.
+    const uid = "$(kubectl get pod rotunda-1 --output 'jsonpath={.metadata.uid}')"
+    await paste(`before=${uid}`, restart, `test "$before" != "${uid}"`)
+  })
   await step('a drain waits beside a full disk', () => drainBesideFullDisk(run))
   await step('a fourth node comes and goes', () => paste(grow, shrink))
   await step('metrics and a backup', async () => {
