@@ -36,7 +36,7 @@ export interface Call {
   readonly mayWait: boolean
   /** Most owners of its key are sick. No fallback stands in for one that is only slow. */
   readonly needsSickOwner: boolean
-  /** How often the client sent it. */
+  /** How often the client sent it to a sick member, or to one that may forward it to a sick owner. At least 1. */
   readonly attempts: number
   /** A member that it needs may have paused, or the client's link to one was slow. */
   readonly mayBeDelayed: boolean
@@ -271,14 +271,16 @@ class Scene {
       .slice(sentBefore)
       .flatMap(({ to, text }) => (text.includes(kind) && text.includes(key) ? to : []))
     const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
-    const reached = [...asked, ...this.#sick.filter(({ name }) => owners.includes(name))]
+    const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
+    const meetsSick = (host: SimHost) =>
+      this.#sick.includes(host) || (sickOwners.length > 0 && !owners.includes(host.name))
     return {
       ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, error, mayWait: mayWait === true },
       isMarked: sloppy === true || unordered === true,
       needsSickOwner: kind in KINDS && lacksMajority(),
-      attempts: asked.length,
+      attempts: Math.max(1, asked.filter(meetsSick).length),
       mayBeDelayed:
-        reached.some((host) => this.#has(host, PAUSING)) ||
+        [...asked, ...sickOwners].some((host) => this.#has(host, PAUSING)) ||
         asked.some((host) => this.#has(host, SLOWING_CLIENTS)),
     }
   }
