@@ -97,6 +97,12 @@ interface Way {
   readonly sent: { readonly to: SimHost; readonly text: string }[]
 }
 
+/** A frame has the names as they are, and a URL in base64url. */
+function isAbout(text: string, bucket: string, key: string): boolean {
+  const path = [bucket, key].map((name) => `/${Buffer.from(name).toString('base64url')}`).join('')
+  return text.split('?')[0]!.endsWith(path) || (text.includes(bucket) && text.includes(key))
+}
+
 class Scene {
   readonly network: ClientNetwork
   readonly #state: State
@@ -267,9 +273,9 @@ class Scene {
         this.network.sleep(NO_END_MS).then(() => ({ error: 'it has not ended' })),
       ]),
     )
-    const asked = sent
-      .slice(sentBefore)
-      .flatMap(({ to, text }) => (text.includes(kind) && text.includes(key) ? to : []))
+    const asked = sent.slice(sentBefore).flatMap(({ to, text }) => (isAbout(text, kind, key) ? to : []))
+    if (kind === 'put' && !error && asked.length === 0)
+      throw new Error(`no attempt of a put by ${way} was seen`)
     const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
     const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
     const meetsSick = (host: SimHost) =>
