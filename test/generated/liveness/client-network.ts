@@ -23,6 +23,9 @@ const RETRANSMIT_MS = 200
 const STEP_MS = 10
 const nothing = () => {}
 
+export const pathOf = (bucket: string, key: string) =>
+  [bucket, key].map((name) => `/${Buffer.from(name).toString('base64url')}`).join('')
+
 export class ClientNetwork {
   readonly #cluster: ScriptedCluster
   readonly #prng: Prng
@@ -36,7 +39,7 @@ export class ClientNetwork {
     this.#prng = prng
   }
 
-  /** For one client. `sent` gets the text of each frame or request. */
+  /** For one client. `sent` gets each request as a method and a path, which ends with `pathOf` if it has a key. */
   platform(sent: (to: SimHost, text: string) => void = nothing): Platform {
     const { timeline, hosts } = this.#cluster
     const epochMs = hosts[0]!.clock.wallMs() - timeline.nowMs
@@ -46,7 +49,7 @@ export class ClientNetwork {
     return {
       openSocket: (url) => this.#webSocket(hostOf(url), sent),
       fetch: (url, init) => {
-        sent(hostOf(url), `${init.method} ${url}`)
+        sent(hostOf(url), `${init.method} ${new URL(url).pathname}`)
         return fetchBy(agent, url, init)
       },
       later: (ms, work) => this.later(ms, work),
@@ -135,7 +138,10 @@ export class ClientNetwork {
       ...{ received: nothing, closed: nothing, unsentBytes: 0, close, terminate: close },
       send(pieces) {
         const frame = Buffer.concat(pieces)
-        sent(host, frame.toString('latin1'))
+        for (const request of new BinaryFormat().requests(frame, true)) {
+          const { op, bucket = '', key = '' } = Object(request)
+          sent(host, `${op.toUpperCase()} ${pathOf(bucket, key)}`)
+        }
         toNode(() => far.emit('message', frame, true))
       },
     }

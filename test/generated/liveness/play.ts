@@ -11,7 +11,7 @@ import type { SimHost } from '../sim/host.js'
 import { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES } from '../verdicts/states.js'
 import { type Caller, KINDS, type Kind, LISTED, OPERATOR_KINDS, WATCHED, watchUntilReady } from './calls.js'
-import { CLIENTS, ClientNetwork } from './client-network.js'
+import { CLIENTS, ClientNetwork, pathOf } from './client-network.js'
 import { cureOf, PAUSING, SICKNESSES, SLOWING_CLIENTS } from './sicknesses.js'
 
 export interface State {
@@ -93,14 +93,8 @@ export function play(state: State): Promise<Played> {
 interface Way {
   readonly name: string
   readonly db: Client
-  /** Its frames and requests since this was emptied. */
+  /** Its requests since this was emptied. */
   readonly sent: { readonly to: SimHost; readonly text: string }[]
-}
-
-/** A frame has the names as they are, and a URL in base64url. */
-function isAbout(text: string, bucket: string, key: string): boolean {
-  const path = [bucket, key].map((name) => `/${Buffer.from(name).toString('base64url')}`).join('')
-  return text.split('?')[0]!.endsWith(path) || (text.includes(bucket) && text.includes(key))
 }
 
 class Scene {
@@ -273,15 +267,17 @@ class Scene {
         this.network.sleep(NO_END_MS).then(() => ({ error: 'it has not ended' })),
       ]),
     )
-    const asked = sent.slice(sentBefore).flatMap(({ to, text }) => (isAbout(text, kind, key) ? to : []))
-    if (kind === 'put' && !error && asked.length === 0)
-      throw new Error(`no attempt of a put by ${way} was seen`)
+    const asked = sent
+      .slice(sentBefore)
+      .flatMap(({ to, text }) => (text.endsWith(pathOf(kind, key)) ? to : []))
+    const isUnseen = kind === 'put' && asked.length === 0
     const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
     const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
     const meetsSick = (host: SimHost) =>
       this.#sick.includes(host) || (sickOwners.length > 0 && !owners.includes(host.name))
     return {
-      ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, error, mayWait: mayWait === true },
+      ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, mayWait: mayWait === true },
+      error: error ?? (isUnseen ? 'the test has seen no attempt of it' : undefined),
       isMarked: sloppy === true || unordered === true,
       needsSickOwner: kind in KINDS && lacksMajority(),
       attempts: Math.max(1, asked.filter(meetsSick).length),
@@ -298,7 +294,7 @@ class Scene {
       for (let key = 0; key < SHARE_KEYS; key++) await db.bucket('shares').set(`${key}`, 1)
     }
     return ways.flatMap(({ sent }) =>
-      this.#sick.map((host) => sent.filter(({ to, text }) => to === host && /^PUT|op.put/.test(text)).length),
+      this.#sick.map((host) => sent.filter(({ to, text }) => to === host && text.startsWith('PUT')).length),
     )
   }
 
