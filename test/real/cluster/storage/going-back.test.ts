@@ -107,7 +107,10 @@ test.serial('siblings, documents, expiries and atomic keys come back with a memb
   await atomic.create('token', 'unspent')
   await atomic.create('name', 'alice')
   await run('backup', backups)
-  await until('the value has expired', async () => !(await bucket.get('expired')).found)
+  await until(
+    'the value has expired',
+    async () => (await node.request('GET', '/v1/kv/b/expired')).status === 404,
+  )
   const before = await shown('b')
   t.deepEqual(await shown('b', '--from', backups), before)
   const range = ['--start', 'doc', '--end', 'siblings', '--reverse', '--limit', '2']
