@@ -156,9 +156,15 @@ onPosix('what waited in a paused node is not carried out once its client has gon
   const keys = Array.from({ length: 16 }, (_, index) => `k${index}`)
   const all = (write: (key: string) => Promise<unknown>) => Promise.all(keys.map(write))
   await all((key) => bucket.set(key, 0))
-  const [paused] = cluster.nodes
-  paused!.signal('SIGSTOP')
-  await all((key) => bucket.set(key, 1))
+  // The client sends nothing to a node whose first answers were slow, so each is tried in turn.
+  let paused: (typeof cluster.nodes)[number] | undefined
+  for (const node of cluster.nodes) {
+    paused?.signal('SIGCONT')
+    paused = node
+    paused.signal('SIGSTOP')
+    await all((key) => bucket.set(key, 1))
+    if (silences.includes('it has stopped answering')) break
+  }
   t.true(silences.includes('it has stopped answering'))
   // More writes than a row remembers by name.
   for (let value = 2; value <= 20; value++) await all((key) => bucket.update(key, () => value))
