@@ -267,9 +267,8 @@ class Scene {
         this.network.sleep(NO_END_MS).then(() => ({ error: 'it has not ended' })),
       ]),
     )
-    const asked = sent
-      .slice(sentBefore)
-      .flatMap(({ to, text }) => (text.endsWith(pathOf(kind, key)) ? to : []))
+    const path = pathOf(kind, key)
+    const asked = sent.slice(sentBefore).flatMap(({ to, text }) => (text.endsWith(path) ? to : []))
     const isUnseen = kind === 'put' && asked.length === 0
     const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
     const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
