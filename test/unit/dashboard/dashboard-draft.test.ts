@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { editable, rebased } from '../../../src/dashboard/draft.js'
+import { editable, rebased } from '../../../src/dashboard/data/draft.js'
 
 const text = fc.string({
   unit: fc.constantFrom('a', ' ', '\t', '\n', '\r', '\r\n', '␍', '␎', '\ufeff', '$&', '😀'),

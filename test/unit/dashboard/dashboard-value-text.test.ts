@@ -3,7 +3,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { withoutSpaces } from '../../../src/common/encoding/json-scan.js'
-import { readable, reindented } from '../../../src/dashboard/value-text.js'
+import { readable, reindented } from '../../../src/dashboard/data/value-text.js'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 

@@ -3,9 +3,9 @@
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
  * The text and the context always come from one read: a newer context with the older text would undo a write.
  */
-import { isJson } from '../common/encoding/json-scan.js'
-import { timeText } from '../diagnostics/storage/replicas.js'
-import { button, type Child, focus, html, submitted } from './dom.js'
+import { isJson } from '../../common/encoding/json-scan.js'
+import { timeText } from '../../diagnostics/storage/replicas.js'
+import { button, type Child, focus, html, submitted } from '../dom.js'
 import { editable, rebased } from './draft.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
 import { readable, textIn } from './value-text.js'

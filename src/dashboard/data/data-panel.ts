@@ -1,9 +1,9 @@
 /** The view Data: the buckets, a table of keys, and the chosen key beside it. It shows what the address names. */
-import type { ClusterJson } from '../common/status/cluster-json.js'
-import { addressOf, go, type Place, placeOf, viewOf } from './address.js'
+import type { ClusterJson } from '../../common/status/cluster-json.js'
+import { addressOf, go, type Place, placeOf, viewOf } from '../address.js'
+import { button, type Child, focus, html, link } from '../dom.js'
 import { BucketList } from './bucket-list.js'
 import { ConflictsPanel } from './conflicts-panel.js'
-import { button, type Child, focus, html, link } from './dom.js'
 import { type Follower, ListFollower } from './followers.js'
 import { KeyPanel } from './key-panel.js'
 import { emptyText, keyTable, pager, rangeForm } from './key-table.js'

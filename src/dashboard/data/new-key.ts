@@ -1,7 +1,7 @@
 /** The form that creates a key, and with it a bucket. */
-import { isJson, withoutSpaces } from '../common/encoding/json-scan.js'
-import { go } from './address.js'
-import { checkbox, fieldsOf, html, submitted, textField } from './dom.js'
+import { isJson, withoutSpaces } from '../../common/encoding/json-scan.js'
+import { go } from '../address.js'
+import { checkbox, fieldsOf, html, submitted, textField } from '../dom.js'
 import { type Bucket, bucketNamed, read, replace } from './keys.js'
 
 const JSON_TYPE = 'application/json'

@@ -1,6 +1,6 @@
 /** The buckets of both kinds that hold keys: the first page of each, narrowed by a prefix. */
-import { addressOf } from './address.js'
-import { button, type Child, html, link, submitted, textField } from './dom.js'
+import { addressOf } from '../address.js'
+import { button, type Child, html, link, submitted, textField } from '../dom.js'
 import { type Bucket, bucketNamed, callNode } from './keys.js'
 
 const SHORTCUTS = 8

@@ -1,10 +1,10 @@
 /** A page of a bucket's keys with previews of their values, and the form that narrows it to a range or a query. */
 
-import type { IndexJson } from '../common/status/cluster-json.js'
-import { bytesText, count } from '../diagnostics/amounts.js'
-import { fieldLabel, indexStateText } from '../diagnostics/storage/indexes.js'
-import { addressOf, go, type Place } from './address.js'
-import { type Child, checkbox, columnHead, html, submitted, textField } from './dom.js'
+import type { IndexJson } from '../../common/status/cluster-json.js'
+import { bytesText, count } from '../../diagnostics/amounts.js'
+import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
+import { addressOf, go, type Place } from '../address.js'
+import { type Child, checkbox, columnHead, html, submitted, textField } from '../dom.js'
 import type { ListFollower } from './followers.js'
 import { GROUPED, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
 import { textIn } from './value-text.js'

@@ -1,8 +1,8 @@
 /** The keys that have siblings, in all buckets. */
 
-import { count } from '../diagnostics/amounts.js'
-import { addressOf } from './address.js'
-import { button, type Child, html, link, timeText } from './dom.js'
+import { count } from '../../diagnostics/amounts.js'
+import { addressOf } from '../address.js'
+import { button, type Child, html, link, timeText } from '../dom.js'
 import { callNode, type Found, type Key, nameOf } from './keys.js'
 
 interface SearchedBucket {

@@ -1,5 +1,5 @@
 /** A stored text in the editor. What the user does not touch is written back byte for byte. */
-import { endOfString, isJson, partsOf, withoutSpaces } from '../common/encoding/json-scan.js'
+import { endOfString, isJson, partsOf, withoutSpaces } from '../../common/encoding/json-scan.js'
 import { reindented } from './value-text.js'
 
 /** A text area turns every line end into LF. So a text is shown in a form without CR that can be reversed exactly. */

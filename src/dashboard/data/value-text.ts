@@ -1,5 +1,5 @@
 /** Formats values for display without changing them: JSON numbers and names keep their spelling. */
-import { isJson, tokensOf } from '../common/encoding/json-scan.js'
+import { isJson, tokensOf } from '../../common/encoding/json-scan.js'
 
 /** The amount of text that the browser lays out at once. */
 const TEXT_LETTERS = 4_000

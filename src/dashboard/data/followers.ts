@@ -5,9 +5,9 @@
  * Both close their watch while changes come faster than anybody could read them, and open it again after a pause. So
  * the cost depends neither on the size of the bucket nor on the rate of writes.
  */
-import { RotundaError } from '../client/errors.js'
-import type { IndexJson } from '../common/status/cluster-json.js'
-import { type Explained, lettered } from '../diagnostics/storage/replicas.js'
+import { RotundaError } from '../../client/errors.js'
+import type { IndexJson } from '../../common/status/cluster-json.js'
+import { type Explained, lettered } from '../../diagnostics/storage/replicas.js'
 import {
   type Bucket,
   callNode,

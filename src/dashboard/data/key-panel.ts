@@ -1,5 +1,5 @@
 /** The chosen key. It shows its siblings and the replicas that hold them as they change, and lets the user resolve them. */
-import { bytesText, count } from '../diagnostics/amounts.js'
+import { bytesText, count } from '../../diagnostics/amounts.js'
 import {
   answerText,
   lettered,
@@ -8,8 +8,8 @@ import {
   timeText as utcText,
   verdict,
   versionText,
-} from '../diagnostics/storage/replicas.js'
-import { button, type Child, columnHead, focus, html, timeText } from './dom.js'
+} from '../../diagnostics/storage/replicas.js'
+import { button, type Child, columnHead, focus, html, timeText } from '../dom.js'
 import { KeyFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
 import { type Bucket, type Found, type Key, mayWrite, nameOf, type Version } from './keys.js'

@@ -1,8 +1,8 @@
 /** Reads, watches and writes keys with their content type, encoding and meta. */
-import { type Client, open } from '../client/browser.js'
-import type { Fields, Reply } from '../client/transport/target.js'
-import type { Explained } from '../diagnostics/storage/replicas.js'
-import { ask, token } from './api.js'
+import { type Client, open } from '../../client/browser.js'
+import type { Fields, Reply } from '../../client/transport/target.js'
+import type { Explained } from '../../diagnostics/storage/replicas.js'
+import { ask, token } from '../api.js'
 
 export interface Version {
   readonly value: Uint8Array
