@@ -215,6 +215,24 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | printf "%.2g" }} days'
+      - alert: RotundaCertificateLacksAddress
+        expr: max by (job, cluster, namespace, release, instance) (rotunda_tls_certificate_lacks_address) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'the certificate of {{ $labels.instance }} does not name the address that it advertises'
+      # Turning tokens on or off changes the number of open members with each restart, and the wait begins again.
+      - alert: RotundaMemberOpen
+        expr: >-
+          max by (job, cluster, namespace, release, member) (max_over_time(rotunda_member_open[2m])) > 0
+          and on (job, cluster, namespace, release) (
+            sum by (job, cluster, namespace, release) (max by (job, cluster, namespace, release, member) (max_over_time(rotunda_member_open[2m])))
+            == sum by (job, cluster, namespace, release) (max by (job, cluster, namespace, release, member) (max_over_time(rotunda_member_open[2m] offset 2m)))
+          )
+        for: 20m
+        labels: { severity: page }
+        annotations:
+          summary: 'anyone can read and write through {{ $labels.member }}, although other members require tokens'
       - alert: RotundaClientAuthorityEnds
         expr: rotunda_tls_client_ca_days_left < 14 unless rotunda_tls_client_ca_days_left >= rotunda_tls_client_ca_warning_days
         labels: { severity: ticket }

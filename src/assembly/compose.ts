@@ -77,7 +77,7 @@ export async function composeNode(
   const share = (whole: number) => Math.ceil(whole / processes)
   const { memory, shares, cacheBytes, shortage } = budgetMemory(config, processes, log)
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
-  const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
+  const certificate = config.tls && (await RenewedCertificate.load(config.tls, log, config.advertise.host))
   const audit = auditOf(config, secret, log)
   const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
   const ports: NodePorts = {
@@ -103,6 +103,7 @@ export async function composeNode(
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     exposure: exposure(config),
+    requiresAuth: config.requireAuth || config.requireClientCertificate,
     setAside: () => (config.core === undefined ? directoriesSetAside(config.dataDirectory) : []),
     unmerged: unmergedDirectories(config.dataDirectory),
     build: VERSION,

@@ -1,6 +1,8 @@
 /** Validates settings and derives a node's configuration, its secret and its security warnings. */
+
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import { EXPOSURES } from '../common/status/access.js'
 import type { CertificateFiles } from '../io/certificate.js'
 import { findSecret, type Secret, SecretError } from '../io/secret.js'
 import type { ReplacedMember } from '../node/options.js'
@@ -223,10 +225,8 @@ export function exposure({
   requireClientCertificate,
 }: Pick<NodeConfig, 'listen' | 'tls' | 'requireAuth' | 'requireClientCertificate'>): string[] {
   if (isLoopback(listen.host)) return []
-  const anybody = 'anyone who reaches --listen can read and write: require API tokens with --require-auth'
-  const clear = 'client traffic is not encrypted, so anyone on the network path can read it: see --tls-cert'
   return [
-    ...(requireAuth || requireClientCertificate ? [] : [anybody]),
-    ...(tls === undefined ? [clear] : []),
+    ...(requireAuth || requireClientCertificate ? [] : [EXPOSURES.open]),
+    ...(tls === undefined ? [EXPOSURES.clear] : []),
   ]
 }

@@ -4,6 +4,7 @@
  */
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
+import { isIP } from 'node:net'
 import { createSecureContext, DEFAULT_MIN_VERSION, type SecureContextOptions } from 'node:tls'
 import { limits } from '../common/limits.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
@@ -229,6 +230,12 @@ function weakLinks(path: string, chain: readonly X509Certificate[], nowMs: numbe
   })
 }
 
+/** Clients ignore the final dot of a name, and the zone of an IPv6 address. */
+function names(certificate: X509Certificate, host: string): boolean {
+  const bare = host.replace(/\.$|%.*/, '')
+  return (isIP(bare) === 0 ? certificate.checkHost(bare) : certificate.checkIP(bare)) !== undefined
+}
+
 function day(date: string): string {
   return new Date(date).toISOString().slice(0, 10)
 }
@@ -282,6 +289,7 @@ export async function checkCertificate(files: CertificateFiles): Promise<void> {
 export class RenewedCertificate {
   readonly #files: CertificateFiles
   readonly #log: Log
+  readonly #host: string | undefined
   readonly #timer: NodeJS.Timeout
   #contents: CertificateBytes
   #inForce: Certificate
@@ -291,7 +299,8 @@ export class RenewedCertificate {
   /** By file: the end that was last logged, and the days that were left then. */
   readonly #logged = new Map<string, string>()
 
-  private constructor(files: CertificateFiles, contents: CertificateBytes, log: Log) {
+  private constructor(files: CertificateFiles, contents: CertificateBytes, log: Log, host?: string) {
+    this.#host = host
     this.#files = files
     this.#log = log
     this.#contents = contents
@@ -300,9 +309,9 @@ export class RenewedCertificate {
     this.#timer = setInterval(() => void this.#poll(), limits.certificateReloadMs).unref()
   }
 
-  /** Throws CertificateError. */
-  static async load(files: CertificateFiles, log: Log): Promise<RenewedCertificate> {
-    const renewed = new RenewedCertificate(files, await read(files), log)
+  /** `host` is the one that the node advertises to clients. Throws CertificateError. */
+  static async load(files: CertificateFiles, log: Log, host?: string): Promise<RenewedCertificate> {
+    const renewed = new RenewedCertificate(files, await read(files), log, host)
     const { mode } = await stat(files.key)
     // Group access is fine: many systems have a group for the services that use the host's certificate.
     if (process.platform !== 'win32' && (mode & 0o004) !== 0)
@@ -315,6 +324,11 @@ export class RenewedCertificate {
   /** Changes when the files are renewed. */
   get options(): Certificate['options'] {
     return this.#inForce.options
+  }
+
+  /** The advertised host, if the certificate does not name it. It is used all the same, as it would be after a restart. */
+  get lacksHost(): string | undefined {
+    return this.#host === undefined || names(this.#inForce.chain[0]!, this.#host) ? undefined : this.#host
   }
 
   get nowMs(): number {
@@ -398,6 +412,11 @@ export class RenewedCertificate {
 
   #warn(): void {
     for (const warning of this.#inForce.warnings) this.#log.warn('certificate', { warning })
+    if (this.lacksHost !== undefined)
+      this.#log.warn('certificate', {
+        warning: `the certificate in ${this.#files.certificate} does not name ${this.lacksHost}, which this node advertises: clients refuse new connections there`,
+        advice: 'add that name to the certificate, or correct --advertise',
+      })
     this.logEnds(Date.now())
   }
 

@@ -171,8 +171,9 @@ function healthMeasurements(running: NodeParts, out: Map<Series, number>): void 
     if (name !== undefined) out.set(`${metric}{member="${name}"}`, value)
   }
   // The node's own series are always there, so that dashboards find the metrics.
-  for (const metric of ['member_unresponsive', 'member_restarts', 'member_crashes'] as const)
+  for (const metric of ['member_open', 'member_unresponsive', 'member_restarts', 'member_crashes'] as const)
     ofMember(metric, membership.self, 0)
+  for (const id of running.openMembers.found) ofMember('member_open', id, 1)
   for (const { id } of replicaAnswers.unanswered) ofMember('member_unresponsive', id, 1)
   for (const { id, starts, crashes } of restarts.recent) {
     ofMember('member_restarts', id, starts)

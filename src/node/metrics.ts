@@ -149,6 +149,7 @@ export const METRICS = {
   clocks_shed_total: 'Version-vector pruning: keys done',
   reaping_stopped_by: 'Tombstone GC: members that it waits for',
   client_requests_total: 'Requests of clients for keys, by kind and outcome: ok, or the code of a failure',
+  member_open: '1 while a member serves clients without a token, although other members require one',
   member_unresponsive: '1 while a member answers probes, but few of the requests that this node sends it',
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',

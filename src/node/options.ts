@@ -32,6 +32,8 @@ export interface NodePorts {
     | {
         readonly endsMs: number
         readonly warningMs?: number
+        /** The advertised host, if the certificate does not name it. */
+        readonly lacksHost?: string | undefined
         readonly clientAuthoritiesEndMs?: number | undefined
         readonly clientAuthoritiesWarningMs?: number | undefined
       }
@@ -111,6 +113,8 @@ export interface NodeOptions {
   readonly watchPageBytes?: number
   /** Warnings about what others on the network can do. Reported in the node's condition. */
   readonly exposure?: readonly string[]
+  /** Clients need a token or a certificate. Reported likewise. */
+  readonly requiresAuth?: boolean
   /** Directories that were set aside with writes that no member has. Reported likewise. */
   readonly unmerged?: (kind: Unmerged) => readonly string[]
   /** All directories that were set aside. A compaction names them, because it cannot reach their rows. */

@@ -26,6 +26,7 @@ import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { unknownBacklogs } from './collect-metrics.js'
+import { misnamedCertificate } from './health/placement-warnings.js'
 import { partitionsWithoutMajority, reasonsForNoQuorum } from './health/quorum-reach.js'
 import { unbuiltIndexes } from './indexes/cluster-indexes.js'
 import type { NodeOptions } from './options.js'
@@ -227,7 +228,14 @@ interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly ports: Pick<InnerPorts, 'clock' | 'host' | 'certificate' | 'network'>
   readonly options: Pick<
     NodeOptions,
-    'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes' | 'transferRate'
+    | 'name'
+    | 'build'
+    | 'exposure'
+    | 'requiresAuth'
+    | 'unmerged'
+    | 'hintBytes'
+    | 'minFreeBytes'
+    | 'transferRate'
   >
 }
 
@@ -244,10 +252,14 @@ export function conditionOf(deps: ConditionDeps): Condition {
     unsettled: running.settling.reasons,
     knownElsewhere,
     exposure,
+    requiresAuth: options.requiresAuth,
     unmerged: options.unmerged?.('second-cluster') ?? [],
     unmergedSnapshots: options.unmerged?.('snapshot') ?? [],
     unmergedCopies: options.unmerged?.('old-copy') ?? [],
-    placement: running.placementWarnings.found,
+    placement: [
+      ...running.placementWarnings.found,
+      ...misnamedCertificate(options.name, ports.certificate?.lacksHost),
+    ],
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),

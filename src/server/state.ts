@@ -326,6 +326,8 @@ export interface ServerCertificate {
   /** The CAs in `options`. Only a change of them replaces this list. */
   readonly clientAuthorities?: readonly X509Certificate[] | undefined
   readonly clientAuthoritiesWarningMs?: number | undefined
+  /** The advertised host, if the certificate does not name it. */
+  readonly lacksHost?: string | undefined
   /** When the next CA for client certificates expires. */
   readonly clientAuthoritiesEndMs?: number | undefined
   stop(): void

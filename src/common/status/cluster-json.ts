@@ -215,13 +215,15 @@ export interface ConditionJson {
   readonly knownElsewhere: string | null
   /** Sentences on what others on the network can do to the node or its clients. */
   readonly exposure?: readonly string[] | null
+  /** Clients need a token or a certificate. */
+  readonly requiresAuth?: boolean | null
   /** Directories that it has set aside with the writes of a cluster that began by mistake. */
   readonly unmerged?: readonly string[] | null
   /** Likewise, with the writes that it took while it ran on a snapshot of a single node. */
   readonly unmergedSnapshots?: readonly string[] | null
   /** Those that it has set aside as old copies. They may hold writes that no other member has. */
   readonly unmergedCopies?: readonly string[] | null
-  /** Flags that it ignores, and its zone if that is too small. */
+  /** Flags that it ignores, a zone that is too small, and a certificate for another address. Every release's doctor prints these. */
   readonly placement?: readonly PlacementWarning[] | null
   readonly storage: {
     readonly state: string

@@ -2,6 +2,7 @@
 
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import { accessOf, EXPOSURES } from '../../common/status/access.js'
 import { type ConditionJson, sicknessText } from '../../common/status/cluster-json.js'
 import { bytesText, duration, longDuration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
@@ -29,17 +30,30 @@ export const openFiles = perHost(({ name }, { means }) => {
   )
 })
 
+/** A member that is open beside closed ones undoes their tokens, since any member reaches all keys. */
 export const exposure: Check = ({ members }) => {
-  const by = new Map<string, string[]>()
-  for (const { name, report } of members)
-    for (const sentence of report?.condition?.exposure ?? [])
-      by.set(sentence, [...(by.get(sentence) ?? []), name])
-  return [...by].map(([sentence, names]) => ({
-    urgency: 'later',
-    members: names,
-    problem: `${joinNames(names)}: ${sentence}`,
-    remedy: 'How to do both without a pause: docs/security.md',
-  }))
+  const hosts = processesByHost(members).map((host) => {
+    const member = host.find(({ report }) => report?.condition) ?? host[0]
+    const condition = member.report?.condition
+    return { name: host[0].name, access: accessOf(member, condition), sentences: condition?.exposure ?? [] }
+  })
+  const closed = hosts.filter(({ access }) => access === 'closed').map(({ name }) => name)
+  return [...new Set(hosts.flatMap(({ sentences }) => sentences))].map((sentence) => {
+    const names = hosts.filter(({ sentences }) => sentences.includes(sentence)).map(({ name }) => name)
+    if (sentence === EXPOSURES.open && closed.length > 0)
+      return {
+        urgency: 'now',
+        members: names,
+        problem: `Anyone can read and write all data through ${joinNames(names)}, although ${joinNames(closed)} ${closed.length === 1 ? 'requires' : 'require'} tokens or client certificates`,
+        remedy: `Restart ${names.length === 1 ? 'it' : 'them, one at a time,'} with --require-auth, as the others. If you are turning tokens on or off, finish that: docs/security.md#turning-tokens-on`,
+      }
+    return {
+      urgency: 'later',
+      members: names,
+      problem: `${joinNames(names)}: ${sentence}`,
+      remedy: 'How to do both without a pause: docs/security.md',
+    }
+  })
 }
 
 /** The processes of a member have one limit together. */

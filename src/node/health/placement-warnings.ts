@@ -1,4 +1,4 @@
-/** Warns of surprises of placement: flags that a restart ignores, a zone too small for its share, and fewer members than N. */
+/** Warns of surprises of placement: flags that a restart ignores, a zone too small for its share, fewer members than N, and a certificate for another address. */
 
 import { isCoreName } from '../../common/core-names.js'
 import type { PlacementWarning } from '../../common/status/cluster-json.js'
@@ -48,6 +48,18 @@ export function crowdedZones(members: readonly Holder[], partitions: number): Ma
     })
   }
   return warnings
+}
+
+/** `host` is the advertised one, if the certificate of the process `name` lacks it. The primary speaks for its member. */
+export function misnamedCertificate(name: string, host: string | undefined): PlacementWarning[] {
+  if (host === undefined || isCoreName(name)) return []
+  return [
+    {
+      urgency: 'now',
+      problem: `${name}'s certificate does not name ${host}, which it advertises: clients refuse new connections there`,
+      remedy: `Replace its files with a certificate that also names ${host}; the node takes them within seconds. Or restart it with an --advertise that the certificate names`,
+    },
+  ]
 }
 
 export class PlacementWarnings implements Service {

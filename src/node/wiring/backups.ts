@@ -1,8 +1,9 @@
-/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space and activity. */
+/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space, activity and the search for open members. */
 
 import { encodeSpaceReport } from '../../wire/space.js'
 import { ClusterActivity } from '../activity/cluster-activity.js'
 import { Backups } from '../backups/backups.js'
+import { OpenMembers } from '../health/open-members.js'
 import { MemberProxy } from '../peers/member-proxy.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
@@ -63,5 +64,6 @@ export function wireBackups(
   const { activitySource: source, busyPercent } = base.hooks
   const thread = () => ({ busyPercent: busyPercent(), lateMs: requests.admission.meanLateMs })
   const activity = new ClusterActivity({ membership, peers, memberProxy, wireWith, source, thread })
-  return { memberProxy, backups, activity, ...space }
+  const openMembers = new OpenMembers({ membership, peers, memberProxy, options: base.options })
+  return { memberProxy, backups, activity, openMembers, ...space }
 }

@@ -121,6 +121,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.pace,
     parts.secondCopy,
     parts.memberProxy,
+    parts.openMembers,
     parts.identity,
     parts.progress,
     parts.rollback,

@@ -3,6 +3,7 @@ import { ABSENCES, LINK_TROUBLES, sicknessText } from '../../common/status/clust
 import { TOKEN_MISTAKES } from '../../common/status/tokens-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Trouble } from '../health/condition-log.js'
+import type { OpenMembers } from '../health/open-members.js'
 import { partitionsWithoutMajority } from '../health/quorum-reach.js'
 import type { Readiness } from '../health/readiness.js'
 import type { Base } from './base.js'
@@ -10,7 +11,10 @@ import type { Settings } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Health } from './health.js'
 
-type Parts = Base & Cluster & Health & Settings & { readonly readiness: Readiness }
+type Parts = Base &
+  Cluster &
+  Health &
+  Settings & { readonly readiness: Readiness; readonly openMembers: OpenMembers }
 
 /** By condition: its detail, or true if it has none. Anything falsy if it does not hold. */
 type Conditions = Readonly<Record<string, string | boolean | undefined>>
@@ -18,9 +22,13 @@ type Conditions = Readonly<Record<string, string | boolean | undefined>>
 /** Failures with shorter pauses between them are one condition. */
 const QUIET_SECONDS = 10
 
+const OPEN =
+  'anyone can read and write through it, although other members require tokens: restart it with --require-auth'
+
 export function troublesOf(parts: Parts): Trouble[] {
   const { membership, peers, poorLinks, replicaAnswers, membershipService, requests } = parts
   const [links, { unanswered }, { refusedNodes }] = [poorLinks.found, replicaAnswers, membershipService]
+  const open = parts.openMembers.found
   const ofPeers = presentMembers(membership.state).flatMap((facts) => {
     const { id, name } = facts
     if (id === membership.self || isAwaited(facts)) return []
@@ -29,6 +37,7 @@ export function troublesOf(parts: Parts): Trouble[] {
     return holding(name, {
       'member-unreachable': !peers.isUp(id) && (refusal ?? (absence === undefined || ABSENCES[absence])),
       'member-unresponsive': unanswered.some((one) => one.id === id),
+      'member-open': open.includes(id) && OPEN,
       'poor-link': link && `the link ${LINK_TROUBLES[link.trouble]}`,
       'hints-waiting': requests.replica.hints.count.hintsFor(id) > 0,
     })
@@ -36,9 +45,10 @@ export function troublesOf(parts: Parts): Trouble[] {
   return [...ofPeers, ...holding(membership.own.name, { ...ownConditions(parts), ...tokenConditions(parts) })]
 }
 
-function tokenConditions({ tokenMonitor }: Parts): Conditions {
+function tokenConditions({ tokenMonitor, openMembers, membership }: Parts): Conditions {
   const { expiring, mistakes } = tokenMonitor.report()
   return {
+    'member-open': openMembers.found.includes(membership.self) && OPEN,
     'token-expiring': expiring.map(({ name }) => name).join(', '),
     'token-expired': expiring.flatMap(({ name, isRefused }) => (isRefused ? name : [])).join(', '),
     'token-malformed': mistakes

@@ -252,3 +252,28 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
             exp_annotations: { summary: 'the build of an index waits on a; "rotunda doctor" says why' }
+  - name: a new member is open, and restarts once
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_member_open{instance="a",member="n1"}', values: 0x60 }
+      - { series: 'rotunda_member_open{instance="a",member="n4"}', values: _x5 1x10 stale 1x40 }
+      - { series: 'rotunda_member_open{instance="d",member="n4"}', values: _x5 1x10 stale 1x40 }
+    alert_rule_test:
+      - eval_time: 28m
+        alertname: RotundaMemberOpen
+        exp_alerts:
+          - exp_labels: { severity: page, member: n4 }
+            exp_annotations: { summary: 'anyone can read and write through n4, although other members require tokens' }
+  - name: tokens are turned on in one cluster and off in another, with a quarter of an hour for each of five members
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_member_open{cluster="on",member="n2"}', values: 1x14 0x60 }
+      - { series: 'rotunda_member_open{cluster="on",member="n3"}', values: 1x29 0x45 }
+      - { series: 'rotunda_member_open{cluster="on",member="n4"}', values: 1x44 0x30 }
+      - { series: 'rotunda_member_open{cluster="on",member="n5"}', values: 1x59 0x15 }
+      - { series: 'rotunda_member_open{cluster="off",member="n1"}', values: 1x59 0x15 }
+      - { series: 'rotunda_member_open{cluster="off",member="n2"}', values: 0x14 1x44 0x15 }
+      - { series: 'rotunda_member_open{cluster="off",member="n3"}', values: 0x29 1x29 0x15 }
+      - { series: 'rotunda_member_open{cluster="off",member="n4"}', values: 0x44 1x14 0x15 }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 75m }

@@ -75,7 +75,8 @@ export class TestNode {
   launch(...extra: string[]): void {
     if (this.#child !== undefined) throw new Error(`${this.setup.name} runs already`)
     const { name, port, peerPort, directory, flags } = this.setup
-    const own = ['--name', name, '--data', directory, '--listen', `127.0.0.1:${port}`]
+    const listen = extra.includes('--listen') ? [] : ['--listen', `127.0.0.1:${port}`]
+    const own = ['--name', name, '--data', directory, ...listen]
     const args = [
       'start',
       ...own,

@@ -1,6 +1,7 @@
 /** Each check of `rotunda doctor`, at its thresholds. */
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
+import { EXPOSURES } from '../../../src/common/status/access.js'
 import type {
   AtomicBlocker,
   ClientsJson,
@@ -711,6 +712,19 @@ test('who is let in: each sentence once, with all whom it concerns', (t) => {
     found.map(({ members }) => members),
     [['n1'], ['n1', 'n2']],
   )
+})
+
+test('an open member is urgent only beside one that is known to be closed, also by the report of 0.9.0', (t) => {
+  const open = well('n1', { exposure: [EXPOSURES.open] })
+  const beside = (condition: Partial<ConditionJson>, address: string, tls = false) =>
+    exposed(survey(open, { ...well('n2', condition), address, tls }))[0]!.urgency
+  t.is(beside({ exposure: [], requiresAuth: true }, '127.0.0.1:1'), 'now')
+  t.is(beside({ exposure: [], requiresAuth: false }, '10.0.0.2:1', true), 'later')
+  t.is(beside({ exposure: [EXPOSURES.open], requiresAuth: false }, '10.0.0.2:1'), 'later')
+  t.is(beside({ exposure: [EXPOSURES.clear] }, '10.0.0.2:1'), 'now')
+  t.is(beside({ exposure: [] }, '10.0.0.2:1', true), 'now')
+  t.is(beside({ exposure: [] }, '127.0.0.1:1', true), 'later')
+  t.is(beside({ exposure: [] }, '10.0.0.2:1'), 'later')
 })
 
 test('a node that two clusters know says which, and what to do', (t) => {

@@ -182,6 +182,28 @@ async function loaded(files: CertificateFiles) {
   return { renewed, events }
 }
 
+test('a certificate must name the advertised host, by the rules of clients', async (t) => {
+  const files = made.make('named', {
+    extensions: 'subjectAltName=DNS:*.db.example,DNS:10.0.0.2,IP:10.0.0.1,IP:fe80::1',
+  })
+  const named = ['a.db.example', 'A.DB.example.', '10.0.0.1', 'fe80:0::1', 'fe80::1%eth0']
+  for (const host of [...named, 'db.example', 'a.b.db.example', '10.0.0.2', '::1', 'named']) {
+    const events: string[] = []
+    const note = (event: string) => void events.push(event)
+    const renewed = await RenewedCertificate.load(
+      files,
+      { debug: note, info: note, warn: note, error: note },
+      host,
+    )
+    renewed.stop()
+    t.deepEqual(
+      [renewed.lacksHost, events],
+      named.includes(host) ? [undefined, []] : [host, ['certificate']],
+      host,
+    )
+  }
+})
+
 test('a certificate for one day is logged as expiring only in its last six hours', async (t) => {
   const { renewed, events } = await loaded(made.make('short', { days: 1 }))
   renewed.logEnds(renewed.endsMs - 0.26 * DAY_MS)

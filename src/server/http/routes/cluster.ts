@@ -238,6 +238,7 @@ const CONDITION = new NamedSchema(
       description: 'Describes another cluster that counts this node as its member.',
     },
     exposure: listOf(TEXT, 'Security warnings: how the node or its clients are exposed on the network.'),
+    requiresAuth: { type: ['boolean', 'null'], description: 'Clients need a token or a certificate.' },
     unmerged: listOrNull(
       TEXT,
       'Directories that it has set aside with the writes of a cluster that began by mistake.',
@@ -252,7 +253,7 @@ const CONDITION = new NamedSchema(
     ),
     placement: listOrNull(
       object({ problem: TEXT, remedy: TEXT }, { urgency: { enum: ['now', 'soon'] } }),
-      'Flags that it ignores, and its zone if that has too few members.',
+      'Flags that it ignores, a zone with too few members, and a certificate that lacks its advertised address.',
     ),
     storage: STORAGE,
     hints: HINTS,

@@ -192,6 +192,11 @@ function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFam
       'With fewer days left, the certificate should have been renewed',
       warningMs / DAY_MS,
     ),
+    gauge(
+      `${PREFIX}tls_certificate_lacks_address`,
+      '1 while the certificate does not name the address that this node advertises',
+      certificate.lacksHost === undefined ? 0 : 1,
+    ),
     ...(clientAuthoritiesEndMs === undefined
       ? []
       : [
