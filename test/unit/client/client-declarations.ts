@@ -85,7 +85,7 @@ function kindOf({ flags }: Declared): Declaration['kind'] {
 }
 
 function membersOf(checker: Checker, symbol: Declared): Member[] {
-  return checker.getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol)).flatMap((property) => {
+  const members = checker.getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol)).flatMap((property) => {
     const [handle] = property.declarations
     if (handle === undefined || !isOfClient(handle.path)) return []
     const node = handle.resolve()!
@@ -96,6 +96,10 @@ function membersOf(checker: Checker, symbol: Declared): Member[] {
       ...declarationOf(checker, declared),
       owner: nameOf(node.parent)?.getText() ?? '',
       isOptional: (property.flags & SymbolFlags.Optional) !== 0,
+      pos: node.pos,
     }
   })
+  // The checker moves an inherited member ahead if its position in its own file falls within the heir's.
+  const owners = members.map(({ owner }) => owner)
+  return members.sort((a, b) => owners.indexOf(a.owner) - owners.indexOf(b.owner) || a.pos - b.pos)
 }
