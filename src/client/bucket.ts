@@ -52,12 +52,13 @@ import type { Writable } from './schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
 import {
+  type CallReply,
   creditFor,
   type Fields,
+  type KeyState,
   type Marked,
   markedAs,
   type RawVersion,
-  type Reply,
   versionsOf,
   type Written,
   writtenIn,
@@ -354,7 +355,7 @@ export class PlainBucket<Value, Input = never> {
     this.checkPlace('versions', options)
     const reply = await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline, false)
     const all = await this.#versions(key, reply, deadline)
-    return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones as number }
+    return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones }
   }
 
   /** Replaces the current value. Concurrent sets by two clients become siblings. */
@@ -441,7 +442,7 @@ export class PlainBucket<Value, Input = never> {
     let change = given
     let encoded!: Edited<Value>
     let unwritten: Skipped<Value> | Updated<Value> | undefined
-    let base!: Reply
+    let base!: CallReply
     let isLeftToDocuments = false
     const update: Update = {
       kind: 'update',
@@ -452,7 +453,7 @@ export class PlainBucket<Value, Input = never> {
       draft: async (reply, before, run) => {
         base = reply
         unwritten = undefined
-        const current: Reply = before ? { status: 'value', versions: [before] } : reply
+        const current = before ? { versions: [before] } : reply
         const { read, encode } = await this.#toEdit(key, current, deadline)
         const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
         if (returned === SKIP) {
@@ -623,7 +624,7 @@ export class PlainBucket<Value, Input = never> {
     const { key, prefix, initial, cursor, ...rest } = options
     this.checkPlace('watch', options)
     return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
-      const changed = key ?? (reply.key as Key)
+      const changed = key ?? reply.key
       try {
         const all = await this.#versions(changed, reply, this.#caller.deadline(rest))
         const shown = key ?? (keyText(changed) as Watched)
@@ -706,7 +707,7 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /** What `get` makes of a node's answer. */
-  protected async readOf(key: Key, reply: Reply, deadline: Deadline): Promise<Read<Value>> {
+  protected async readOf(key: Key, reply: KeyState, deadline: Deadline): Promise<Read<Value>> {
     return this.#toRead(key, await this.#versions(key, reply, deadline))
   }
 
@@ -724,7 +725,12 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /** Reads after the client's earlier writes of the key. */
-  async #readInTurn(key: Key, r: Quorum | undefined, deadline: Deadline, mayReadBack = true): Promise<Reply> {
+  async #readInTurn(
+    key: Key,
+    r: Quorum | undefined,
+    deadline: Deadline,
+    mayReadBack = true,
+  ): Promise<CallReply> {
     // `idOf` needs text or bytes. The request checks the rest.
     if (typeof key !== 'string' || typeof this.#name !== 'string') checkFields({ bucket: this.#name, key })
     const queue = this.#queueOf(key)
@@ -746,7 +752,7 @@ export class PlainBucket<Value, Input = never> {
     fields: Fields,
     deadline: Deadline,
     options?: string,
-  ): Promise<Reply> {
+  ): Promise<CallReply> {
     if (deadline.signal?.aborted) throw deadline.signal.reason
     const send = async (): Promise<undefined> => {
       work.reply = await this.#caller.call(fields, kind !== 'get', deadline)
@@ -799,11 +805,11 @@ export class PlainBucket<Value, Input = never> {
     })
   }
 
-  #read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {
+  #read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<CallReply> {
     return this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
   }
 
-  async #versions(key: Key, reply: Reply, deadline: Deadline): Promise<Versions<Value>> {
+  async #versions(key: Key, reply: KeyState, deadline: Deadline): Promise<Versions<Value>> {
     this.#bytesRead += creditFor(reply)
     const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
     // Without a schema nothing is awaited: promises are much of what a read costs.
@@ -816,16 +822,16 @@ export class PlainBucket<Value, Input = never> {
               value: await this.#coder.checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
             })),
           )
-    const { context = null, etag } = reply as { context?: string; etag?: string }
+    const { context = null, etag } = reply
     return markedAs(reply, etag === undefined ? { versions, context } : { versions, context, etag })
   }
 
   /** What `get` makes of an answer, and the function that encodes an edit of it. */
-  async #toEdit(key: Key, reply: Reply, deadline: Deadline) {
+  async #toEdit(key: Key, reply: KeyState, deadline: Deadline) {
     const all = await this.#versions(key, reply, deadline)
     const versions = versionsOf(reply)
       .map((raw, at) => [raw, all.versions[at]!.value] as const)
-      .sort(([one], [other]) => +new Date(other.writtenAt) - +new Date(one.writtenAt))
+      .sort(([one], [other]) => +new Date(other.writtenAt!) - +new Date(one.writtenAt!))
     const encode = this.#coder.editor(key, versions, deadline, this.holdsDocuments)
     return { read: this.#toRead(key, all), encode }
   }
@@ -914,8 +920,8 @@ export class PlainBucket<Value, Input = never> {
     const version = {
       value: this.#coder.decoded(key, raw),
       contentType,
-      meta,
-      writtenAt: new Date(writtenAt),
+      meta: meta!,
+      writtenAt: new Date(writtenAt!),
     }
     return expiresAt ? { expiresAt: new Date(expiresAt), ...version } : version
   }

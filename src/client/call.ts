@@ -10,14 +10,15 @@
  * atomic key has no id, so it ends with the first attempt that may have begun.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
-import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
+import { type Failure, isRepeatable, meaningOf, RETRYABLE } from './reply-meaning.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
 import {
   asUpgradeError,
+  type ErrorReply,
   type Fields,
   type Lost,
   type Reply,
@@ -42,16 +43,6 @@ interface CallRequest {
   readonly hedges: HedgeBudget
 }
 
-/** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
-export const RETRYABLE: readonly ClientErrorCode[] = [
-  'REQUEST_TIMEOUT',
-  'OVERLOADED',
-  'QUORUM_UNMET',
-  'NOT_READY',
-  'NOT_PASSED_ON',
-  'STORAGE_FULL',
-  'TIMEOUT',
-]
 /** An error lists only the latest attempts. */
 const MAX_REPORTED_ATTEMPTS = 32
 /** A node gets this share of the time that is left, so that another one can still be asked. */
@@ -79,12 +70,6 @@ const MAX_BACKOFF_MS = 1_000
 
 const FORGOTTEN =
   'the key has changed too often since an unanswered attempt of this write, which may have succeeded'
-
-export type ErrorReply = Reply & {
-  readonly code: ErrorCode
-  readonly message: string
-  readonly reason?: ErrorReason
-}
 
 interface Try {
   readonly target: Target
@@ -123,7 +108,7 @@ export class Call {
   /** When the first attempt was sent that may have been written. */
   #writtenSinceMs: number | undefined
   /** The targets that have refused a token, and so have had their one retry. */
-  #renewed: Target[] | undefined
+  #renewed: Target[] = []
   /** It was FORBIDDEN, and the `token` function has given another token since. */
   #hasNewToken = false
   /** What the `token` function has thrown to say that the user has signed out. */
@@ -183,11 +168,6 @@ export class Call {
     return this.#writtenSinceMs !== undefined
   }
 
-  get #isRepeatable(): boolean {
-    const { op, unconditional } = this.#request.fields
-    return op !== 'atomic.increment' && !unconditional
-  }
-
   get #probeMs(): number {
     return this.#request.fields.wait ? WAIT_PROBE_MS : this.#hedgeMs
   }
@@ -223,12 +203,14 @@ export class Call {
 
   #send(target: Target): void {
     const sinceMs = this.#platform.monotonicMs()
-    if (this.#isRepeatable || sinceMs - target.lastHeardMs < QUIET_MS) return this.#sendNow(target)
+    if (isRepeatable(this.#request.fields) || sinceMs - target.lastHeardMs < QUIET_MS)
+      return this.#sendNow(target)
     const one: Try = { target, sinceMs, isPing: true, forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
     one.forget = target.ask({ op: 'ping' }, (reply) => {
-      if (reply.status !== 'pong') return this.#answered(one, { ...reply, mayHaveBegun: false })
+      if (reply.status !== 'pong')
+        return this.#answered(one, reply.status === 'lost' ? { ...reply, mayHaveBegun: false } : reply)
       this.#tries = []
       if (this.#leftMs > 0) this.#sendNow(target)
       else this.#expire()
@@ -330,52 +312,54 @@ export class Call {
   #answered(one: Try, reply: Reply | Lost): void {
     this.#tries = this.#tries.filter((other) => other !== one)
     if (this.#isDone) return
-    const { status, code, forgotten, sloppy, context } = reply as Reply
-    const hasFailed = status === 'lost' || status === 'error'
-    // With a context, the node has seen a delete.
-    const isSloppyMiss = status === 'missing' && sloppy && !context && !this.#request.isWrite
-    if (isSloppyMiss || (hasFailed && this.#sloppyMiss)) {
-      this.#sloppyMiss ??= reply as Reply
-      if (this.#missChecks++ < MISS_CHECKS) this.#askAnother()
-      if (this.#tries.length === 0) this.#end({ reply: this.#sloppyMiss })
-      return
+    const { fields, isWrite, token, deadline, hedges } = this.#request
+    const nowMs = this.#platform.monotonicMs()
+    const ms = Math.round(nowMs - one.sinceMs)
+    // The token was accepted at first, and has ended during a long wait.
+    if (ms >= ACCEPTED_MS) this.#renewed = []
+    const meaning = meaningOf(reply, {
+      fields,
+      isWrite,
+      mayBeWritten: this.#mayBeWritten,
+      isCheckingMiss: this.#sloppyMiss !== undefined,
+      isSignedOut: this.#signOut !== undefined,
+      mayRenewToken: !!token?.isFunction && !deadline.isOptional && !this.#hasNewToken,
+      mayResendToken: token !== undefined && !this.#renewed.includes(one.target),
+    })
+    if ('reason' in meaning) this.#noteFailure(one, meaning, ms)
+    switch (meaning.is) {
+      case 'answer':
+        if (!isWrite && !this.#sloppyMiss) hedges.answered(fields, one.target, one.sinceMs, nowMs)
+        return this.#end({ reply: meaning.reply })
+      case 'doubtful-miss':
+        return this.#checkMiss(this.#sloppyMiss ?? (reply as Reply))
+      case 'signed-out':
+        return this.#failSignedOut()
+      case 'needs-token':
+        return void this.#retryWithNewToken(one.sinceMs)
+      case 'final':
+        return this.#fail(meaning.error!.code, meaning.error!.forgotten ? FORGOTTEN : meaning.error!.message)
+      case 'unrepeatable': {
+        const said = `the ${fields.unconditional ? 'write' : 'increment'} may have counted, so it was not repeated`
+        return this.#fail(meaning.error?.code ?? 'UNREACHABLE', said, this.attempts)
+      }
+      case 'retryable':
+        if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
     }
-    // The mark stays: this may be another site's answer, which can lack the `local` writes of the first.
-    if (this.#sloppyMiss) return this.#end({ reply: { ...(reply as Reply), sloppy: true } })
-    // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
-    const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
-    if (isRefusal || code === 'LOCK_HELD' || !hasFailed) {
-      const { fields, isWrite, hedges } = this.#request
-      if (!isWrite) hedges.answered(fields, one.target, one.sinceMs, this.#platform.monotonicMs())
-      this.#end({ reply: (isRefusal && this.#mayBeWritten ? { ...reply, isRepeat: true } : reply) as Reply })
-      return
-    }
-    const error = status === 'error' ? (reply as ErrorReply) : undefined
-    const { reason, mayHaveBegun } = reply as Lost
-    const mayBeWritten = error === undefined ? mayHaveBegun : error.written === 'maybe'
-    if (this.#request.isWrite && mayBeWritten) this.#writtenSinceMs ??= one.sinceMs
+  }
+
+  #noteFailure({ target, sinceMs }: Try, { error, reason, mayHaveBegun }: Failure, ms: number): void {
+    if (this.#request.isWrite && mayHaveBegun) this.#writtenSinceMs ??= sinceMs
+    if (error?.code === 'UNAUTHENTICATED') this.#renewed.push(target)
     this.#error = error ?? this.#error
     if (this.attempts.length === MAX_REPORTED_ATTEMPTS) this.attempts.shift()
-    this.attempts.push({
-      address: one.target.address,
-      reason: error === undefined ? reason : `${error.code}: ${error.message}`,
-      ms: Math.round(this.#platform.monotonicMs() - one.sinceMs),
-    })
-    // The token was accepted at first, and has ended during a long wait.
-    if (this.attempts.at(-1)!.ms >= ACCEPTED_MS) this.#renewed = undefined
-    const { token, deadline } = this.#request
-    if (this.#signOut) this.#failSignedOut()
-    else if (error?.code === 'FORBIDDEN' && token?.isFunction && !deadline.isOptional && !this.#hasNewToken)
-      void this.#retryWithNewToken(one.sinceMs)
-    else if (error !== undefined && this.#isFinal(error.code, one.target))
-      this.#fail(error.code, forgotten ? FORGOTTEN : error.message)
-    else if (mayBeWritten && !this.#isRepeatable)
-      this.#fail(
-        error?.code ?? 'UNREACHABLE',
-        `the ${this.#request.fields.unconditional ? 'write' : 'increment'} may have counted, so it was not repeated`,
-        this.attempts,
-      )
-    else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)
+    this.attempts.push({ address: target.address, reason, ms })
+  }
+
+  #checkMiss(miss: Reply): void {
+    this.#sloppyMiss = miss
+    if (this.#missChecks++ < MISS_CHECKS) this.#askAnother()
+    if (this.#tries.length === 0) this.#end({ reply: miss })
   }
 
   /** The user may have signed in since the token was given. */
@@ -394,23 +378,13 @@ export class Call {
     if (!this.#isDone) this.#ask()
   }
 
-  /** True if a retry would get the same error. */
-  #isFinal(code: ErrorCode, target: Target): boolean {
-    // Each attempt to replace reads anew, and then covers the siblings that have come since.
-    if (code === 'TOO_MANY_SIBLINGS' && this.#request.fields.replace === true) return false
-    if (code !== 'UNAUTHENTICATED' || !this.#request.token || this.#renewed?.includes(target))
-      return !RETRYABLE.includes(code)
-    this.#renewed = [...(this.#renewed ?? []), target]
-    return false
-  }
-
   /** Every target has failed. Starts another round after an exponential backoff. */
   #backOff(error: ErrorReply | undefined): void {
     const { callWindow } = this.#request
     this.#tried = []
     this.#wakeIn(this.#leftMs)
     if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && callWindow?.requeue(this)) return
-    const askedMs = Number(error?.retryAfterSeconds ?? 0) * 1_000
+    const askedMs = (error?.retryAfterSeconds ?? 0) * 1_000
     const ownMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
     const pauseMs = jittered(Math.max(ownMs, askedMs), this.#platform.random())
     this.#isBackingOff = true
@@ -453,7 +427,7 @@ export class Call {
         code,
         reason: code === this.#error?.code ? this.#error.reason : undefined,
         message: why === '' ? told : `${told} (${why})`,
-        isRetryable: isPassing && (this.#isRepeatable || !isIndeterminate),
+        isRetryable: isPassing && (isRepeatable(this.#request.fields) || !isIndeterminate),
         isIndeterminate,
         attempts: reported ?? this.attempts,
         numbers: Object.fromEntries(numbers) as Record<string, number>,

@@ -19,7 +19,7 @@ import { KeyQueue } from './queue/key-queue.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
-import type { Fields, Reply, Targets } from './transport/target.js'
+import type { CallReply, Fields, Targets } from './transport/target.js'
 import { TokenSource } from './transport/token-source.js'
 import type { ValueOptions } from './value-coder.js'
 import { type ChangeOf, EndlessWatch, type Watch, type WatchHost, type WatchMark } from './watch/watch.js'
@@ -102,7 +102,8 @@ export interface Caller {
   deadline(options: CallOptions): Deadline
   /** Returns a unique operation id, which makes retries of a write idempotent. */
   operation(): string
-  call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply>
+  /** The errors CONDITION_FAILED and LOCK_HELD are answers. The others throw. */
+  call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
   /** Watches with the fields of the op `watch`. */
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
   /** Has `end` called when the client closes; calls that it begins at once are still admitted. Returns a function that cancels this. Throws CLOSED. */
@@ -235,14 +236,14 @@ export class Client implements Caller {
     return `${this.#name}-${this.#operations.toString(36)}`
   }
 
-  async call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply> {
+  async call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply> {
     checkFields(fields)
     const isAdmitted = deadline.heldBytes > 0
     if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
     const outcome = await this.#outcome(this.#withQuorum(fields, isWrite), isWrite, deadline)
     if (!isAdmitted) this.release(deadline)
     // The error is created here, so that its stack includes the caller.
-    if ('reply' in outcome) return outcome.reply
+    if ('reply' in outcome) return outcome.reply as CallReply
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
   }
 

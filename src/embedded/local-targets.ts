@@ -1,7 +1,7 @@
 /** The client's transport to a node in the same process: the usual requests and replies, without a network. */
 import type { Transport } from '../client/client.js'
 import { RotundaError } from '../client/errors.js'
-import type { Fields, Lost, Reply, Stream, Target } from '../client/transport/target.js'
+import type { Fields, KeyState, Lost, Reply, Stream, Target } from '../client/transport/target.js'
 import { isBytes } from '../common/values/realms.js'
 import type { Api } from '../server/api.js'
 
@@ -10,12 +10,12 @@ function copyBytes<Value>(value: Value): Value {
   return isBytes(value) ? (Uint8Array.from(value) as Value) : value
 }
 
-function copyReply(answer: Reply): Reply {
-  if (Array.isArray(answer.entries)) return { ...answer, entries: answer.entries.map(copyReply) }
-  const { versions } = answer as { readonly versions?: readonly { readonly value: Uint8Array }[] }
-  if (versions === undefined)
-    return 'value' in answer ? { ...answer, value: copyBytes(answer.value) } : answer
-  return { ...answer, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
+function copyReply(answer: Fields): Reply {
+  const reply = answer as Reply
+  if (Array.isArray(reply.entries)) return { ...reply, entries: reply.entries.map(copyReply) }
+  const { versions, value } = answer as KeyState
+  if (versions === undefined) return 'value' in answer ? { ...reply, value: copyBytes(value) } : reply
+  return { ...reply, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
 }
 
 export class LocalTargets implements Transport, Target {
@@ -49,7 +49,9 @@ export class LocalTargets implements Transport, Target {
     if (this.#watch === undefined)
       throw new RotundaError({ code: 'BAD_PARAM', message: 'this node serves no watches' })
     // The watch copies the values as they arrive.
-    return this.#watch(fields, (answer) => send({ ...answer, key: copyBytes(answer.key) }))
+    return this.#watch(fields, (answer) =>
+      send({ ...answer, key: copyBytes(answer.key) } as unknown as Reply),
+    )
   }
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {

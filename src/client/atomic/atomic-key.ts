@@ -8,18 +8,10 @@ import type { Caller } from '../client.js'
 import type { Deadline } from '../deadline.js'
 import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
-import type { Fields, Reply } from '../transport/target.js'
+import type { CallReply, Fields } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
-export type AtomicReply = Reply & {
-  readonly version?: number
-  readonly expiresAt?: string | null
-  /** Absent from a refusal if the token may not read. */
-  readonly value?: Uint8Array
-  readonly contentType: string
-  /** Set on the refusal of a retry whose first attempt got no answer. */
-  readonly isRepeat?: true
-}
+export type AtomicReply = CallReply & { readonly contentType: string }
 
 /** As `limits.atomicValueBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
@@ -32,7 +24,7 @@ export type Backoff = (refusals: number, state: AtomicReply) => number
 
 const SHORT_BACKOFF: Backoff = (refusals) => backoffMs(refusals / 2, FIRST_PAUSE_MS, MAX_PAUSE_MS)
 
-export function isWritten({ status }: Reply): boolean {
+export function isWritten({ status }: CallReply): boolean {
   return status === 'written'
 }
 

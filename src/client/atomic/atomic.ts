@@ -44,7 +44,7 @@ import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
-import type { Fields } from '../transport/target.js'
+import type { Fields, KeyState } from '../transport/target.js'
 import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from '../value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
@@ -109,7 +109,7 @@ type Key = string | Uint8Array
 /** The longest time that a timer accepts. An endless wait is a series of such waits. */
 const LONGEST_WAIT_MS = 2e9
 
-function versionIn({ version, expiresAt }: AtomicReply): Versioned {
+function versionIn({ version, expiresAt }: KeyState): Versioned {
   return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
 }
 
@@ -476,7 +476,7 @@ export class AtomicKeys<Value, Input = never> {
       fields: { bucket: this.#name, atomic: true },
       get: (key, options) => this.get(key, only(options, 'r', 'w', 'context')),
       coder: this.#coder,
-      readOf: (key, reply, deadline) => this.#toRead(key, reply as AtomicReply, deadline),
+      readOf: (key, reply, deadline) => this.#toRead(key, reply, deadline),
     }
   }
 
@@ -491,9 +491,9 @@ export class AtomicKeys<Value, Input = never> {
       fields,
       rest,
       async (reply, cursor): Promise<AtomicWatchEvent<Value, Watched>> => {
-        const changed = key ?? (reply.key as Key)
+        const changed = key ?? reply.key
         try {
-          const read = await this.#toRead(changed, reply as AtomicReply, this.#caller.deadline(rest))
+          const read = await this.#toRead(changed, reply, this.#caller.deadline(rest))
           return { type: 'change', key: key ?? (keyText(changed) as Watched), ...read, cursor }
         } catch (error) {
           return { type: 'error', key: changed, error: error as Error, cursor }
@@ -553,16 +553,16 @@ export class AtomicKeys<Value, Input = never> {
     return { value: await this.#coder.encoded(key, value, deadline), contentType, ...expiry }
   }
 
-  #valueIn(key: Key, { value, contentType }: AtomicReply, deadline: Deadline): Promise<Value> {
+  #valueIn(key: Key, { value, contentType }: KeyState, deadline: Deadline): Promise<Value> {
     return this.#coder.checked(
       key,
-      this.#coder.decoded(key, { value: value!, contentType }),
+      this.#coder.decoded(key, { value: value!, contentType: contentType! }),
       deadline,
       value!,
     )
   }
 
-  async #toRead(key: Key, reply: AtomicReply, deadline: Deadline): Promise<AtomicRead<Value>> {
+  async #toRead(key: Key, reply: KeyState, deadline: Deadline): Promise<AtomicRead<Value>> {
     if (reply.version === undefined) return { found: false }
     return { found: true, value: await this.#valueIn(key, reply, deadline), ...versionIn(reply) }
   }

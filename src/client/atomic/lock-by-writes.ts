@@ -52,7 +52,7 @@ export async function acquireByWrites(
   let isDue = false
   // It starts only when it is iterated.
   const watch = key.caller.watch({ ...key.fields, atomic: true }, {}, ({ value }) => {
-    isDue ||= afterStep(lockIn(value as Uint8Array | undefined), step, 0) !== undefined
+    isDue ||= afterStep(lockIn(value), step, 0) !== undefined
     if (isDue) wake?.()
   })
   const follow = async (): Promise<void> => {

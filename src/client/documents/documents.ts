@@ -27,10 +27,11 @@ import { DIFFERS, TOUCHED } from '../schemas/differing-fields.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'
 import {
+  type CallReply,
   type Fields,
   type Marked,
   markedAs,
-  type Reply,
+  type RawVersion,
   versionsOf,
   type Written,
   writtenIn,
@@ -250,7 +251,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   }
 
   /** A change without `operation` is that of an `update`, which the program cannot repeat. */
-  async #request(key: Key, text: string, given: Fields, deadline: Deadline): Promise<Reply> {
+  async #request(key: Key, text: string, given: Fields, deadline: Deadline): Promise<CallReply> {
     const { isCombined, ...how } = given
     const { unsettled, platform } = this.#caller
     const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
@@ -307,7 +308,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     how: Fields,
     deadline: Deadline,
     parts: readonly DocumentChange[],
-  ): Promise<Reply> {
+  ): Promise<CallReply> {
     const given = JSON.parse(text)
     if (given.remove && this.#isWriteOnly && !how.return && !deadline.isOptional)
       try {
@@ -428,8 +429,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     return []
   }
 
-  async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
-    let reply: Reply | undefined
+  async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<CallReply> {
+    let reply: CallReply | undefined
     const sinceMs = this.#caller.platform.wallMs()
     try {
       reply = await this.#request(key, text, how, deadline)
@@ -441,7 +442,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
           ? markedAs(reply, await this.#caller.call({ op: 'get', bucket: this.#name, key }, false, deadline))
           : reply
       if (versionsOf(read).length > 0) return read
-      return { ...read, context: read.context ?? reply.context, versions: [{ value: encoder.encode('{}') }] }
+      return {
+        ...read,
+        context: read.context ?? reply.context,
+        versions: [{ value: encoder.encode('{}') } as RawVersion],
+      }
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       if (error.code === 'FORBIDDEN') this.#isWriteOnly = false

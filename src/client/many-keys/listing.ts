@@ -9,7 +9,7 @@ import { CodecError, RotundaError } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
 import { isFields } from '../schemas/trees.js'
 import { traced } from '../tracing.js'
-import { type Fields, type RawVersion, type Reply, valueBytesIn } from '../transport/target.js'
+import { type CallReply, type Fields, type RawVersion, valueBytesIn } from '../transport/target.js'
 import type { ValueCoder } from '../value-coder.js'
 import { inBatches, isOfEntry } from './bulk.js'
 
@@ -76,7 +76,7 @@ export interface Listable<Value> {
   quorumOf?(options: CallOptions): unknown
   get(key: string, options: CallOptions): Read<Value>
   /** What `get` makes of a node's answer. */
-  readOf(key: string, reply: Reply, deadline: Deadline): Read<Value>
+  readOf(key: string, reply: CallReply, deadline: Deadline): Read<Value>
   /** For the entries that have only a value and its content type. */
   readonly coder: ValueCoder<Value>
   /** The size of all values read so far. Not needed if they are small. */
@@ -86,7 +86,7 @@ export interface Listable<Value> {
 interface Answer {
   readonly keys: readonly Key[]
   /** Absent while the cluster has older members. */
-  readonly entries?: readonly Reply[]
+  readonly entries?: readonly CallReply[]
   /** In hex. A query has them if its keys are not in their own order. */
   readonly positions?: readonly string[] | undefined
   readonly cursor?: string | null
@@ -346,7 +346,7 @@ export class Listing<Value> {
   }
 }
 
-function hasValue(entry: Reply): entry is Reply & Pick<RawVersion, 'value' | 'contentType'> {
+function hasValue(entry: CallReply): entry is CallReply & Pick<RawVersion, 'value' | 'contentType'> {
   return entry.value !== undefined
 }
 

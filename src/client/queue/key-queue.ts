@@ -27,7 +27,7 @@ import { combine } from '../documents/combined-change.js'
 import { addUpToRewrite } from '../documents/document-update.js'
 import { amended, RotundaError } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
-import { markedAs, type Reply, versionsOf, type Written } from '../transport/target.js'
+import { type CallReply, markedAs, versionsOf, type Written } from '../transport/target.js'
 import {
   type Base,
   type DocumentChange,
@@ -420,7 +420,13 @@ export class KeyQueue {
         const { value, contentType, etag } = before!
         // A copy, because the caller of the set may use its bytes again before the get has decoded them.
         const versions = [{ value: new Uint8Array(value), contentType, expiresAt }]
-        work.reply = { status: 'value', context: this.#context, etag, versions, sloppy: written?.sloppy }
+        work.reply = {
+          status: 'value',
+          context: this.#context,
+          etag,
+          versions,
+          ...(written?.sloppy && { sloppy: true }),
+        }
       } else before = valueSetBy(work)
     }
   }
@@ -428,7 +434,7 @@ export class KeyQueue {
   /** All of `batch` were called before the read, so each sees what was acknowledged before its call. Those not reached stay queued. */
   async #update(batch: Job<Update>[]): Promise<void> {
     const first = batch[0]!
-    let read: Reply
+    let read: CallReply
     try {
       this.#begin(first)
       if (first.staleRuns)
@@ -450,7 +456,7 @@ export class KeyQueue {
     } catch (error) {
       return this.#reject(first, error)
     }
-    this.#context = read.context as string | undefined
+    this.#context = read.context
     this.#seen = read.seen
     this.#life = first.life ?? (versionsOf(read)[0] && this.#context)
     const { life } = first
@@ -468,7 +474,7 @@ export class KeyQueue {
   }
 
   /** Adds the job's draft and returns its size. If that takes longer than `waitMs`, the earlier drafts are written meanwhile. */
-  async #draft(job: Job<Update>, read: Reply, drafts: Drafted[], waitMs: number): Promise<number> {
+  async #draft(job: Job<Update>, read: CallReply, drafts: Drafted[], waitMs: number): Promise<number> {
     let writing: Promise<boolean> | undefined
     const writeEarlier = (): Promise<boolean> => (writing ??= this.#write(drafts.splice(0), true))
     this.#writeEarlier = drafts.length > 0 ? writeEarlier : undefined

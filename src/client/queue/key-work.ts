@@ -17,7 +17,7 @@
  * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
  */
 import type { Deadline } from '../deadline.js'
-import type { Fields, Reply, Written } from '../transport/target.js'
+import type { CallReply, Fields, Written } from '../transport/target.js'
 
 /** Work that is one request. */
 interface Request<Kind> {
@@ -40,12 +40,12 @@ export interface SetValue {
   /** The field of the request. */
   readonly ttl: unknown
   /** Set from the node's answer. */
-  expiresAt: unknown
+  expiresAt: string | null | undefined
 }
 
 export interface Get extends Request<'get'>, Shared {
   /** Set before the call resolves, by `send` or by the queue. */
-  reply?: Reply
+  reply?: CallReply
 }
 
 export interface Overwrite extends Request<'overwrite'>, Shared {
@@ -87,9 +87,9 @@ export type RunCallback = <Result>(callback: () => Result, timeoutMs: number) =>
 
 export interface Update extends Shared {
   readonly kind: 'update'
-  read(): Promise<Reply>
+  read(): Promise<CallReply>
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
-  draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
+  draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   /** Its bucket holds documents, whose updates share no write that would merge worse than two. */
   readonly holdsDocuments: boolean
   /** `write` may reject with STALE_READ. It is then read and drafted again. */
@@ -106,9 +106,9 @@ export interface DocumentChange extends Shared {
   /** Its error if the document is missing, and the schema refuses the one that it would create. */
   readonly ifMissing: ((deadline: Deadline) => Promise<Error | undefined>) | undefined
   /** Sends this change, or its combination with the later `parts`. */
-  send(text: string, deadline: Deadline, parts: readonly DocumentChange[]): Promise<Reply>
+  send(text: string, deadline: Deadline, parts: readonly DocumentChange[]): Promise<CallReply>
   /** Set by the queue before the call resolves. */
-  reply?: Reply
+  reply?: CallReply
 }
 
 export type Work = SingleRequest | Update | DocumentChange

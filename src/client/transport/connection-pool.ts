@@ -9,8 +9,8 @@ import { isAtomicRequest } from '../../common/operations.js'
 import type { ClientEvent } from '../client.js'
 import type { Platform, Timer } from '../platform.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
-import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
-import { NodeHealth, NodeStanding } from './node-health.js'
+import { type Home, NodeChoice } from './node-choice.js'
+import { NodeStanding } from './node-health.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 import { groupOfListing, type Member, Topology, type TopologyMessage } from './topology.js'
@@ -68,8 +68,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   /** The connection that receives topology updates. */
   #topologySource: Connection | undefined
   #awaitsTopology = false
-  readonly #home: HomeZone
-  readonly #health: NodeHealth
+  readonly #choice: NodeChoice<Connection>
   #homeDueMs: number | undefined
   #turn = 0
   /** The last call of the `token` function for requests that were FORBIDDEN. */
@@ -82,8 +81,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   constructor(platform: Platform, options: PoolOptions) {
     this.#platform = platform
     this.#options = options
-    this.#health = new NodeHealth(platform)
-    this.#home = new HomeZone(options.zone)
+    this.#choice = new NodeChoice(platform, options.zone)
     this.#endpoints = options.urls.map((address) => newEndpoint(address, undefined))
     options.token?.listen((event) => this.#tokenChanged(event))
   }
@@ -159,18 +157,20 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   get capacity(): number {
-    return CALLS_PER_CONNECTION * Math.max(1, this.#home.among(this.open, this.#home.hasLocalCalls).length)
+    return (
+      CALLS_PER_CONNECTION *
+      Math.max(1, this.#choice.zones.among(this.open, this.#choice.zones.hasLocalCalls).length)
+    )
   }
 
   /** The healthy connections in the client's zones. Calls wait for them while they are busy: another zone may lack its latest writes. */
-  #preferred(isLocal: boolean, open = this.open, isWatch = false): readonly Connection[] {
-    const home = this.#home.among(open, isLocal)
-    return this.#awaitsHome(home) ? [] : this.#health.withoutSick(home, open, isLocal && !isWatch)
+  #preferred({ zone, healthy }: Home<Connection>): readonly Connection[] {
+    return this.#awaitsHome(zone) ? [] : healthy
   }
 
   /** True shortly after the start, while calls still wait for a connection in the configured zone. */
   #awaitsHome(home: readonly Connection[]): boolean {
-    const { given } = this.#home
+    const { given } = this.#choice.zones
     if (given === undefined || home.some(({ zone = given }) => zone === given)) return false
     const isLooking = this.#awaitsTopology || [...this.#connections].some(({ wasOpen }) => !wasOpen)
     return isLooking && this.#platform.monotonicMs() < this.#homeDueMs!
@@ -191,7 +191,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     terminate.cancel()
   }
 
-  choose({ fields, isWrite, tried, areBusy }: TargetQuery): Target | undefined {
+  choose(query: TargetQuery): Target | undefined {
+    const { fields, isWrite, tried, areBusy } = query
     const nowMs = this.#platform.monotonicMs()
     const connections: Connection[] = []
     for (const connection of this.#connections) {
@@ -200,9 +201,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       else connections.push(connection)
     }
     if (connections.length < this.#endpoints.length) this.#dialDue()
-    const { open } = this
-    this.#health.probe(open, nowMs)
-    const home = this.#preferred(this.#home.isLocal(fields), open, fields.op === 'watch')
+    const home = this.#preferred(this.#choice.homeOf(query, this.open))
     const hasFailed = (one: Connection) =>
       areBusy ? !isWrite && one.isStalled : one.isStalled || tried.includes(one)
     // A read that is not `local` leaves the zone as soon as all its nodes there are silent.
@@ -211,18 +210,13 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     const allowed = staysHome ? connections.filter((one) => home.includes(one)) : connections
     if (allowed.length === 0) return undefined
     const fresh = tried.length === 0 ? allowed : allowed.filter((one) => !tried.includes(one))
-    const owners = this.#inOneZone(this.#ownersAmong(fresh, fields), isWrite)
+    const owners = this.#choice.amongOwners(query, this.#ownersAmong(fresh, fields))
     // The requests of an atomic key queue at its first owner.
     if (owners.length > 0 && (isWrite || fields.op === 'atomic.get')) return owners[0]
     // Watches of the same keys share their work on one node.
     if (fields.op === 'watch') return fresh[0] ?? allowed[0]
-    return this.#leastBusy(
-      owners.length > 0
-        ? owners
-        : fresh.length > 0
-          ? this.#health.nearest(inZoneOfKey(fresh, fields), isWrite)
-          : allowed,
-    )
+    if (owners.length > 0) return this.#leastBusy(owners)
+    return this.#leastBusy(fresh.length > 0 ? this.#choice.amongOthers(query, fresh) : allowed)
   }
 
   wait(again: () => void): () => void {
@@ -307,8 +301,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     // A call that has to wait again goes to the end of the queue.
     let left = this.#waiting.size
     for (const again of this.#waiting) {
-      if (left-- === 0 || !this.#preferred(this.#home.hasLocalCalls).some(({ hasCapacity }) => hasCapacity))
-        return
+      if (left-- === 0) return
+      const home = this.#choice.home(this.open, this.#choice.zones.hasLocalCalls)
+      if (!this.#preferred(home).some(({ hasCapacity }) => hasCapacity)) return
       this.#waiting.delete(again)
       again()
     }
@@ -321,12 +316,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   answered(connection: Connection, fields: Fields, reply: Reply, ms: number): void {
-    this.#health.learn(connection, fields, reply, ms, connection.lastHeardMs)
+    this.#choice.health.learn(connection, fields, reply, ms, connection.lastHeardMs)
   }
 
   shouldLeave(connection: Connection): boolean {
     if (connection.standing.saysSick) this.#dialDue()
-    return this.#health.shouldLeave(connection, this.open)
+    return this.#choice.health.shouldLeave(connection, this.open)
   }
 
   notified(_link: Connection, message: Reply & { readonly op: string }): void {
@@ -369,7 +364,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       )
       if (!isKnown) this.#endpoints.push(newEndpoint(url, member.id))
     }
-    if (this.#home.given !== undefined) this.#dialDue()
+    if (this.#choice.zones.given !== undefined) this.#dialDue()
   }
 
   /**
@@ -424,12 +419,6 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       if (connection !== undefined) owners.push(connection)
     }
     return owners
-  }
-
-  /** The fast owners in the first owner's zone. If that zone has only one owner, and it is slow, the next zone is used. */
-  #inOneZone(owners: readonly Connection[], isWrite: boolean): readonly Connection[] {
-    const first = inZoneOf(owners)
-    return inZoneOf(this.#health.nearest(first.length > 1 ? first : owners, isWrite))
   }
 
   #leastBusy(connections: readonly Connection[]): Connection {

@@ -45,9 +45,9 @@ export class NodeHealth {
 
   /** Takes the end of any request. */
   learn({ standing }: Judged, { op }: Fields, reply: Reply | Lost, ms: number, nowMs: number): void {
-    const { status, code, sick, sloppy } = reply as Reply
-    if (status === 'lost' && !standing.isDown) this.#judge.hurry()
-    if (status === 'lost') return standing.doubt(nowMs)
+    if (reply.status === 'lost' && !standing.isDown) this.#judge.hurry()
+    if (reply.status === 'lost') return standing.doubt(nowMs)
+    const { status, code, sick, sloppy } = reply
     if (!standing.saysSick) standing.saysSickSinceMs = nowMs
     standing.saysSick = sick === true
     this.#judge.took(standing, ms, nowMs)

@@ -1,14 +1,75 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
 
+import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RERUN } from '../../common/needs-upgrade.js'
-import { type AnsweredError, lacksOp, lacksParameter } from '../../common/older-answers.js'
+import { lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** A node's answer. Status 'error' comes with `code`, `message` and, for a write, `written`. */
-export type Reply = { readonly status: string } & Readonly<Record<string, unknown>>
+/** A node's answer, in the form of the WebSocket protocol. */
+export type Reply = CallReply | ChangeReply | CursorReply
+
+/** The answer to any request but a watch. */
+export type CallReply = SuccessReply | ErrorReply
+
+/** Further fields depend on the op, such as the keys of a listing, or on the code of the error. */
+interface Answer extends Marked, Fields {
+  /** The node takes itself for sick. */
+  readonly sick?: true
+}
+
+/** A key as a node shows it. A missing atomic key has no `version`. */
+export interface KeyState extends Marked {
+  /** Of plain keys and documents. */
+  readonly context?: string | undefined
+  readonly etag?: string | undefined
+  readonly versions?: readonly RawVersion[] | undefined
+  readonly tombstones?: number | undefined
+  /** Which changes of a document the read has seen. */
+  readonly seen?: string | undefined
+  /** Of atomic keys. A refusal has no value if the token may not read. */
+  readonly version?: number
+  readonly value?: Uint8Array | undefined
+  readonly contentType?: string
+  readonly expiresAt?: string | null
+}
+
+/** `unsupported`: the node is too old for locks. */
+export interface SuccessReply extends Answer, KeyState {
+  readonly status: 'value' | 'siblings' | 'missing' | 'written' | 'ok' | 'pong' | 'unsupported'
+}
+
+/** With CONDITION_FAILED it shows the key as it is. */
+export interface ErrorReply extends Answer, KeyState {
+  readonly status: 'error'
+  readonly code: ErrorCode
+  readonly message: string
+  readonly reason?: ErrorReason | undefined
+  readonly written?: 'no' | 'maybe'
+  readonly retryAfterSeconds?: number
+  /** The key no longer knows whether an earlier attempt of this write was applied. */
+  readonly forgotten?: true
+  /** Set by the client on the refusal of a retry whose first attempt got no answer. */
+  readonly isRepeat?: true
+}
+
+/** A watched key has changed. */
+export interface ChangeReply extends Answer, KeyState {
+  readonly status: 'change'
+  readonly key: string | Uint8Array
+  readonly found: boolean
+  readonly cursor?: string
+}
+
+/** How far a watch has got. */
+export interface CursorReply extends Answer {
+  readonly status: 'cursor' | 'restart' | 'ready'
+  readonly cursor?: string
+  /** The node is cut off from the others. */
+  readonly isolated?: true
+}
 
 /** The connection broke before an answer came. */
 export interface Lost {
@@ -22,13 +83,14 @@ export interface Lost {
 export interface RawVersion {
   readonly value: Uint8Array
   readonly contentType: string
-  readonly meta: Readonly<Record<string, string>>
-  readonly writtenAt: string
-  readonly expiresAt?: string | null
+  /** These two are absent from a version that the client has made itself. */
+  readonly meta?: Readonly<Record<string, string>>
+  readonly writtenAt?: string
+  readonly expiresAt?: string | null | undefined
 }
 
-export function versionsOf(reply: Reply): readonly RawVersion[] {
-  return (reply.versions ?? []) as readonly RawVersion[]
+export function versionsOf({ versions }: KeyState): readonly RawVersion[] {
+  return versions ?? []
 }
 
 /** What the results of reads and writes of plain keys and documents can have. */
@@ -46,10 +108,7 @@ export interface Marked {
 }
 
 /** Gives `result` the marks that `source` has. */
-export function markedAs<Result extends object>(
-  source: Marked | Reply | undefined,
-  result: Result,
-): Result & Marked {
+export function markedAs<Result extends object>(source: Marked | undefined, result: Result): Result & Marked {
   const marked: Result & Marked = source?.sloppy === true ? { ...result, sloppy: true } : result
   return source?.unordered === true ? { ...marked, unordered: true } : marked
 }
@@ -58,34 +117,34 @@ export interface Written extends Marked {
   readonly context: string
 }
 
-export function writtenIn(reply: Reply): Written {
-  return markedAs(reply, { context: reply.context as string })
+export function writtenIn(reply: KeyState): Written {
+  return markedAs(reply, { context: reply.context! })
 }
 
-export function valueBytesIn(reply: Reply): number {
-  const atomicBytes = (reply.value as Uint8Array | undefined)?.length ?? 0
+export function valueBytesIn(reply: KeyState): number {
+  const atomicBytes = reply.value?.length ?? 0
   return versionsOf(reply).reduce((bytes, { value }) => bytes + value.length, atomicBytes)
 }
 
 /** How many bytes of a watch's flow-control window a `change` uses. */
-export function creditFor(change: Reply): number {
+export function creditFor(change: KeyState): number {
   return 256 + valueBytesIn(change)
 }
 
 /** A node without atomic keys or indexes knows neither their ops nor their paths. This gives the error that upgraded members give. */
-export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, reply: Answer): Answer {
-  const error = reply as AnsweredError
-  if (error.code === 'BAD_PARAM' && lacksParameter(error, 'ordered')) return { ...reply, ...NO_RERUN }
+export function asUpgradeError(fields: Fields, error: Reply | Lost): Reply | Lost {
+  if (error.status !== 'error') return error
+  if (error.code === 'BAD_PARAM' && lacksParameter(error, 'ordered')) return { ...error, ...NO_RERUN }
   const isUnknown =
     error.code === 'NOT_FOUND' ||
     (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index', 'grouped')))
   if (isUnknown && (fields.index !== undefined || fields.op === 'index.list'))
-    return { ...reply, ...(fields.grouped ? NO_GROUPED_INDEXES : NO_INDEXES) }
-  if (!isUnknown || !isAtomicRequest(fields)) return reply
+    return { ...error, ...(fields.grouped ? NO_GROUPED_INDEXES : NO_INDEXES) }
+  if (!isUnknown || !isAtomicRequest(fields)) return error
   // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
-  if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' } as Answer
+  if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' }
   return {
-    ...reply,
+    ...error,
     code: 'NOT_READY',
     reason: undefined,
     message: 'Atomic keys work once every member is upgraded.',

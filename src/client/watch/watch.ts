@@ -7,16 +7,19 @@
  */
 import { backoffMs, jittered } from '../../common/backoff.js'
 import type { Read } from '../bucket.js'
-import { type ErrorReply, RETRYABLE } from '../call.js'
 import type { CallOptions, ClientEvent } from '../client.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { type Attempt, RotundaError, type Version } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
+import { RETRYABLE } from '../reply-meaning.js'
 import {
   asUpgradeError,
+  type ChangeReply,
+  type CursorReply,
   creditFor,
+  type ErrorReply,
   type Fields,
-  type Reply,
+  type Lost,
   type Target,
   type Targets,
   versionsOf,
@@ -91,9 +94,12 @@ const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
 
+type StreamReply = ChangeReply | CursorReply | ErrorReply | Lost
+
 /** A value is part of a frame, which would stay in memory with it. */
-function withOwnValues(reply: Reply): Reply {
-  if (reply.value) return { ...reply, value: new Uint8Array(reply.value as Uint8Array) }
+function withOwnValues(reply: StreamReply): StreamReply {
+  if (reply.status !== 'change') return reply
+  if (reply.value) return { ...reply, value: new Uint8Array(reply.value) }
   if (!reply.versions) return reply
   return {
     ...reply,
@@ -102,7 +108,7 @@ function withOwnValues(reply: Reply): Reply {
 }
 
 /** Makes the event for a `change`. It must not reject. */
-export type ChangeOf<Change> = (reply: Reply, cursor: string | undefined) => Change | Promise<Change>
+export type ChangeOf<Change> = (reply: ChangeReply, cursor: string | undefined) => Change | Promise<Change>
 
 /**
  * Watches from the first `next` on. The iteration throws the reason of the signal, and the errors of nodes that a
@@ -133,7 +139,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** The error of a sign-out. */
   #signOut: RotundaError | undefined
   /** The answers of the present stream that have not been handled yet. */
-  #queue: Reply[] = []
+  #queue: StreamReply[] = []
   #pauses = 0
   /** Cancels the stream, the backoff, or the wait for a target. */
   #cancel: (() => void) | undefined
@@ -234,7 +240,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       return
     }
     // The stream was opened with the previous user's token, so nothing more of it is shown.
-    this.#queue.unshift({ status: 'lost', reason: 'the user has changed' })
+    this.#queue.unshift({ status: 'lost', reason: 'the user has changed', mayHaveBegun: true })
     this.#hasNewToken = false
     this.#wake()
   }
@@ -254,7 +260,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** Yields the events of one stream. Returns why it is over, or undefined if the watch has ended. */
   async *#streamFrom(target: Target): AsyncGenerator<WatchMark | Change, string | undefined> {
     const { platform, targets, tell } = this.#host
-    const queue: Reply[] = []
+    const queue: StreamReply[] = []
     this.#queue = queue
     const sentMs = platform.monotonicMs()
     const stream = target.watch(
@@ -262,7 +268,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       (reply) => {
         // Cursors use up no credit, so they must not pile up.
         if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
-        queue.push(withOwnValues(asUpgradeError(this.#fields, reply) as Reply))
+        queue.push(withOwnValues(asUpgradeError(this.#fields, reply) as StreamReply))
         this.#wake()
       },
     )
@@ -278,16 +284,15 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         await this.#woken()
         continue
       }
-      const { status, cursor } = reply as Reply & { readonly cursor: string }
-      if (status === 'lost') return reply.reason as string
-      if (status === 'error') {
+      if (reply.status === 'lost') return reply.reason
+      if (reply.status === 'error') {
         if (reply.code === 'FORBIDDEN' && this.#host.token?.isFunction && !this.#hasNewToken) {
           this.#setCurrent(false)
           await this.#renewToken(sentMs)
           return this.#isEnded ? undefined : `${reply.code}: ${reply.message}`
         }
         if (reply.code === 'QUORUM_UNMET' || reply.code === 'NOT_READY') targets.lookBehind?.(target)
-        return this.#reasonToRetry(reply as ErrorReply, target)
+        return this.#reasonToRetry(reply, target)
       }
       this.#hasRun = true
       // The token was accepted. It may end again before the watch has caught up.
@@ -301,24 +306,25 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         cutOffTimer?.cancel()
         // Only a new stream says when the watch has caught up.
         cutOffTimer = platform.later(CUT_OFF_MS, () => {
-          queue.push({ status: 'lost', reason: 'it was cut off from the other nodes' })
+          queue.push({ status: 'lost', reason: 'it was cut off from the other nodes', mayHaveBegun: true })
           this.#wake()
         })
         this.#setCurrent(false)
         if (isNews) tell({ type: 'stale', address: target.address, reason: CUT_OFF })
-      } else if (status === 'change') {
+      } else if (reply.status === 'change') {
         const credit = window.take(creditFor(reply), platform.monotonicMs())
         if (credit > 0) stream.credit(credit)
         const change = await this.#changeOf(reply, this.cursor)
         if (this.#isEnded) break
         // The change of a single key carries the cursor that covers it.
-        this.cursor = cursor ?? this.cursor
+        this.cursor = reply.cursor ?? this.cursor
         yield change
       } else {
+        const { status, cursor } = reply
         this.cursor = cursor ?? this.cursor
         if (status === 'restart' || status === 'ready')
           this.#setCurrent(status === 'ready' && cutOffTimer === undefined)
-        if (this.#isNews(status)) yield { type: status, cursor }
+        if (this.#isNews(status)) yield { type: status, cursor: cursor! }
       }
     }
     return undefined

@@ -2,11 +2,13 @@
 import test, { type ExecutionContext } from 'ava'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
-import type { Fields, Reply, Target } from '../../../src/client/transport/target.js'
+import type { Fields, Target } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { TestServer } from '../../support/model/test-server.js'
 import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
+
+type Reply = Fields & { status: string }
 
 const LOST: Reply = { status: 'lost', reason: 'the connection broke', mayHaveBegun: true }
 
@@ -166,7 +168,7 @@ test('an increment goes to a silent node only after a ping', async (t) => {
     ask({ op }, done) {
       asked.push(op)
       const answer = answers.shift()
-      if (answer !== undefined) setImmediate(done, answer)
+      if (answer !== undefined) setImmediate(done, answer as never)
       return () => {}
     },
   } as Target

@@ -6,7 +6,7 @@ import { Client } from '../../../src/client/client.js'
 import { MAX_CHANGE_BYTES } from '../../../src/client/documents/documents.js'
 import { type Change, open, perField, type RotundaError } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
-import type { Fields, Reply } from '../../../src/client/transport/target.js'
+import type { Fields } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { all, openedOn, rejection, until } from './client-world.js'
@@ -33,6 +33,8 @@ const outcomes = (calls: Promise<unknown>[]): Promise<string[]> =>
       ),
     ),
   )
+
+type Reply = Fields & { status: string }
 
 /** The node's answer to a request, also if that is an error. */
 function askNode(fields: Fields): Promise<Reply> {

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util'
 import test from 'ava'
 import fc from 'fast-check'
-import { type Reply, versionsOf } from '../../../src/client/transport/target.js'
+import { type ChangeReply, type Reply, versionsOf } from '../../../src/client/transport/target.js'
 import { ExpiryQueue } from '../../../src/client/watch/expiry-queue.js'
 import { manualClock, openedOn, rejection, until } from './client-world.js'
 import { change, error, mark, played } from './played-node.js'
@@ -12,7 +12,10 @@ const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 function expiring(key: string, expiryMs: number): Reply {
   const reply = change(key)
-  return { ...reply, versions: [{ ...versionsOf(reply)[0], expiresAt: new Date(expiryMs).toISOString() }] }
+  return {
+    ...reply,
+    versions: [{ ...versionsOf(reply as ChangeReply)[0]!, expiresAt: new Date(expiryMs).toISOString() }],
+  }
 }
 
 test('a mirror resolves when it is complete, and reads like a Map', async (t) => {

@@ -97,7 +97,7 @@ test('a watch says that its only node is cut off, and catches up anew when that 
   const { bucket, streams, clock } = played(t, answers, { onEvent: ({ type }) => told.push(type) }, true)
   const mirror = await bucket.mirror()
   for (let notices = 0; notices < 4; notices++) {
-    streams[0]!.send(isolated)
+    streams[0]!.send(isolated as never)
     await new Promise(setImmediate)
     clock.pass(2_000)
   }

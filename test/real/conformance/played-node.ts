@@ -42,8 +42,8 @@ export function played(
   return { db, streams, clock, bucket: db.bucket<string>('b', { codec: 'text' }) }
 }
 
-export const mark = (status: string, cursor: string): Reply => ({ status, cursor })
-export const error = (code: string): Reply => ({ status: 'error', code, message: 'played' })
+export const mark = (status: string, cursor: string) => ({ status, cursor }) as Reply
+export const error = (code: string) => ({ status: 'error', code, message: 'played' }) as Reply
 
 export function change(key: string, text = 'v'): Reply {
   const version = { value: Buffer.from(text), contentType: 'text/plain', meta: {}, writtenAt: '2026-01-02' }

@@ -9,7 +9,7 @@ import { playedPlatform } from './played-sockets.js'
 const LOST: Lost = { status: 'lost', reason: 'reset', mayHaveBegun: true }
 const error = (code: string, more: Fields = {}): Reply => ({
   status: 'error',
-  code,
+  code: code as never,
   message: code,
   written: 'no',
   ...more,
@@ -202,7 +202,7 @@ test('a call pauses after each round of failures, as long as a node asks, and no
 
 test('an increment goes to a quiet node only after a ping, and is not repeated once it may have counted', (t) => {
   const { tries, outcomes, answer } = started({ op: 'atomic.increment' }, 'abc', { lastHeardMs: -100 })
-  for (const reply of [LOST, { status: 'pong' }, LOST]) answer(reply)
+  for (const reply of [LOST, { status: 'pong' } as const, LOST]) answer(reply)
   t.deepEqual(
     tries.map(({ to, fields }) => `${to} ${fields.op}`),
     ['a ping', 'b ping', 'b atomic.increment'],
