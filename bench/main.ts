@@ -5,7 +5,7 @@ import { runBenchmark } from './support/harness/run.js'
 /** Each is a script: it asks the harness for its options and its nodes, and runs when it is imported. */
 const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: string]>> = {
   http: ['requests/http/main', 'puts and gets over HTTP, beside the baseline (the default)'],
-  performance: ['performance', 'all tables of docs/performance.md, unattended'],
+  performance: ['performance', 'all tables of docs/reference/performance.md, unattended'],
   peers: ['requests/peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
   requests: [
     'requests/peers/requests',

@@ -1,4 +1,4 @@
-/** Measures all tables of docs/performance.md, one benchmark after the other. One that fails does not stop the rest. */
+/** Measures all tables of docs/reference/performance.md, one benchmark after the other. One that fails does not stop the rest. */
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

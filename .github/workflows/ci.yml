@@ -121,7 +121,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: target/releases
-          key: releases-${{ matrix.node }}-${{ hashFiles('docs/upgrading.md') }}
+          key: releases-${{ matrix.node }}-${{ hashFiles('docs/releases/README.md') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
       - run: bash .ci/as-root bash .ci/run

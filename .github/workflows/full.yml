@@ -57,7 +57,7 @@ jobs:
         if: ${{ contains(matrix.parts, 'slow-operations') }}
         with:
           path: target/releases
-          key: all-releases-${{ matrix.node }}-${{ hashFiles('docs/upgrading.md') }}
+          key: all-releases-${{ matrix.node }}-${{ hashFiles('docs/releases/README.md') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
         if: ${{ contains(matrix.parts, 'supply') }}

@@ -27,6 +27,6 @@ ENV ROTUNDA_DATA=/data ROTUNDA_LISTEN=0.0.0.0:7400 ROTUNDA_PEER_LISTEN=0.0.0.0:7
 # A node that speaks TLS answers this, too: with a 400.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=6 \
   CMD ["node", "-e", "fetch('http://127.0.0.1:7400/health/live').then((answer) => process.exit(answer.status < 500 ? 0 : 1), () => process.exit(1))"]
-# The flags keep a node fast: docs/platforms.md#nodejs
+# The flags keep a node fast: docs/reference/platforms.md#nodejs
 ENTRYPOINT ["node", "--no-memory-reducer", "--heap-growing-percent=400", "--no-allocation-site-pretenuring", "--expose-gc", "/usr/local/bin/rotunda"]
 CMD ["start", "--require-auth"]

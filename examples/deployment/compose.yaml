@@ -1,4 +1,4 @@
-# Three nodes on one machine, of the image that Dockerfile makes. The steps: docs/deployment.md#docker-compose
+# Three nodes on one machine, of the image that Dockerfile makes. The steps: docs/operate/containers.md#docker-compose
 x-node: &node
   image: rotunda
   # Without a limit, each node sizes itself for the whole machine. A new node takes a core for each GiB.

@@ -1,4 +1,4 @@
-# Alerts for a Rotunda cluster that Prometheus scrapes under the job name `rotunda`. docs/monitoring.md says of each what it means and what to do.
+# Alerts for a Rotunda cluster that Prometheus scrapes under the job name `rotunda`. docs/operate/monitoring.md says of each what it means and what to do.
 # Several clusters must differ in one of the labels cluster, namespace and release. So each rule that combines series keeps these.
 groups:
   - name: rotunda

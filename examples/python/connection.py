@@ -1,4 +1,4 @@
-"""One WebSocket to one node, for any number of threads. docs/websocket.md describes the protocol."""
+"""One WebSocket to one node, for any number of threads. docs/reference/websocket.md describes the protocol."""
 
 import itertools
 import queue
@@ -14,7 +14,7 @@ STOPPING = (1001, "this node is stopping")
 
 
 class RotundaError(Exception):
-    """`code` is one of docs/errors.md, or LOST if no answer came.
+    """`code` is one of docs/reference/errors.md, or LOST if no answer came.
 
     A failed write has `written`, "no" or "maybe". It stays one write if it is repeated with its `operation`.
     """

@@ -1,4 +1,4 @@
-"""A client of Rotunda for any number of threads. It follows the rules of docs/other-languages.md."""
+"""A client of Rotunda for any number of threads. It follows the rules of docs/develop/other-languages.md."""
 
 import itertools
 import random

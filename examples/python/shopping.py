@@ -17,7 +17,7 @@ with Rotunda(sys.argv[1:]) as db:
     both = db.get("lists", "party")
     print("two versions:", sorted(both.values))
 
-    # A union suits a list that only grows. It would bring a removed item back: see docs/client.md, "Merging".
+    # A union suits a list that only grows. It would bring a removed item back: see docs/develop/client.md, "Merging".
     items = {item for value in both.values for item in value.split(b", ")}
     db.put("lists", "party", b", ".join(sorted(items)), context=both.context)
     print("reconciled:", db.get("lists", "party").values)

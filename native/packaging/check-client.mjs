@@ -103,9 +103,12 @@ function small() {
 
 function linked() {
   const page = (root, name) => readIfThere(path.join(root, 'docs', name))
-  const lost = ['client.md', 'stores.md'].flatMap((name) =>
-    [...page(ROOT, name).matchAll(/\]\(([\w-]+\.md)[^)]*\)/g)]
-      .filter(([link, target]) => !page(installed, name).includes(link) || !page(installed, target))
+  const lost = ['develop/client.md', 'integrations/README.md'].flatMap((name) =>
+    [...page(ROOT, name).matchAll(/\]\(((?!\.\.\/internals)[\w./-]+\.md)[^)]*\)/g)]
+      .filter(
+        ([link, target]) =>
+          !page(installed, name).includes(link) || !page(installed, path.join(name, '..', target)),
+      )
       .map(([, target]) => target),
   )
   return lost.length > 0 ? `lost: ${lost}` : undefined

@@ -7,14 +7,13 @@ import os from 'node:os'
 import path from 'node:path'
 import { ROOT, run } from '../prepare/run.mjs'
 
-const SECTION = '## Without JavaScript'
+const PAGE = 'docs/start/curl.md'
 const FIRST_PORT = 7400
 const MARK = '\u0001'
 
 /** Commands with the lines shown below each. */
 export function steps(page) {
-  const section = page.slice(page.indexOf(SECTION) + SECTION.length).split('\n## ')[0]
-  const blocks = [...section.matchAll(/```console\n(.*?)```/gs)].map(([, text]) => text)
+  const blocks = [...page.matchAll(/```console\n(.*?)```/gs)].map(([, text]) => text)
   return blocks.flatMap((block) =>
     block
       .split(/^\$ /m)
@@ -39,8 +38,8 @@ export function agrees(output, shown) {
 
 /** Throws at the first step that fails or shows something else. `first` is the port of the first of three nodes of `npm start`. */
 export async function followTutorial(first) {
-  const typed = steps(readFileSync(path.join(ROOT, 'docs', 'tutorial.md'), 'utf8'))
-  if (typed.length < 10) throw new Error(`only ${typed.length} commands were found under "${SECTION}"`)
+  const typed = steps(readFileSync(path.join(ROOT, PAGE), 'utf8'))
+  if (typed.length < 10) throw new Error(`only ${typed.length} commands were found in ${PAGE}`)
   const here = (command) =>
     command
       .replace(/localhost:(\d+)/g, (_, port) => `localhost:${Number(port) - FIRST_PORT + first}`)
@@ -68,7 +67,7 @@ export async function followTutorial(first) {
     const end = output.indexOf(`${MARK}${index}${MARK}`)
     const said = end < 0 ? output : output.slice(0, end)
     if (end < 0 || !agrees(said, shown))
-      throw new Error(`docs/tutorial.md: ${command}\nshould say: ${shown.join('\n')}\nsaid: ${said}`)
+      throw new Error(`${PAGE}: ${command}\nshould say: ${shown.join('\n')}\nsaid: ${said}`)
     output = output.slice(end + `${MARK}${index}${MARK}`.length)
   }
   return typed.length

@@ -2,7 +2,7 @@
 import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten, type WrittenState } from '../common/written.js'
 
-/** The server's codes (docs/errors.md) and those that only a client knows. */
+/** The server's codes (docs/reference/errors.md) and those that only a client knows. */
 export type ClientErrorCode =
   | ErrorCode
   /** The client was closed, or a lock released. */
@@ -43,7 +43,7 @@ const BRAND = Symbol.for('rotunda.client-error')
 export class RotundaError extends Error {
   override readonly name: string = 'RotundaError'
   declare readonly code: ClientErrorCode
-  /** Tells some cases of one code apart (docs/errors.md). */
+  /** Tells some cases of one code apart (docs/reference/errors.md). */
   declare readonly reason?: ErrorReason
   declare readonly isRetryable: boolean
   declare readonly isIndeterminate: boolean

@@ -1,6 +1,6 @@
 /**
  * The one table of errors: code, HTTP status, sentence, whether the same request may succeed when sent again, and whether a write
- * that got this answer may have happened all the same. docs/errors.md is made from it.
+ * that got this answer may have happened all the same. docs/reference/errors.md is made from it.
  */
 
 import { notSaying, sayingWritten, type WrittenState } from './written.js'

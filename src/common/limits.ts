@@ -676,7 +676,7 @@ export const limits = {
   registerWrites: 64,
   /** Buckets of earlier releases with a grouped name that the membership names. With more, no bucket is grouped. */
   ungroupedBuckets: 256,
-  /** The doctor names a group with more rows or bytes: anti-entropy reads all of it to repair one key (docs/keys.md). */
+  /** The doctor names a group with more rows or bytes: anti-entropy reads all of it to repair one key (docs/develop/keys.md). */
   groupKeys: 100_000,
   groupBytes: 256 * MiB,
   /** The large groups that a process reports, and the unusually large partitions of which it tells its peers. */

@@ -1,6 +1,6 @@
 /**
  * The one table of settings. A setting's flag, its environment variable, its key in the configuration file, its line in
- * --help and its row in docs/config.md all come from here. Values are parsed once, before anything else happens, and frozen.
+ * --help and its row in docs/reference/config.md all come from here. Values are parsed once, before anything else happens, and frozen.
  *
  * Precedence: flag, environment, configuration file, default.
  */

@@ -161,6 +161,6 @@ export function notJoinedFinding(waitsFor: string): Finding {
     members: [],
     problem: `This node is not a member of a cluster yet: ${waitsFor}`,
     remedy:
-      'Start the nodes that it waits for, or correct its --join: docs/operations.md#how-a-cluster-begins',
+      'Start the nodes that it waits for, or correct its --join: docs/operate/nodes.md#how-a-cluster-begins',
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The flags of V8 for a process that runs only a node. They belong on its command line: NODE_OPTIONS refuses most, and
- * V8 may abort if they change while its collector runs. The unit, the image and docs/platforms.md repeat them.
+ * V8 may abort if they change while its collector runs. The unit, the image and docs/reference/platforms.md repeat them.
  */
 export const V8_FLAGS: readonly string[] = [
   // The reducer collects in pauses between requests. That drops their optimized code, and the next thousands of calls

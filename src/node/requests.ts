@@ -215,7 +215,7 @@ export interface WatchRequest extends KeyRange {
   readonly headroom?: number
 }
 
-/** See docs/watch.md. A cursor covers the events before it. */
+/** See docs/develop/watches.md. A cursor covers the events before it. */
 export type WatchEvent =
   /** It voids all earlier cursors of this watch. */
   | { readonly type: 'restart' }

@@ -252,7 +252,7 @@ export class Startup {
     const { name, n, partitions } = this.#options
     const now = tableOf(birth, changes)
     if (identity.name !== name)
-      return `This data directory belongs to the node named ${identity.name}, not ${name}. A node cannot be renamed: start it with --name ${identity.name} (under systemd: docs/deployment.md#renaming-a-host).`
+      return `This data directory belongs to the node named ${identity.name}, not ${name}. A node cannot be renamed: start it with --name ${identity.name} (under systemd: docs/operate/systemd.md#renaming-a-host).`
     // The configuration may give the current value or the initial one.
     if (n !== undefined && n !== birth.n && n !== now.copies)
       return `The cluster was created with n = ${birth.n}${laterText(birth.n, now.copies)}; it cannot be started with n = ${n}.`

@@ -1,4 +1,4 @@
-/** What a client asks of an atomic key, and what it is told (docs/atomic.md). */
+/** What a client asks of an atomic key, and what it is told (docs/develop/atomic-keys.md). */
 import type { LockStep } from '../common/values/lock-value.js'
 
 /** The version that a condition names for a key that is missing, deleted or expired. */

@@ -7,7 +7,7 @@
  *   every member can read it. Written data stays, so this one never falls.
  *
  * A build that changes a format raises the highest version here, keeps the old behaviour for lower ones, and checks
- * which is in use (docs/internals/protocol.md). It also needs a new release number, with a row in docs/upgrading.md. The lowest
+ * which is in use (docs/internals/protocol.md). It also needs a new release number, with a row in docs/operate/upgrading.md. The lowest
  * version goes up when its support is removed.
  */
 export interface VersionRange {

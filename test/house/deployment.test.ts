@@ -19,12 +19,15 @@ test('compose.yaml: each node has a volume of its own, with a name that Compose 
 })
 
 test('the manual publishes a development cluster on loopback only', (t) => {
-  t.regex(read('docs/deployment.md'), /docker run -p 127\.0\.0\.1:\S+ --detach rotunda dev/)
+  t.regex(read('docs/operate/containers.md'), /docker run -p 127\.0\.0\.1:\S+ --detach rotunda dev/)
 })
 
 test('the buffers of the nginx example hold the largest head', (t) => {
   for (const setting of [/large_client_header_buffers \d+ (\d+)k;/, /proxy_buffer_size (\d+)k;/])
-    t.true(Number(setting.exec(read('docs/deployment.md'))?.[1]) * 1024 >= limits.headBytes, setting.source)
+    t.true(
+      Number(setting.exec(read('docs/operate/proxies.md'))?.[1]) * 1024 >= limits.headBytes,
+      setting.source,
+    )
 })
 
 test('systemd pauses between restarts and never gives up', (t) => {
@@ -41,13 +44,14 @@ test('the rates of the dashboard follow the scrape interval', (t) => {
 test('the unit starts and stops a node under the name that the manual has recorded', (t) => {
   const unit = read('examples/deployment/rotunda.service')
   const [, file] = /^EnvironmentFile=-(\S+)$/m.exec(unit)!
-  t.true(read('docs/deployment.md').includes(`echo "ROTUNDA_NAME=$(hostname)" > ${file}\n`))
+  t.true(read('docs/operate/systemd.md').includes(`echo "ROTUNDA_NAME=$(hostname)" > ${file}\n`))
   t.deepEqual(unit.match(/^.*%H.*$/gm), ['Environment=ROTUNDA_NAME=%H'])
   t.is(unit.match(/^Exec(Start|Stop)=.*ROTUNDA_NAME/gm)?.length, 2)
 })
 
 test('the proxy examples repeat no write that could count twice', (t) => {
-  const example = (name: string) => read('docs/deployment.md').split(`\`\`\`${name}`)[1]!.split('```')[0]!
+  const example = (name: string) =>
+    read('docs/operate/proxies.md').split(`\`\`\`${name}`)[1]!.split('```')[0]!
   t.deepEqual(example('haproxy').match(/retry-on.*/g), ['retry-on conn-failure'])
   t.notRegex(example('nginx'), /non_idempotent/)
   t.regex(example('nginx'), /proxy_set_header Rotunda-Operation \$operation;/)

@@ -1,4 +1,4 @@
-/** Maps each guarantee of docs/guarantees.md to its simulator checks and test titles. */
+/** Maps each guarantee of docs/reference/guarantees.md to its simulator checks and test titles. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { CANARIES_OF_ROWS } from '../generated/sim/canaries/guarantees.js'
@@ -240,7 +240,7 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: '(atomic.md) is linearizable',
+    words: '(../develop/atomic-keys.md) is linearizable',
     simulated: ['atomic'],
     tests: {
       'real/cluster/data/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
@@ -298,9 +298,9 @@ const GUARANTEES: readonly Guarantee[] = [
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
 test('the guarantees stand in the page, and what tests them is there', (t) => {
-  const page = read('docs/guarantees.md')
+  const page = read('docs/reference/guarantees.md')
   for (const { words, simulated, tests } of GUARANTEES) {
-    t.true(page.includes(words), `docs/guarantees.md does not say "${words}"`)
+    t.true(page.includes(words), `docs/reference/guarantees.md does not say "${words}"`)
     for (const name of simulated) t.true(name in INVARIANTS, name)
     for (const [file, titles] of Object.entries(tests)) {
       const source = read(`test/${file}`)
@@ -323,22 +323,24 @@ test('each variant of the full run exists, and none is the test of a guarantee',
 
 test('the page names every excuse of the checkers', (t) => {
   t.deepEqual(
-    Object.entries(EXCUSES).filter(([, words]) => !read('docs/guarantees.md').includes(words)),
+    Object.entries(EXCUSES).filter(([, words]) => !read('docs/reference/guarantees.md').includes(words)),
     [],
   )
 })
 
 test('the excuses of old releases stand in one sentence, which links to their details in the upgrade notes', (t) => {
   const [sentence = ''] =
-    /\(upgrading\.md#guarantees-during-an-upgrade\)[^.]*/.exec(read('docs/guarantees.md')) ?? []
+    /\(\.\.\/releases\/README\.md#guarantees-during-an-upgrade\)[^.]*/.exec(
+      read('docs/reference/guarantees.md'),
+    ) ?? []
   for (const [excuse, details] of Object.entries(IN_UPGRADE_NOTES)) {
     t.true(sentence.includes(EXCUSES[excuse as keyof typeof EXCUSES]), excuse)
-    t.true(read('docs/upgrading.md').includes(details), excuse)
+    t.true(read('docs/releases/README.md').includes(details), excuse)
   }
 })
 
 test('each row of its tables has a canary', (t) => {
-  const tables = read('docs/guarantees.md').match(/(^\|.*\n)+/gm)!
+  const tables = read('docs/reference/guarantees.md').match(/(^\|.*\n)+/gm)!
   const rows = tables.flatMap((table) => table.trim().split('\n').slice(2))
   t.deepEqual(
     rows.map((row) => row.split('|')[1]!.trim()),

@@ -73,7 +73,7 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   t.deepEqual(leadNowhere, [])
   const readme = sources.find(({ path: file }) => file === 'README.md')!.text
   t.regex(readme, /npx rotunda dev/)
-  t.regex(readme, /\[JavaScript client\]\(docs\/client\.md\)/)
+  t.regex(readme, /\[JavaScript client\]\(docs\/develop\/client\.md\)/)
   t.notRegex(readme, /npm (ci|start|test|run)|CONTRIBUTING/)
 })
 

@@ -8,11 +8,11 @@ import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../rea
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
 
-test('the last release in docs/upgrading.md is this package, with its wire and storage version', (t) => {
+test('the last release in docs/releases/README.md is this package, with its wire and storage version', (t) => {
   t.deepEqual(
     RELEASES.at(-1),
     { version: VERSION, ref: `v${VERSION}`, wire: SPEAKS.wire.max, storage: SPEAKS.storage.max },
-    'a new wire or storage version needs a higher version in package.json, and a new row in docs/upgrading.md',
+    'a new wire or storage version needs a higher version in package.json, and a new row in docs/releases/README.md',
   )
 })
 
@@ -45,8 +45,8 @@ test('every file that names the version names that of the package', (t) => {
     'Cargo.lock': /^name = "rotunda-.+"\nversion = "(.+)"$/gm,
     'test/generated/fuzz/kernel/Cargo.lock': /^name = "rotunda-kernel"\nversion = "(.+)"$/gm,
     'examples/deployment/helm/Chart.yaml': /^(?:version|appVersion): (.+)$/gm,
-    'README.md': /rotunda-([\d.]+)\.tgz/g,
-    'docs/deployment.md': /\/rotunda:([\d.]+)/g,
+    'docs/start/install.md': /rotunda-([\d.]+)\.tgz/g,
+    'docs/operate/kubernetes.md': /\/rotunda:([\d.]+)/g,
   }
   for (const [file, pattern] of Object.entries(places))
     t.deepEqual([...new Set(Array.from(read(file).matchAll(pattern), ([, found]) => found))], [VERSION], file)

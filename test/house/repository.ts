@@ -20,7 +20,7 @@ export interface Finding {
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 const TEXT =
-  /\.(ts|cts|mts|js|cjs|mjs|rs|toml|json|md|yml|yaml|sh)$|(^|\/)(\.ci\/run|\.gitignore|\.npmrc|LICENSE)$/
+  /\.(ts|cts|mts|js|cjs|mjs|rs|toml|json|md|yml|yaml|sh|py|tpl|service|timer)$|(^|\/)(\.ci\/run|rotunda-offsite|\.gitignore|\.npmrc|LICENSE)$/
 
 /** Generated folders, to skip without git. */
 const MADE = new Set(['.git', 'node_modules', 'dist', 'target', 'build', 'prebuilds'])

@@ -3,7 +3,7 @@ import { printed, type Source } from './repository.js'
 import { typesUsedOnce } from './rules/advice.js'
 import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
-import { anchorsOf, comments, documents } from './rules/documents.js'
+import { anchorsOf, comments, documents, indexedPages, namedPages } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { fileWrites } from './rules/file-writes.js'
 import { nodeOrder } from './rules/node-order.js'
@@ -117,7 +117,7 @@ test('order of src/node: upward imports are found, types included, and so is an 
 
 test('documents: dead links, wrong anchors and files that are not there are found', (t) => {
   const page = file(
-    'docs/a.md',
+    joined('docs', '/a.md'),
     [
       '# One heading, `here`',
       '[ok](b.md) [ok](../README.md#two) [ok](#one-heading-here) [ok](https://example.com/x)',
@@ -131,7 +131,7 @@ test('documents: dead links, wrong anchors and files that are not there are foun
     ].join('\n'),
   )
   const others = [
-    file('docs/b.md', '# B'),
+    file(joined('docs', '/b.md'), '# B'),
     file('README.md', '# Two'),
     file('src/there.ts', ''),
     file('test/unit/a.ts', ''),
@@ -154,6 +154,25 @@ test('comments: a file that is gone is found in a comment, but not in code', (t)
   ])
 })
 
+test('named pages: a missing page or heading is found in any file', (t) => {
+  const page = joined('docs', '/operate/tls.md')
+  const text = [`See ${page}#files.`, `See ${page}#gone`, `# ${page}`, joined('docs', '/tls.md')].join('\n')
+  t.deepEqual(
+    namedPages([file('examples/alerts.yml', text), file(page, '# TLS\n## Files')]).map(({ line }) => line),
+    [2, 4],
+  )
+})
+
+test('indexed pages: a page that no index links is found', (t) => {
+  const page = (name: string, text = '') => file(joined('docs/', name), text)
+  const sources = [
+    page('README.md', '[a](start/a.md#top) [recipes](recipes/README.md)'),
+    page('recipes/README.md', '[b](b.md)'),
+    ...['start/a.md', 'recipes/b.md', 'recipes/c.md', 'internals/d.md'].map((name) => page(name)),
+  ]
+  t.deepEqual(printed(indexedPages(sources)), [joined('docs', '/recipes/c.md:1 no index links this page')])
+})
+
 test('documents: headings that repeat get numbered anchors', (t) => {
   t.deepEqual([...anchorsOf('# A b\n## A b\n# C: d_e')], ['a-b', 'a-b-1', 'c-d_e'])
 })
@@ -166,9 +185,11 @@ test('traces: folders of one machine and hosts of registries are found', (t) => 
     joined('https://regis', 'try.npmjs.org/ws'),
     joined('"resol', 'ved": "https://example.com/ws.tgz"'),
   ]
-  for (const text of bad) t.is(traces([file('docs/a.md', text)]).length, 1, text)
+  for (const text of bad) t.is(traces([file(joined('docs', '/a.md'), text)]).length, 1, text)
   t.deepEqual(
-    traces([file('docs/a.md', 'data in /var/lib/rotunda, `src/work/x`, https://example.com/work/a')]),
+    traces([
+      file(joined('docs', '/a.md'), 'data in /var/lib/rotunda, `src/work/x`, https://example.com/work/a'),
+    ]),
     [],
   )
 })

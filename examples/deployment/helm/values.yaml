@@ -2,13 +2,13 @@
 image: rotunda
 pullPolicy: IfNotPresent
 
-# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/deployment.md#add-and-remove-pods).
+# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/operate/kubernetes.md#add-and-remove-pods).
 replicas: 3
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
 secretName: rotunda
 
-# Clients need API tokens (docs/security.md#api-tokens).
+# Clients need API tokens (docs/operate/tokens.md#api-tokens).
 requireAuth: true
 
 # A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS. The certificate holds for RELEASE-clients and *.RELEASE.
@@ -39,15 +39,15 @@ zones: false
 # Has the Prometheus Operator ask the nodes for their metrics (a PodMonitor).
 monitor:
   enabled: false
-  # With requireAuth: a secret with an API token of scope `status` as `token`. docs/deployment.md#metrics says how to make it.
+  # With requireAuth: a secret with an API token of scope `status` as `token`. docs/operate/kubernetes.md#metrics says how to make it.
   tokenSecretName: rotunda-metrics
   # The labels that your Prometheus selects, such as { release: prometheus }.
   labels: {}
   # With tlsSecretName: the key of the CA certificate in that secret. Empty: a publicly trusted CA.
   caKey: ca.crt
 
-# A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/backup.md#every-hour).
-# RELEASE-restore is the template of a job that restores it (docs/deployment.md#restore-in-a-job).
+# A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/operate/backup.md#every-hour).
+# RELEASE-restore is the template of a job that restores it (docs/operate/kubernetes.md#restore-in-a-job).
 backup:
   enabled: false
   schedule: '0 * * * *'
@@ -70,5 +70,5 @@ backup:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 1Gi }
 
-# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/security.md#client-certificates).
+# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/operate/tls.md#client-certificates).
 flags: []

@@ -61,7 +61,7 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
       const directory = await setAside(config, Date.now(), end.unmerged)
       const merge =
         end.unmerged === 'snapshot' || end.unmerged === 'old-copy'
-          ? 'docs/recovery.md#writes-in-a-directory-that-was-set-aside says how to copy them'
+          ? 'docs/operate/snapshots.md#writes-in-a-directory-that-was-set-aside says how to copy them'
           : '"rotunda restore OUT" merges them'
       const advice = `it may hold writes that the cluster lacks: "rotunda backup --data ${directory} OUT" reads them, and ${merge}`
       log.warn('set-aside', { reason: end.message, directory, advice })

@@ -1,4 +1,4 @@
-/** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
+/** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/develop/atomic-keys.md. */
 import { lockIn } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'

@@ -1,4 +1,4 @@
-/** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
+/** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/develop/documents.md. */
 
 import { md5Hex } from '../../common/encoding/md5.js'
 import { decoder, encoder } from '../../common/encoding/msgpack.js'

@@ -80,7 +80,7 @@ export const builds: Check = ({ members }) => {
       urgency: 'later',
       members: [...byBuild.values()].flat(),
       problem: `Members run different builds: ${shown.join('; ')}`,
-      remedy: 'Finish the upgrade, one member after the other: docs/upgrading.md',
+      remedy: 'Finish the upgrade, one member after the other: docs/operate/upgrading.md',
     },
   ]
 }
@@ -99,7 +99,7 @@ export const links: Check = ({ members }) => {
       members: names,
       problem: `Other members talk to ${joinNames(names)} without encryption, so anyone on the network path can read the traffic`,
       remedy:
-        'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operations.md#the-network',
+        'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operate/nodes.md#the-network',
     },
   ]
 }
@@ -159,7 +159,7 @@ export const secrets: Check = ({ members }) => {
       members: [name, refusal.by],
       problem: refusal.reason,
       remedy:
-        'Both are running. Restart the one whose secret was changed with the secret file of the other members: docs/operations.md#the-secret',
+        'Both are running. Restart the one whose secret was changed with the secret file of the other members: docs/operate/nodes.md#the-secret',
     }
   })
 }
@@ -177,6 +177,6 @@ export const refusedNodes: Check = ({ members }) => {
     urgency: 'soon',
     members: [member],
     problem: `${member} refuses a node: ${reason}`,
-    remedy: 'Give that node the build or the --join of its own cluster: docs/upgrading.md',
+    remedy: 'Give that node the build or the --join of its own cluster: docs/operate/upgrading.md',
   }))
 }

@@ -23,7 +23,7 @@ export const splitCluster: Check = (survey) => {
       members: [...new Set(all.map(({ by }) => by))],
       problem: first.reason,
       remedy:
-        'Send all clients to the one that you keep. If the other has writes that you need, run "rotunda backup OUT" there and "rotunda restore OUT" here. Then stop all of its nodes: docs/troubleshooting.md#two-clusters-have-one-id',
+        'Send all clients to the one that you keep. If the other has writes that you need, run "rotunda backup OUT" there and "rotunda restore OUT" here. Then stop all of its nodes: docs/operate/troubleshooting.md#two-clusters-have-one-id',
     },
   ]
 }
@@ -37,7 +37,7 @@ export const clones: Check = (survey) =>
       urgency: 'soon',
       members: [name],
       problem: refusal.reason,
-      remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or unreachable, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
+      remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or unreachable, restore its writes: docs/operate/restore.md#from-a-data-directory. Make staging clusters from backups`,
     }
   })
 
@@ -47,14 +47,14 @@ export const unmergedWrites = perMember(({ name }, { unmerged, unmergedSnapshots
     return {
       urgency: 'now',
       problem: `${name} ran alone on a snapshot from the time when it was the only member, and took writes. They are set aside, and reads do not show them`,
-      remedy: `On its machine, run "rotunda backup --data ${snapshot} OUT". It also holds old values, so restore it only into another bucket and copy what you need: docs/recovery.md#a-snapshot-of-a-single-node. Then delete that directory`,
+      remedy: `On its machine, run "rotunda backup --data ${snapshot} OUT". It also holds old values, so restore it only into another bucket and copy what you need: docs/operate/snapshots.md#a-snapshot-of-a-single-node. Then delete that directory`,
     }
   if (directory === undefined)
     return (
       copy !== undefined && {
         urgency: 'soon',
         problem: `${name} has set its data aside as an old copy. Writes that only ${name} had, such as those with w=one, may be lost`,
-        remedy: `On its machine, run "rotunda backup --data ${copy} OUT", and copy the keys that you need: docs/recovery.md#writes-in-a-directory-that-was-set-aside. Then delete that directory`,
+        remedy: `On its machine, run "rotunda backup --data ${copy} OUT", and copy the keys that you need: docs/operate/snapshots.md#writes-in-a-directory-that-was-set-aside. Then delete that directory`,
       }
     )
   return {

@@ -79,7 +79,7 @@ export const network: Check = (survey) => {
       urgency: 'now',
       members: names,
       problem: `There may be a network partition: ${survey.asked} cannot reach ${joinNames(names)}, which may still be serving clients`,
-      remedy: `Check the network between the peer ports first (docs/troubleshooting.md#several-members-are-unreachable), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
+      remedy: `Check the network between the peer ports first (docs/operate/troubleshooting.md#several-members-are-unreachable), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
     },
   ]
 }
@@ -214,7 +214,7 @@ function entryNodeTooOld({ asked, members }: Survey): Finding {
     urgency: 'soon',
     members: [asked],
     problem: `${asked} runs an older build: the state of disks, clocks and memory is unknown for all members`,
-    remedy: `Upgrade it (docs/upgrading.md)${instead}`,
+    remedy: `Upgrade it (docs/operate/upgrading.md)${instead}`,
   }
 }
 
@@ -249,7 +249,7 @@ function missingReports({ members }: Survey): readonly Finding[] {
       urgency: 'later',
       members: older,
       problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: the state of disk, clock and memory is unknown`,
-      remedy: 'Upgrade, one member after the other: docs/upgrading.md',
+      remedy: 'Upgrade, one member after the other: docs/operate/upgrading.md',
     })
   return findings
 }

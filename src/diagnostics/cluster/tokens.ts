@@ -51,6 +51,6 @@ export const tokenMistakes: Check = (survey) =>
       urgency: 'later',
       members: reports.map(({ member }) => member),
       problem: `Requests from ${addresses} have ${TOKEN_MISTAKES[reports[0]!.mistake]}: --require-auth would refuse them`,
-      remedy: 'Correct the token in the settings of these clients: docs/security.md#turning-tokens-on',
+      remedy: 'Correct the token in the settings of these clients: docs/operate/tokens.md#turning-tokens-on',
     }
   })

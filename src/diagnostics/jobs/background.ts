@@ -53,7 +53,7 @@ const gcStalled = perMember(({ name }, { reapingStillSeconds }, { tombstones, re
       urgency: 'later',
       problem: `tombstone GC on ${name} has removed nothing for ${duration(reapingStillSeconds)}${because && `: ${because}`}`,
       remedy:
-        'This only costs disk space; check why those members do not answer: docs/load.md#deletes-and-tombstones',
+        'This only costs disk space; check why those members do not answer: docs/reference/deleted-data.md#deletes-and-tombstones',
     }
   )
 })

@@ -9,11 +9,11 @@ import { joinNames } from '../members.js'
 import type { Survey } from '../survey.js'
 
 const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
-  'no-room': 'Free disk space there, delete keys, or add a node (docs/full-disks.md)',
+  'no-room': 'Free disk space there, delete keys, or add a node (docs/operate/disk-space.md)',
   unreachable: 'Start the member, or repair the network between the peer ports',
   disk: 'Look at the disk, and in the log for storage-fenced',
   refilling: 'Wait for that refill; "rotunda pace" can hurry it',
-  unreadable: 'After a crash, wait for the trees. Otherwise look at the disk (docs/storage.md)',
+  unreadable: 'After a crash, wait for the trees. Otherwise look at the disk (docs/operate/engines.md)',
   silent: 'Look at the load, the disk and the network of the member, and at its --transfer-rate',
 }
 
@@ -71,6 +71,6 @@ function wayWithout(survey: Survey): string[] {
   const way =
     joiners.length > 0
       ? `rotunda remove ${joiners.join()} --force`
-      : 'docs/recovery.md#losing-two-machines-at-once'
+      : 'docs/operate/recovery.md#losing-two-machines-at-once'
   return [`If their machines are gone for good: ${way}`]
 }

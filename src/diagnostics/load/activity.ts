@@ -105,7 +105,7 @@ export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
         members: names,
         problem: `${busy}: many requests are slow for lack of CPU, and no heavy caller or key is the cause`,
         remedy:
-          'See "rotunda top", and look for other programs on the machine. Or add cores or nodes: docs/load.md#overload',
+          'See "rotunda top", and look for other programs on the machine. Or add cores or nodes: docs/operate/overload.md#overload',
       }
     const percent = Math.min(
       ...own.flatMap(({ callerPercent = 100, keyPercent = 100 }) => [callerPercent, keyPercent]),
@@ -117,7 +117,7 @@ export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
       members: names,
       problem: `${busy}: ${percent} % of the clients' load ${cause}${slowed}`,
       remedy:
-        'See "rotunda top". If this load is not meant, stop it: docs/troubleshooting.md#the-cluster-is-slow',
+        'See "rotunda top". If this load is not meant, stop it: docs/operate/troubleshooting.md#the-cluster-is-slow',
     }
   })
 }

@@ -30,7 +30,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   },
   OVERLOADED: {
     words: 'refused for overload',
-    remedy: 'Send fewer requests at a time, or add a node: docs/load.md#overload',
+    remedy: 'Send fewer requests at a time, or add a node: docs/operate/overload.md#overload',
   },
   NOT_READY: {
     words: 'refused as not ready',
@@ -101,7 +101,7 @@ export const failingClients: Check = (survey) =>
       urgency: isOver || isBackpressure ? 'later' : 'now',
       members: [name],
       problem: `${failed} of ${count(requests, kind)} at ${name} failed in the last minute: ${why.join(', ')}${last}`,
-      remedy: CAUSES[causes[0]!.code]?.remedy ?? 'See docs/troubleshooting.md#clients-get-errors',
+      remedy: CAUSES[causes[0]!.code]?.remedy ?? 'See docs/operate/troubleshooting.md#clients-get-errors',
     }
   })
 
@@ -137,20 +137,20 @@ export const floodingCallers: Check = ({ members }) => {
       members: names,
       problem: `${caller} ${verb}: ${figures}`,
       remedy:
-        'It is refused first. Make it send fewer requests at a time, or add a node: docs/load.md#overload',
+        'It is refused first. Make it send fewer requests at a time, or add a node: docs/operate/overload.md#overload',
     }
   })
 }
 
 const WATCH_REMEDY =
-  'End the watches that are not needed, watch a prefix instead of many keys, or give it more memory: docs/planning.md#memory-budgets'
+  'End the watches that are not needed, watch a prefix instead of many keys, or give it more memory: docs/reference/limits.md#memory-budgets'
 const CROWD_REMEDY =
-  'More users have come than fit; their server goes first. Raise the limit, or add a node: docs/load.md#connections'
+  'More users have come than fit; their server goes first. Raise the limit, or add a node: docs/operate/overload.md#connections'
 const SHORTAGES = {
   connections: {
     words: 'connections',
     remedy:
-      'Look for a program that makes clients and never closes them, or raise the limit: docs/load.md#connections',
+      'Look for a program that makes clients and never closes them, or raise the limit: docs/operate/overload.md#connections',
   },
   watches: { words: 'watches', remedy: WATCH_REMEDY },
   subscriptions: { words: 'watches of the keys that it stores', remedy: WATCH_REMEDY },

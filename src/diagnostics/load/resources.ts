@@ -45,13 +45,13 @@ export const exposure: Check = ({ members }) => {
         urgency: 'now',
         members: names,
         problem: `Anyone can read and write all data through ${joinNames(names)}, although ${joinNames(closed)} ${closed.length === 1 ? 'requires' : 'require'} tokens or client certificates`,
-        remedy: `Restart ${names.length === 1 ? 'it' : 'them, one at a time,'} with --require-auth, as the others. If you are turning tokens on or off, finish that: docs/security.md#turning-tokens-on`,
+        remedy: `Restart ${names.length === 1 ? 'it' : 'them, one at a time,'} with --require-auth, as the others. If you are turning tokens on or off, finish that: docs/operate/tokens.md#turning-tokens-on`,
       }
     return {
       urgency: 'later',
       members: names,
       problem: `${joinNames(names)}: ${sentence}`,
-      remedy: 'How to do both without a pause: docs/security.md',
+      remedy: 'How to do both without a pause: docs/operate/tokens.md',
     }
   })
 }
@@ -71,7 +71,8 @@ export const memory: Check = ({ members }) =>
         {
           ...found,
           problem: `${name} takes ${bytesText(memoryBytes)} of memory, and may have ${bytesText(limitBytes)}`,
-          remedy: 'Give it more (docs/planning.md#memory-and-disk), or start it with a smaller --cache-bytes',
+          remedy:
+            'Give it more (docs/operate/sizing.md#memory-and-disk), or start it with a smaller --cache-bytes',
         },
       ]
     const shortage = host[0].report?.condition?.memoryShortage
@@ -80,7 +81,8 @@ export const memory: Check = ({ members }) =>
         {
           ...found,
           problem: `${name} may be killed under load: ${shortage}`,
-          remedy: 'Give it more memory (docs/planning.md#memory-and-disk), or lower --cores or --cache-bytes',
+          remedy:
+            'Give it more memory (docs/operate/sizing.md#memory-and-disk), or lower --cores or --cache-bytes',
         },
       ]
     const swappedBytes = sum((one) => one.swappedBytes)
@@ -111,14 +113,15 @@ export const processor: Check = ({ members }) =>
           {
             ...found,
             problem: `${was}, and uses ${used} of ${cores} processor cores`,
-            remedy: 'Let it use all: start it again with --cores auto (docs/scaling.md#several-cores)',
+            remedy: 'Let it use all: start it again with --cores auto (docs/operate/cores.md)',
           },
         ]
       : [
           {
             ...found,
             problem: `${was}, with all processor cores that it may use`,
-            remedy: 'Add a node (docs/scaling.md#adding-and-removing-nodes), or give this one more cores',
+            remedy:
+              'Add a node (docs/operate/scaling.md#adding-and-removing-nodes), or give this one more cores',
           },
         ]
   })
@@ -130,7 +133,7 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   const { freeBytes, floorBytes } = storage
   if (freeBytes === null) return false
   const remedy =
-    'Make room on its disk or enlarge it, but delete no file of its database; or delete keys, or add a node (docs/full-disks.md); with --engine memory give it more memory'
+    'Make room on its disk or enlarge it, but delete no file of its database; or delete keys, or add a node (docs/operate/disk-space.md); with --engine memory give it more memory'
   if (isFull(storage))
     return {
       urgency: 'now',
@@ -198,14 +201,14 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
     return {
       urgency: 'now',
       problem: `${name} has a damaged table, and no other member has its keys: some reads, all listings and backups fail`,
-      remedy: `Give up the rows that cannot be read: rotunda repair ${hostName(name)}. Then restore them from a backup, as the doctor will say (docs/storage.md#a-damaged-table-on-a-single-node)`,
+      remedy: `Give up the rows that cannot be read: rotunda repair ${hostName(name)}. Then restore them from a backup, as the doctor will say (docs/operate/recovery.md#a-damaged-table-on-a-single-node)`,
     }
   if (tablesDamaged > 0)
     return {
       urgency: 'now',
       problem: `${name} has a damaged table: it serves no listings, and takes no part in anti-entropy`,
       remedy:
-        'It repairs the table itself once the other members are up. If it does not: docs/recovery.md#a-lost-disk',
+        'It repairs the table itself once the other members are up. If it does not: docs/operate/recovery.md#a-lost-disk',
     }
   const refill = refillOf(processes)
   if (incomplete)
@@ -253,7 +256,7 @@ export const sickMembers = perHost(({ name }, { sickness }) => {
     problem: `${name} ${sicknessText(sickness)}`,
     remedy: isPausing
       ? 'Its process lacks CPU or is being frozen. Look for a CPU limit, other programs, swapping, or snapshots of its machine'
-      : 'Calls avoid it. Compare its disk, links and CPU with those of the others: docs/sick-nodes.md',
+      : 'Calls avoid it. Compare its disk, links and CPU with those of the others: docs/operate/sick-nodes.md',
   }
 })
 
@@ -262,7 +265,7 @@ export const certificates = perHost(({ name }, { certificateEndsMs, certificateW
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs
   const remedy =
-    'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/security.md#the-files'
+    'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/operate/tls.md#the-files'
   if (leftMs <= 0)
     return { urgency: 'now', problem: `${name}'s certificate has expired: clients refuse it`, remedy }
   return (
@@ -279,7 +282,7 @@ export const clientAuthorities = perHost(
     if (clientAuthoritiesEndMs == null) return false
     const leftMs = clientAuthoritiesEndMs - wallMs
     const remedy =
-      'Add the new CA beside it in the file of --tls-client-ca, renew the certificates of clients, and remove the old one: docs/security.md#client-certificates'
+      'Add the new CA beside it in the file of --tls-client-ca, renew the certificates of clients, and remove the old one: docs/operate/tls.md#client-certificates'
     if (leftMs <= 0)
       return {
         urgency: 'now',

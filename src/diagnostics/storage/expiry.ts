@@ -107,7 +107,7 @@ function findingOf(
     urgency: fullInSeconds < SOON_SECONDS ? 'soon' : 'later',
     members: [name],
     problem: `${problem}${growth}${full}`,
-    remedy: `${remedy}: docs/expiry.md#how-values-leave-the-disks`,
+    remedy: `${remedy}: docs/reference/deleted-data.md#how-values-leave-the-disks`,
   }
 }
 

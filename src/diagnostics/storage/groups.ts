@@ -32,7 +32,7 @@ export const largeGroups: Check = ({ members }) => {
       urgency: 'later',
       members: owners,
       problem: `${which} has about ${count(keys, 'key')} and ${bytesText(bytes)}, all on ${joinNames(owners)}. Anti-entropy reads all of it to repair one key${more}`,
-      remedy: `Begin its keys with something that divides them, or move them to a bucket without ${GROUPED_SUFFIX}: docs/keys.md#the-size-of-a-group`,
+      remedy: `Begin its keys with something that divides them, or move them to a bucket without ${GROUPED_SUFFIX}: docs/develop/keys.md#the-size-of-a-group`,
     }
   })
 }
@@ -53,6 +53,6 @@ export const ungroupedBuckets: Check = ({ members }) => {
         `Groups are off for ${joinNames(listed)}, first written while a member ran a release before 0.6.0`,
         'bucket',
       ]
-  const remedy = `The keys are safe, but each listing asks the whole cluster. When all members are upgraded, move them to a new ${target}: docs/keys.md#converting-a-bucket`
+  const remedy = `The keys are safe, but each listing asks the whole cluster. When all members are upgraded, move them to a new ${target}: docs/operate/copy-a-bucket.md`
   return [{ urgency: 'later', members: [], problem, remedy }]
 }

@@ -54,7 +54,7 @@ export const unbuiltIndexes: Check = ({ members }) =>
       members: builds.map(({ member }) => member),
       problem: unbuiltText(builds),
       remedy: waits
-        ? 'Remove the cause, and the build goes on by itself: docs/indexes.md#building'
+        ? 'Remove the cause, and the build goes on by itself: docs/develop/indexes.md#building'
         : 'Wait: "rotunda pace" can hurry the build, and "rotunda usage" names its bucket',
     }
   })

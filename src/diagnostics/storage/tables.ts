@@ -41,7 +41,7 @@ export const lateScrub = perHost(({ name }, { storage: { tables }, wallMs }) => 
     urgency: 'later',
     problem: `${name}'s scrub has taken ${duration(scrubbingSeconds)}, more than its period of ${duration(scrubPeriodSeconds)}; ${last}`,
     remedy:
-      'If the node was down, it catches up. Otherwise look in its log for scrub-put-off, or raise --scrub-period: docs/storage.md#the-scrub',
+      'If the node was down, it catches up. Otherwise look in its log for scrub-put-off, or raise --scrub-period: docs/reference/disk-faults.md#the-scrub',
   }
 })
 

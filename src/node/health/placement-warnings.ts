@@ -44,7 +44,7 @@ export function crowdedZones(members: readonly Holder[], partitions: number): Ma
     warnings.set(zone, {
       problem: `${who} holds ${share}, ${(each / others).toFixed(1)} times as much as a member of another zone`,
       remedy:
-        'Give zones equally many members, and let those of a site join or leave together: docs/sites.md#adding-a-site',
+        'Give zones equally many members, and let those of a site join or leave together: docs/operate/sites.md#adding-a-site',
     })
   }
   return warnings

@@ -15,7 +15,7 @@ const LEFT_WITH_ROWS: StartFailure = {
   kind: 'left',
   unmerged: 'old-copy',
   message:
-    'This node has left the cluster, but its data directory may be an old copy with writes that the cluster lacks. Keep it: "rotunda backup --data DIR OUT" reads them, and docs/recovery.md#writes-in-a-directory-that-was-set-aside says how to copy them. To join again, start the node with an empty directory.',
+    'This node has left the cluster, but its data directory may be an old copy with writes that the cluster lacks. Keep it: "rotunda backup --data DIR OUT" reads them, and docs/operate/snapshots.md#writes-in-a-directory-that-was-set-aside says how to copy them. To join again, start the node with an empty directory.',
 }
 
 /** Asks the disk, so that each later start says the same. A scan that fails proves nothing. */

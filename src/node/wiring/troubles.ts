@@ -1,4 +1,4 @@
-/** The conditions that a node logs. They come from the facts that it reports to the doctor (docs/monitoring.md). */
+/** The conditions that a node logs. They come from the facts that it reports to the doctor (docs/operate/monitoring.md). */
 import { ABSENCES, LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
 import { TOKEN_MISTAKES } from '../../common/status/tokens-json.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'

@@ -61,7 +61,7 @@ async function faultsOf(scene: FileScene, engine: string, isAlone: boolean): Pro
     )
   if (victim.isRunning) return faults
   const { code, signal } = await victim.ended()
-  // LMDB has no checksums, and may crash on a damaged file (docs/storage.md).
+  // LMDB has no checksums, and may crash on a damaged file (docs/operate/engines.md).
   const isRefusal = signal
     ? engine === 'lmdb'
     : code === 1 && victim.lines.some((line) => line.startsWith('rotunda: '))

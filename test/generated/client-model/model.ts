@@ -64,7 +64,7 @@ function operated(operator: string, old: Any, given: Any): Any {
   return [...value, ...members.values()]
 }
 
-/** The document after a change, by the table of operators in docs/documents.md. */
+/** The document after a change, by the table of operators in docs/develop/documents.md. */
 export function changed(old: Any, change: Any): Any {
   const removes = (patch: Any): boolean =>
     patch === null || (isObject(patch) && print(patch) !== '{}' && Object.values(patch).every(removes))

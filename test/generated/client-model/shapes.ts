@@ -1,4 +1,4 @@
-/** Generates schemas, each in Zod and in Valibot, with stored values and what docs/schemas.md lets a backfill make of them. */
+/** Generates schemas, each in Zod and in Valibot, with stored values and what docs/develop/schemas.md lets a backfill make of them. */
 import * as v from 'valibot'
 import { z } from 'zod'
 import type { Any, Dice } from './dice.js'

@@ -1,4 +1,4 @@
-/** Holds played states to the promise for sick members (docs/guarantees.md). */
+/** Holds played states to the promise for sick members (docs/reference/guarantees.md). */
 import { type Call, ONSET_MS, type Played } from './play.js'
 
 const SLOW_MS = 300

@@ -1,4 +1,4 @@
-/** Every operation on a document beside every other one, against a naive model (docs/documents.md has the table). */
+/** Every operation on a document beside every other one, against a naive model (docs/develop/documents.md has the table). */
 import assert from 'node:assert/strict'
 import test from 'ava'
 import fc from 'fast-check'

@@ -31,7 +31,7 @@ export interface Feature {
   readonly wire?: number
 }
 
-/** The wire versions of the releases before this one (docs/upgrading.md). */
+/** The wire versions of the releases before this one (docs/operate/upgrading.md). */
 export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16, 17] as const
 
 const OF_CLIENTS = {

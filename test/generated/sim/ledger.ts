@@ -215,7 +215,7 @@ export class Ledger {
 
   /**
    * A dot of this write is seen for the first time; it has `dots` now. No copy may outlive a write that has seen another
-   * one, except in the cases of docs/guarantees.md.
+   * one, except in the cases of docs/reference/guarantees.md.
    */
   minted(entry: WriteEntry, dots: number): void {
     const key = this.key(entry.key)
@@ -235,7 +235,7 @@ export class Ledger {
 
   /**
    * The context could not hold all operation ids that its client had seen. A node that never held those versions will
-   * not recognise another copy of them (docs/guarantees.md).
+   * not recognise another copy of them (docs/reference/guarantees.md).
    */
   namesNotAll(entry: WriteEntry): void {
     for (const id of entry.covers) {

@@ -162,7 +162,7 @@ export class Simulation {
       config.watchers > 0 ? new WatchScenario(this.#deps, this.#prng.split('watches'), expiring) : undefined
   }
 
-  /** Tells the ledger of the losses that docs/guarantees.md allows. */
+  /** Tells the ledger of the losses that docs/reference/guarantees.md allows. */
   #excuseLosses(check: AnswerCheck): void {
     const [world, ledger, config] = [this.#world, this.#ledger, this.#config]
     const frail = losesData(config) ? world.lossyHost.name : undefined

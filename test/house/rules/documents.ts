@@ -6,6 +6,8 @@ const LINK = /\]\(\s*<?([^)\s>]+)>?[^)]*\)|^\[[^\]]+\]:\s*(\S+)/gm
 /** A path in backticks, such as `src/common/limits.ts` or the folder `src/common`, which must exist. */
 const NAMED_FILE =
   /`((?:src|native|crates|test|bench|docs|examples)\/[\w./-]+\.\w+|(?:src|test|bench)\/[\w/-]*\w)\/?`/g
+/** A page by its path from the root, with or without an anchor. */
+const NAMED_PAGE = /(?<![\w/-])(docs\/[\w/.-]+\.md)(?:#([\w-]*\w))?/g
 /** A source file in a comment, named by the end of its path: limits.ts or common/limits.ts. */
 const FILE_IN_COMMENT = /(?<![\w./*-])(?:\.\.?\/)*((?:[\w-]+\/)*[\w-]+(?:\.test)?\.(?:ts|rs|md))\b/g
 
@@ -17,6 +19,33 @@ export function documents(sources: readonly Source[]): Finding[] {
   return sources
     .filter(({ path: file }) => file.endsWith('.md'))
     .flatMap((page) => [...brokenLinks(page, byPath, exists), ...brokenNames(page, exists)])
+}
+
+/** The pages that messages, comments, alert rules and examples name exist, and have the heading. */
+export function namedPages(sources: readonly Source[]): Finding[] {
+  const texts = new Map(sources.map(({ path: file, text }) => [file, text]))
+  return sources.flatMap(({ path: file, text }) =>
+    [...text.matchAll(NAMED_PAGE)].flatMap(({ 0: place, 1: page, 2: anchor, index }) => {
+      const there = texts.get(page!)
+      if (there !== undefined && (anchor === undefined || anchorsOf(there).has(anchor))) return []
+      const what = `no such ${there === undefined ? 'page' : 'heading'}: ${place}`
+      return [{ path: file, line: lineAt(text, index), what }]
+    }),
+  )
+}
+
+/** Each page for users is linked by the manual's index, or by the index of its own folder. */
+export function indexedPages(sources: readonly Source[]): Finding[] {
+  const linkedBy = (index: string) =>
+    [...(sources.find(({ path: file }) => file === index)?.text ?? '').matchAll(LINK)].map(([, link = '']) =>
+      path.posix.join(index, '..', link.split('#')[0]!),
+    )
+  return sources
+    .filter(({ path: file }) => /^docs\/(?!internals\/|README).+\.md$/.test(file))
+    .filter(({ path: file }) =>
+      ['docs', path.posix.dirname(file)].every((folder) => !linkedBy(`${folder}/README.md`).includes(file)),
+    )
+    .map(({ path: file }) => ({ path: file, line: 1, what: 'no index links this page' }))
 }
 
 /** The files that comments name exist. */

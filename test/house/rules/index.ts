@@ -1,7 +1,7 @@
 import type { Finding, Source } from '../repository.js'
 import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
-import { comments, documents } from './documents.js'
+import { comments, documents, indexedPages, namedPages } from './documents.js'
 import { names } from './file-names.js'
 import { fileWrites } from './file-writes.js'
 import { layers } from './layers.js'
@@ -22,6 +22,8 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'imports within src/node run downward': (sources) => nodeOrder(sources),
   'documents lead somewhere': documents,
   'comments name files that exist': comments,
+  'the pages and headings that any file names exist': namedPages,
+  'each page of the manual is in an index': indexedPages,
   'no trace of a build machine': traces,
   'files are written durably': fileWrites,
   'local reads are judged by the gate': rawIncomplete,

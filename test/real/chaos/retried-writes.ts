@@ -1,5 +1,5 @@
 /**
- * Tells when a retried put may show again after it was replaced: in the cases of docs/guarantees.md, as far as a client
+ * Tells when a retried put may show again after it was replaced: in the cases of docs/reference/guarantees.md, as far as a client
  * can rule them out. It sees neither when an attempt arrived nor when a tombstone was collected.
  */
 import type { Excuse } from '../../generated/sim/check/excuses.js'

@@ -1,4 +1,4 @@
-/** The bucket API of docs/client.md, by WebSocket and HTTP over the in-memory database. */
+/** The bucket API of docs/develop/client.md, by WebSocket and HTTP over the in-memory database. */
 import test from 'ava'
 import {
   type Bucket,

@@ -48,14 +48,16 @@ test('they name metrics that are there', async (t) => {
   for (const [name] of named) t.true(there.has(name.replace(/_bucket$/, '')), `no metric is called ${name}`)
 })
 
-test('docs/monitoring.md explains each alert, and no other', (t) => {
-  const explained = [...read('docs/monitoring.md').matchAll(/^\*\*(\w+)\*\*: /gm)].map(([, name]) => name!)
+test('docs/reference/alerts.md explains each alert, and no other', (t) => {
+  const explained = [...read('docs/reference/alerts.md').matchAll(/^\*\*(\w+)\*\*: /gm)].map(
+    ([, name]) => name!,
+  )
   t.true(alerts.length > 10)
   t.deepEqual(explained.toSorted(), alerts.toSorted())
 })
 
-test('each alert has the severity under which docs/monitoring.md lists it', (t) => {
-  const sections = read('docs/monitoring.md').split(/^#+ /m)
+test('each alert has the severity under which docs/reference/alerts.md lists it', (t) => {
+  const sections = read('docs/reference/alerts.md').split(/^#+ /m)
   const severities = [...rules.matchAll(/alert: (\w+).*?severity: (\w+)/gs)]
   t.is(severities.length, alerts.length)
   for (const [, name, severity] of severities)

@@ -1,6 +1,6 @@
 /**
  * The recipes with several keys, across a live backup and its restore into a new cluster. The applications write when
- * the backup has read half of the keys. Each test first finds the damage, and then takes the step of docs/recipes.md.
+ * the backup has read half of the keys. Each test first finds the damage, and then takes the step of docs/recipes/README.md.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -42,8 +42,8 @@ function samples(page: string, wanted: RegExp, client: Parameters<typeof load>[0
   const blocks = readFileSync(join(ROOT, 'docs', page), 'utf8').match(/(?<=^```js\n).*?(?=^```)/gms)!
   return load(client, blocks.filter((code) => wanted.test(code)).join('\n'))
 }
-const pointersOf = (client: Client) => samples('keys.md', /keyOf/, client)
-const shopOf = (client: Client) => samples('recipes.md', /checkOut/, scoped(client, 'shop-'))
+const pointersOf = (client: Client) => samples('develop/keys.md', /keyOf/, client)
+const shopOf = (client: Client) => samples('recipes/cart.md', /checkOut/, scoped(client, 'shop-'))
 const listOf = (client: Client, id: string): List => load(client, CODE, browser).openList(id)
 
 const engine = new Map<string, string>()

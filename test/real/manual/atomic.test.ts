@@ -1,4 +1,4 @@
-/** What docs/atomic.md promises. */
+/** What docs/develop/atomic-keys.md promises. */
 import test from 'ava'
 import { rejection } from '../conformance/client-world.js'
 import { cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'

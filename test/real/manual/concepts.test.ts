@@ -1,4 +1,4 @@
-/** The samples and the tables of docs/concepts.md, and the samples of docs/keys.md. */
+/** The samples and the tables of docs/start/concepts.md, and the samples of docs/develop/keys.md. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -20,7 +20,7 @@ async function printedBy(page: string, more = ''): Promise<unknown[][]> {
 test.serial(
   'two writes with one context are siblings, and a write that has read both replaces them',
   async (t) => {
-    t.deepEqual(await printedBy('concepts.md'), [[2], [['milk', 'eggs', 'bread']]])
+    t.deepEqual(await printedBy('start/concepts.md'), [[2], [['milk', 'eggs', 'bread']]])
   },
 )
 
@@ -61,7 +61,7 @@ for (const count of [0, 3, 20, 21])
     const user = `user${count}`
     const totals = Array.from({ length: count }, (_, index) => count - index)
     const printed = await printedBy(
-      'keys.md',
+      'develop/keys.md',
       `const user = '${user}'
       await Promise.all(${JSON.stringify(totals)}.map((total) =>
         saveWithPointer({ user, total, id: user + '-' + total, placedAt: new Date(Date.UTC(2026, 10, total)).toISOString() })))

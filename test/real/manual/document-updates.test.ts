@@ -1,4 +1,4 @@
-/** The rules of `update` in docs/documents.md. `STORIES=5000` plays more stories, and `PROPERTY_SEED=7` others. */
+/** The rules of `update` in docs/develop/documents.md. `STORIES=5000` plays more stories, and `PROPERTY_SEED=7` others. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import test from 'ava'

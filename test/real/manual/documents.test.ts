@@ -1,4 +1,4 @@
-/** What docs/documents.md promises. */
+/** What docs/develop/documents.md promises. */
 import test from 'ava'
 import type { Documents, SiblingsError } from '../../../src/client/node.js'
 import { rejection } from '../conformance/client-world.js'

@@ -1,4 +1,4 @@
-/** What docs/guarantees.md promises of answers that rest on fallbacks. Of five nodes, n4 and n5 are left. */
+/** What docs/reference/guarantees.md promises of answers that rest on fallbacks. Of five nodes, n4 and n5 are left. */
 import test from 'ava'
 import { connect } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'

@@ -1,4 +1,4 @@
-/** The promises of docs/indexes.md, on real nodes and over both transports. */
+/** The promises of docs/develop/indexes.md, on real nodes and over both transports. */
 
 import { gzipSync } from 'node:zlib'
 import test from 'ava'

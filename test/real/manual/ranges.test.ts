@@ -1,4 +1,4 @@
-/** What docs/keys.md and docs/http.md promise of listings. */
+/** What docs/develop/keys.md and docs/reference/http.md promise of listings. */
 import test from 'ava'
 import { type Client, open, type Page, type PageOptions, union } from '../../../src/client/node.js'
 import { rotunda } from '../../support/processes/run.js'

@@ -12,7 +12,7 @@ import { connect, type Database } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
 import { IS_FULL } from '../../support/full-run.js'
 import { db, newBucket, node } from '../conformance/expiry-world.js'
-import { samplesOf } from '../ecosystem/samples/samples.js'
+import { pagesIn, samplesOf } from '../ecosystem/samples/samples.js'
 import { accountFaults, all, claimFaults, emailFaults, load } from './recipes.js'
 
 const ODD = [undefined, null, '', '5', -5, 0.5, ' Ann ', 'a/b', '__proto__', 'x'.repeat(70_000)]
@@ -297,7 +297,9 @@ db.warnings.warn = () => {}
 for (const { calls, framed, prepare, check } of RECIPES)
   test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {
     const [mark, frame] = framed ?? [`function ${Object.keys(calls)[0]}(`]
-    const sample = samplesOf('docs/recipes.md').find((one) => one.code.includes(mark))!
+    const sample = pagesIn('docs/recipes')
+      .flatMap(samplesOf)
+      .find((one) => one.code.includes(mark))!
     // Node 20 lacks `await using`.
     const { code } = frame ? await transform(frame(sample.code), { target: 'node20' }) : sample
     const faults: string[] = []

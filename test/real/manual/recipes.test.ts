@@ -1,5 +1,5 @@
 /**
- * What docs/recipes.md promises, with the code of that page. A caller is stopped at each of its calls in turn while a
+ * What docs/recipes/README.md promises, with the code of that page. A caller is stopped at each of its calls in turn while a
  * rival runs, so no race depends on timing. Each scenario must also find the fault of a naive version.
  * test/real/cluster/clients/recipes.test.ts kills nodes and processes.
  */

@@ -1,12 +1,14 @@
-/** The code of docs/recipes.md as functions, and clients that a test can stop between any two of their calls. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+/** The code of the recipes as functions, and clients that a test can stop between any two of their calls. */
 import { compileFunction } from 'node:vm'
 import { type Database, type Page, SKIP } from '../../../src/client/node.js'
-import { ROOT } from '../../house/repository.js'
+import { pagesIn, textOf } from '../ecosystem/samples/samples.js'
 
-/** The tests in test/real/ecosystem/hosts run the recipes from this heading on. */
-const PAGE = readFileSync(join(ROOT, 'docs/recipes.md'), 'utf8').split('## Short recipes')[0]!
+/** The tests in test/real/ecosystem/hosts run these. */
+const ELSEWHERE = ['docs/recipes/atomic-keys.md', 'docs/recipes/cart.md']
+const PAGE = pagesIn('docs/recipes')
+  .filter((page) => !ELSEWHERE.includes(page))
+  .map(textOf)
+  .join('')
 
 export interface Order {
   status: string
@@ -79,7 +81,7 @@ export const CODE = blocks('js').join('\n')
 /** The page's code with one precaution taken out. */
 export function naive(careful: string | RegExp, careless: string): string {
   const code = CODE.replaceAll(careful, () => careless)
-  if (code === CODE) throw new Error(`docs/recipes.md no longer has ${careful}`)
+  if (code === CODE) throw new Error(`no recipe has ${careful}`)
   return code
 }
 

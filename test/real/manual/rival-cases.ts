@@ -1,7 +1,18 @@
 /** The samples of the manual that write, and what each must leave beside a rival. rivals.test.ts plays them. */
 
+import { pagesIn } from '../ecosystem/samples/samples.js'
+
+/** The pages of each topic. */
+export const PAGES = {
+  tutorial: ['docs/start/tutorial.md'],
+  schemas: ['docs/develop/schemas.md', 'docs/reference/schemas.md'],
+  documents: ['docs/develop/documents.md', 'docs/reference/document-merging.md'],
+  recipes: pagesIn('docs/recipes'),
+}
+export type Topic = keyof typeof PAGES
+
 export interface RivalCase {
-  readonly page: string
+  readonly topic: Topic
   /** A text of each sample that declares what the case uses. */
   readonly uses?: readonly string[]
   /** A text of the sample that is the program under test. */
@@ -34,11 +45,11 @@ const TICKET = `await addTicket('acme', 7, { subject: 'printer', due: 'may' })`
 const CUSTOMER = `await customers.set('ada', { name: 'Ada', addressLine: 'Elm 1, Bonn' })`
 const CART = `await putIn('ada', 'milk'); await putIn('ada', 'tea')`
 
-const onPage = (page: string, cases: Omit<RivalCase, 'page'>[]): RivalCase[] =>
-  cases.map((one) => ({ page: `docs/${page}.md`, ...one }))
+const ofTopic = (topic: Topic, cases: Omit<RivalCase, 'topic'>[]): RivalCase[] =>
+  cases.map((one) => ({ topic, ...one }))
 
 export const CASES: readonly RivalCase[] = [
-  ...onPage('tutorial', [
+  ...ofTopic('tutorial', [
     { sample: '// menu.mjs', creates: ['menus'], naive: ['value = []', 'value', /TypeError/] },
     {
       uses: ['// poll.mjs'],
@@ -58,7 +69,7 @@ export const CASES: readonly RivalCase[] = [
       naive: [/if \(poll === undefined\).*/, 'poll ??= {}', /brings .* back/],
     },
   ]),
-  ...onPage('schemas', [
+  ...ofTopic('schemas', [
     {
       sample: "sensors.set('s1'",
       errors: GONE,
@@ -88,7 +99,7 @@ export const CASES: readonly RivalCase[] = [
       errors: GONE,
     },
   ]),
-  ...onPage('documents', [
+  ...ofTopic('documents', [
     { sample: 'type Cart', creates: ['shop'] },
     {
       prepare: `await db.documents('orders').set('1001', {})`,
@@ -107,7 +118,7 @@ export const CASES: readonly RivalCase[] = [
       naive: [/if \(error\.code.*/, 'throw error', GONE],
     },
   ]),
-  ...onPage('recipes', [
+  ...ofTopic('recipes', [
     {
       uses: ['function setEmail'],
       prepare: ADA,

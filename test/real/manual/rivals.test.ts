@@ -13,7 +13,7 @@ import type { Fields } from '../../../src/client/transport/target.js'
 import { node } from '../conformance/expiry-world.js'
 import { samplesOf, textOf } from '../ecosystem/samples/samples.js'
 import { newStorage } from './recipes.js'
-import { CASES, type RivalCase } from './rival-cases.js'
+import { CASES, PAGES, type RivalCase, type Topic } from './rival-cases.js'
 
 const WRITE =
   /(?<!localStorage|index)\.(set|put|update|change|create|replace|delete|take|increment|clear|lock|tryLock)\((?!\))/
@@ -36,17 +36,17 @@ function codeOf(page: string): string[] {
   return [...samplesOf(page).map(({ code }) => code), ...Array.from(inTables, ([, call]) => `await ${call}`)]
 }
 
-const find = (page: string, text: string) =>
-  codeOf(page).find((code) => code.includes(text)) ?? assert.fail(text)
+const find = (topic: Topic, text: string) =>
+  PAGES[topic].flatMap(codeOf).find((code) => code.includes(text)) ?? assert.fail(text)
 
 /** Its result has the steps of the case as functions. */
 function programOf(
-  { page, uses = [], sample, prepare, run, check, update }: RivalCase,
+  { topic, uses = [], sample, prepare, run, check, update }: RivalCase,
   isNaive?: RivalCase['naive'],
 ) {
   const [declared, played] = [
-    uses.map((text) => find(page, text)).join('\n'),
-    sample && find(page, sample),
+    uses.map((text) => find(topic, text)).join('\n'),
+    sample && find(topic, sample),
   ].map((code = '') =>
     (isNaive ? code.replace(isNaive[0], isNaive[1]) : code).replace(
       /^(import .*|const db = .*|export )/gm,
@@ -165,7 +165,7 @@ async function outcomeOf(
 }
 
 for (const [number, one] of CASES.entries())
-  test.serial(`${one.page}, case ${number}: ${one.sample ?? one.run} holds beside a rival`, async (t) => {
+  test.serial(`${one.topic}, case ${number}: ${one.sample ?? one.run} holds beside a rival`, async (t) => {
     const { fault, met } = await outcomeOf(one)
     t.is(fault, undefined)
     t.true(met > 0)
@@ -173,11 +173,12 @@ for (const [number, one] of CASES.entries())
   })
 
 test('each sample and function of these pages that writes has a case', (t) => {
-  for (const page of new Set(CASES.map((one) => one.page)))
-    for (const code of codeOf(page).filter((one) => WRITE.test(one) && !one.includes(ENDLESS))) {
+  for (const [topic, pages] of Object.entries(PAGES))
+    for (const code of pages.flatMap(codeOf).filter((one) => WRITE.test(one) && !one.includes(ENDLESS))) {
       const cases = CASES.filter(
         (one) =>
-          one.page === page && [...(one.uses ?? []), one.sample].some((text) => text && code.includes(text)),
+          one.topic === topic &&
+          [...(one.uses ?? []), one.sample].some((text) => text && code.includes(text)),
       )
       t.not(cases.length, 0, code)
       const called = cases.map(({ run = '', sample }) => (sample ? code : run)).join()

@@ -1,4 +1,4 @@
-/** What docs/client.md, docs/expiry.md and docs/guarantees.md promise of values. */
+/** What docs/develop/client.md, docs/develop/expiry.md and docs/reference/guarantees.md promise of values. */
 import test from 'ava'
 import { type SiblingsError, union } from '../../../src/client/node.js'
 import { all, rejection, until } from '../conformance/client-world.js'

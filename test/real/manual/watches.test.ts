@@ -1,4 +1,4 @@
-/** What docs/watch.md and docs/client.md promise of watches and mirrors. */
+/** What docs/develop/watches.md and docs/develop/client.md promise of watches and mirrors. */
 import { inspect } from 'node:util'
 import test from 'ava'
 import type { ClientEvent, Watch } from '../../../src/client/node.js'

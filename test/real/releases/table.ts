@@ -1,4 +1,4 @@
-/** The releases, from the table in docs/upgrading.md, and their files in the repository's history. */
+/** The releases, from the table in docs/releases/README.md, and their files in the repository's history. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,7 +20,7 @@ const ROW = /^\| (\d+\.\d+\.\d+)(?:, commit `([0-9a-f]+)`)? \| (\d+) \| (\d+) \|
 
 /** Oldest first. The last one is this checkout. */
 export const RELEASES: readonly Release[] = Array.from(
-  readFileSync(join(ROOT, 'docs', 'upgrading.md'), 'utf8').matchAll(ROW),
+  readFileSync(join(ROOT, 'docs', 'releases', 'README.md'), 'utf8').matchAll(ROW),
   ([, version, commit, wire, storage]) => ({
     version: version!,
     ref: commit ?? `v${version}`,

@@ -145,7 +145,7 @@ function methodsOf(object: object | null): string[] {
   ]
 }
 
-const REFERENCE = join(ROOT, 'docs/client-reference.md')
+const REFERENCE = join(ROOT, 'docs/reference/client.md')
 const PLACES: Record<string, Place> = {
   connect: (_, options) => useBucket(newClient(options).documents('b')),
   'db.buckets': (db, options) => db.buckets(options),

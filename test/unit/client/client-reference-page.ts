@@ -1,28 +1,32 @@
-/** docs/client-reference.md, made from the client's types. A test keeps the file equal to this. */
+/** docs/reference/client.md, made from the client's types. A test keeps the file equal to this. */
 import type { ClientDeclarations, Declaration, Member } from './client-declarations.js'
 
 const HEAD = `# Client reference
 
 <!-- Made from the types in src/client by test/unit/client/client-reference.test.ts. To write it anew: npm run build && UPDATE_DOCS=1 npx ava dist/test/unit/client/client-reference.test.js -->
 
-Every function, method, option and result of \`rotunda-client\`. This page is generated from the package's types. To learn how to install and use the client, read [JavaScript client](client.md) first.
+Every function, method, option and result of \`rotunda-client\`. This page is generated from the package's types. To learn how to install and use the client, read [JavaScript client](../develop/client.md) first.
 
 A \`?\` marks a parameter or field that may be left out. Under each signature are links to its options and results.`
 
 /** The objects whose methods get a section each: the type, the variable in headings, and how to get one. */
 const OBJECTS = [
   ['Client', 'db', '`connect` and `open` return a client.'],
-  ['Bucket', 'bucket', '`db.bucket(name)` returns a bucket of [plain keys](client.md#buckets).'],
+  ['Bucket', 'bucket', '`db.bucket(name)` returns a bucket of [plain keys](../develop/client.md#buckets).'],
   [
     'Documents',
     'documents',
-    '`db.documents(name)` returns a bucket of [documents](documents.md). It has all methods of a [`Bucket`](#bucket), and `change`.',
+    '`db.documents(name)` returns a bucket of [documents](../develop/documents.md). It has all methods of a [`Bucket`](#bucket), and `change`.',
   ],
-  ['AtomicBucket', 'atomic', '`db.atomic(name)` returns a bucket of [atomic keys](atomic.md).'],
+  [
+    'AtomicBucket',
+    'atomic',
+    '`db.atomic(name)` returns a bucket of [atomic keys](../develop/atomic-keys.md).',
+  ],
   [
     'Index',
     'index',
-    '`bucket.index(field)` returns an [index](indexes.md). Keys come by term, then by key. Each comes once, at its first term that matches.',
+    '`bucket.index(field)` returns an [index](../develop/indexes.md). Keys come by term, then by key. Each comes once, at its first term that matches.',
   ],
 ] as const
 
@@ -56,7 +60,7 @@ const NOTES: Readonly<Record<string, string>> = {
   'ListError.key': 'The key of that entry. It is bytes if it is not text.',
   'Version.meta': 'The `Rotunda-Meta-*` headers that were stored with it.',
   'Written.context': 'Pass this to the next write of the key to replace this one.',
-  'RotundaError.code': 'Identifies the error. See [errors](client.md#errors).',
+  'RotundaError.code': 'Identifies the error. See [errors](../develop/errors.md#errors).',
   'RotundaError.isRetryable': 'True if the same call may succeed later.',
   'RotundaError.isIndeterminate': 'True if a write, or a part of it, may have happened.',
   'RotundaError.attempts': 'The nodes that were asked, and why each attempt failed.',

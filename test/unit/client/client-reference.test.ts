@@ -6,10 +6,10 @@ import { ROOT } from '../../house/repository.js'
 import { clientDeclarations } from './client-declarations.js'
 import { clientReferencePage } from './client-reference-page.js'
 
-const PAGE = join(ROOT, 'docs/client-reference.md')
+const PAGE = join(ROOT, 'docs/reference/client.md')
 const generated = clientReferencePage(clientDeclarations())
 
-test('docs/client-reference.md is what the client’s types say', (t) => {
+test('docs/reference/client.md is what the client’s types say', (t) => {
   if (process.env.UPDATE_DOCS) writeFileSync(PAGE, generated)
   t.is(
     readFileSync(PAGE, 'utf8').replaceAll('\r\n', '\n'),

@@ -1,4 +1,4 @@
-/** The client places keys as docs/websocket.md says. A wrong owner would only cost a hop, so no other test would notice. */
+/** The client places keys as docs/reference/websocket.md says. A wrong owner would only cost a hop, so no other test would notice. */
 import { createHash } from 'node:crypto'
 import test from 'ava'
 import { type Member, Topology } from '../../../src/client/transport/topology.js'

@@ -782,8 +782,8 @@ test('the URL of a MySQL server: what it takes, and that no refusal shows it', (
 })
 
 for (const [file, page] of Object.entries({ 'config.md': settingsPage, 'commands.md': commandsPage }))
-  test(`docs/${file} is what the tables say`, (t) => {
-    const path = fileURLToPath(new URL(`../../../../docs/${file}`, import.meta.url))
+  test(`docs/reference/${file} is what the tables say`, (t) => {
+    const path = fileURLToPath(new URL(`../../../../docs/reference/${file}`, import.meta.url))
     if (process.env.UPDATE_DOCS) writeFileSync(path, page())
     t.is(
       readFileSync(path, 'utf8'),

@@ -1,4 +1,4 @@
-/** docs/config.md and docs/commands.md, made from the tables of settings and commands. A test keeps the files equal to these. */
+/** docs/reference/config.md and docs/reference/commands.md, made from the tables of settings and commands. A test keeps the files equal to these. */
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { defaultText, flagText } from '../../../src/cli/help.js'
 import { operandText } from '../../../src/cli/resolve.js'

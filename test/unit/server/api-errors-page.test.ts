@@ -3,9 +3,9 @@ import test from 'ava'
 import { ERRORS } from '../../../src/common/errors.js'
 import { errorsPage } from './errors-page.js'
 
-const PAGE = 'docs/errors.md'
+const PAGE = 'docs/reference/errors.md'
 
-test('docs/errors.md is the table of errors', (t) => {
+test('docs/reference/errors.md is the table of errors', (t) => {
   if (process.env.UPDATE_DOCS === '1') writeFileSync(PAGE, errorsPage())
   t.is(readFileSync(PAGE, 'utf8').replaceAll('\r\n', '\n'), errorsPage())
 })

@@ -1,4 +1,4 @@
-/** docs/errors.md, made from the table of errors. A test keeps the file equal to this. */
+/** docs/reference/errors.md, made from the table of errors. A test keeps the file equal to this. */
 import { ERRORS, type ErrorCode, type ErrorKind, REASONS, writtenOf } from '../../../src/common/errors.js'
 
 const HEAD = `# Errors
@@ -11,12 +11,12 @@ Errors over HTTP are \`application/json\`:
 {"error":{"code":"QUORUM_UNMET","message":"Fewer nodes than required could be reached. …","needed":2,"got":1,"n":3}}
 \`\`\`
 
-Programs should check \`code\`. The \`message\` is for people, and may change. So is \`help\`, which names the next step after a 404 or 405. Some errors have further fields, such as \`needed\`, \`got\` and \`n\`, or \`limitBytes\` and \`gotBytes\`. After \`INTERNAL\`, search the node's log for the value of the answer's header \`Rotunda-Request-Id\`. The JavaScript client has [a few more codes](client.md#errors) of its own.
+Programs should check \`code\`. The \`message\` is for people, and may change. So is \`help\`, which names the next step after a 404 or 405. Some errors have further fields, such as \`needed\`, \`got\` and \`n\`, or \`limitBytes\` and \`gotBytes\`. After \`INTERNAL\`, search the node's log for the value of the answer's header \`Rotunda-Request-Id\`. The JavaScript client has [a few more codes](../develop/errors.md#errors) of its own.
 
 Two columns of the table say what you can do after an error:
 
 - **Retry**: the same request may succeed later. With \`OVERLOADED\` and \`NOT_READY\`, wait for the seconds in \`Retry-After\`.
-- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](http.md#retrying-a-write), or read before you decide. The table shows what to expect of each code. The error of a failed write has a field \`written\`, \`no\` or \`maybe\`, which says it for that request.
+- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](retries.md#over-http), or read before you decide. The table shows what to expect of each code. The error of a failed write has a field \`written\`, \`no\` or \`maybe\`, which says it for that request.
 
 | status | code | retry | written | meaning |
 | --- | --- | --- | --- | --- |

@@ -72,7 +72,7 @@ const MEMBERS = {
       {
         type: 'boolean',
         description:
-          'The scopes go to clients with a certificate of this name (docs/security.md#tls), and the answer has no token.',
+          'The scopes go to clients with a certificate of this name (docs/operate/tls.md), and the answer has no token.',
       },
       'is true or false',
     ),
@@ -201,7 +201,7 @@ export const makeToken = defineRoute({
   takesProof: true,
   summary: 'Make an API token',
   description:
-    "The node answers once a second member has the hash on its disk too. A known `hash` with another name, other scopes or another expiry is refused. `rotunda token create` generates the token itself and sends only its hash. The caller needs an admin token or proof of the cluster's secret: see docs/security.md#api-tokens.",
+    "The node answers once a second member has the hash on its disk too. A known `hash` with another name, other scopes or another expiry is refused. `rotunda token create` generates the token itself and sends only its hash. The caller needs an admin token or proof of the cluster's secret: see docs/operate/tokens.md#api-tokens.",
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'TokenWanted',

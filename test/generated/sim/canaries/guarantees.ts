@@ -1,4 +1,4 @@
-/** For each row of the tables in docs/guarantees.md, bugs that break it while all else has its default. */
+/** For each row of the tables in docs/reference/guarantees.md, bugs that break it while all else has its default. */
 import type { Name } from '../features.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import { type Canary, CROWD, type Focus, type Patch, plus } from './canary.js'

@@ -17,7 +17,7 @@ function querying(names: readonly Name[], isWhole = false): Focus {
 
 const APART = querying(['as-shipped', 'partition-single', 'kill'])
 
-/** By the first cell of their row in docs/guarantees.md. */
+/** By the first cell of their row in docs/reference/guarantees.md. */
 export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = {
   'A quorum read shows the key as matching': [
     {

@@ -59,7 +59,7 @@ export class AnswerCheck {
 
   /**
    * A write may be forgotten once all owners have had it and replaced it. A node that reaches no owner then treats a
-   * retry as a new write (docs/guarantees.md).
+   * retry as a new write (docs/reference/guarantees.md).
    */
   #mintedApart(entry: WriteEntry): void {
     if (entry.attempts > 1 && this.#ledger.key(entry.key).isSuperseded(entry) && this.#rows(entry) >= this.#n)

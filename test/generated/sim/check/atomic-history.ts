@@ -1,5 +1,5 @@
 /**
- * What clients were told about one atomic key, and what the contract (docs/atomic.md) lets them conclude from it. A
+ * What clients were told about one atomic key, and what the contract (docs/develop/atomic-keys.md) lets them conclude from it. A
  * write may have several attempts under one name. It is one call for the checker of linearizability, and none if it
  * certainly did not happen.
  */

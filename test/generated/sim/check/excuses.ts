@@ -1,6 +1,6 @@
 /**
  * The cases in which a checker accepts an answer that lacks a write, or shows a replaced one. Each has the words with
- * which docs/guarantees.md names it, and a test finds them there. A checker may use no other. spread.ts ends those
+ * which docs/reference/guarantees.md names it, and a test finds them there. A checker may use no other. spread.ts ends those
  * that last only until a write has reached the owners.
  */
 export const EXCUSES = {
@@ -35,7 +35,7 @@ export const EXCUSES = {
 
 export type Excuse = keyof typeof EXCUSES
 
-/** The words with which docs/upgrading.md gives the details and the release. */
+/** The words with which docs/operate/upgrading.md gives the details and the release. */
 export const IN_UPGRADE_NOTES: Readonly<Record<Extract<Excuse, `${string} old release`>, string>> = {
   'unmarked by an old release': 'An answer may lack the mark `Rotunda-Sloppy`',
   'repeat at an old release': 'The copy of a failed attempt is not recognised',

@@ -130,7 +130,7 @@ export class Holdings {
   readonly #values = new Map<string, readonly ReadSibling[]>()
   readonly #earliestWallMs: number
   readonly #latestWallMs: number
-  /** If the times of nodes differ by seconds, an expiry may be shown only when the value leaves the disks (docs/guarantees.md). */
+  /** If the times of nodes differ by seconds, an expiry may be shown only when the value leaves the disks (docs/reference/guarantees.md). */
   readonly #mayTellLate: boolean
 
   constructor({ hosts, allHosts, config }: World, bucket: string) {

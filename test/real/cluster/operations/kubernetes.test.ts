@@ -61,7 +61,7 @@ function releasedChart({ ref }: Release): string {
 /** The arguments of the command in the manual, for the image `rotunda:new`. */
 function documentedUpgrade(): string[] {
   const [, command] = /helm (upgrade [^`\n]+IMAGE)/.exec(
-    readFileSync(join(ROOT, 'docs/upgrading.md'), 'utf8'),
+    readFileSync(join(ROOT, 'docs/operate/upgrading.md'), 'utf8'),
   )!
   return command!
     .split(' ')

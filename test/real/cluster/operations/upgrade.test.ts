@@ -689,7 +689,7 @@ testWith(FIRST, 'the doctor names a member that cannot report its health', async
   await mixed.start()
   await mixed.untilInUse(FIRST.wire, FIRST.storage)
   const [n1, n2] = mixed.nodes as [TestNode, TestNode]
-  t.regex(await doctor(n1), /^later +n2 runs an older build: .*\n +Upgrade.*docs\/upgrading\.md/m)
+  t.regex(await doctor(n1), /^later +n2 runs an older build: .*\n +Upgrade.*docs\/operate\/upgrading\.md/m)
   t.regex(await doctor(n2), /^soon +n2 runs an older build.*\n +Upgrade.*ask another one/m)
 })
 

@@ -101,5 +101,7 @@ onLinux("the unit's command starts a node with the flags, as its main process", 
 test('the image and the manual give the same flags', (t) => {
   const [, entry] = /^ENTRYPOINT (.*)$/m.exec(read('examples/deployment/Dockerfile'))!
   t.deepEqual(JSON.parse(entry!).slice(0, -1), ['node', ...V8_FLAGS])
-  t.true(read('docs/platforms.md').includes(`node ${V8_FLAGS.join(' ')} "$(command -v rotunda)" start`))
+  t.true(
+    read('docs/reference/platforms.md').includes(`node ${V8_FLAGS.join(' ')} "$(command -v rotunda)" start`),
+  )
 })

@@ -1,4 +1,4 @@
-/** The first table of docs/guarantees.md, taken from the page and played on real nodes that are killed. */
+/** The first table of docs/reference/guarantees.md, taken from the page and played on real nodes that are killed. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Client, connect, type RotundaError } from '../../../../src/client/node.js'
@@ -7,7 +7,7 @@ import { TestCluster } from '../../../support/processes/cluster.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
-const PAGE = readFileSync(new URL('../../../../../docs/guarantees.md', import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../../../../docs/reference/guarantees.md', import.meta.url), 'utf8')
 const [HEAD, , ...ROWS] = /^(\|.*\n)+/m
   .exec(PAGE)![0]
   .trim()

@@ -41,9 +41,9 @@ async function world(t: ExecutionContext, nodes: number, flags: readonly string[
 
 test.serial('the two accidents of the manual are taken back, and nothing else is touched', async (t) => {
   const { node, db, backups, run, restore } = await world(t, 1)
-  const manual = readFileSync(join(ROOT, 'docs/backup.md'), 'utf8')
-  const section = manual.slice(0, manual.indexOf('### Object storage'))
-  const [look, undo, refill, backUp, verify] = section.match(/^rotunda .*/gm)!
+  const commandsOf = (page: string) => readFileSync(join(ROOT, page), 'utf8').match(/^rotunda .*/gm)!
+  const [look, undo, refill] = commandsOf('docs/operate/restore.md')
+  const [backUp, verify] = commandsOf('docs/operate/backup.md')
   let time = ''
   const typed = (line = '') =>
     run(

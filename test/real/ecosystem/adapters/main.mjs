@@ -35,7 +35,7 @@ function passes(end) {
   try {
     writeFileSync(path.join(folder, 'package.json'), '{"type":"module","private":true}')
     cpSync(import.meta.dirname, folder, { recursive: true })
-    cpSync(path.join(ROOT, 'docs', 'stores.md'), path.join(folder, 'stores.md'))
+    cpSync(path.join(ROOT, 'docs/integrations/rate-limits.md'), path.join(folder, 'rate-limits.md'))
     if (!run(`npm install --ignore-scripts --no-audit --no-fund --loglevel=error ${packages}`)) return false
     symlinkSync(ROOT, path.join(folder, 'node_modules', 'rotunda'), 'junction')
     stageClient(path.join(folder, 'node_modules', 'rotunda-client'))

@@ -53,7 +53,7 @@ export async function burst(urls, path, options) {
 
 /** Writes the first code under a heading of the manual into a module that has `db` and exports `name`. */
 export function writeRecipe(heading, name, file) {
-  const code = readFileSync('stores.md', 'utf8')
+  const code = readFileSync('rate-limits.md', 'utf8')
     .split(`# ${heading}\n`)[1]
     .match(/```js\n(.*?)```/s)[1]
   const open = "import { open } from 'rotunda/client'\nconst db = open(process.env.ROTUNDA_URL.split(','))\n"

@@ -1,10 +1,10 @@
 /**
- * The versions that the stores are tested with: both ends of the ranges in docs/stores.md, such as `^7, ^8`. They are
+ * The versions that the stores are tested with: both ends of the ranges in docs/integrations/README.md, such as `^7, ^8`. They are
  * no peer ranges, because npm would hold those against applications that use no store.
  */
 import { readFileSync } from 'node:fs'
 
-const MANUAL = readFileSync(new URL('../../../../docs/stores.md', import.meta.url), 'utf8')
+const MANUAL = readFileSync(new URL('../../../../docs/integrations/README.md', import.meta.url), 'utf8')
 
 /** What to install for the `oldest` or `newest` end of a package's range, or of one major version in it. */
 export function versionOf(name, end, major) {

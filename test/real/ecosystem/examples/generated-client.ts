@@ -1,5 +1,5 @@
 /**
- * Generates clients from a node's /openapi.json with the commands of docs/other-languages.md, and runs the programs in
+ * Generates clients from a node's /openapi.json with the commands of docs/develop/other-languages.md, and runs the programs in
  * generated/ with them. Each sends the changes of changes.json, and must store the same.
  *
  *   npm run generated-client -- [go] [java] [python]
@@ -24,7 +24,7 @@ const JAVA_GENERATOR = 'org.openapitools:openapi-generator-cli:7.27.0'
 const PYTHON_GENERATOR = 'openapi-python-client==0.29.1'
 
 const PROGRAMS = join(ROOT, 'test', 'real', 'ecosystem', 'examples', 'generated')
-const PAGE = readFileSync(join(ROOT, 'docs', 'other-languages.md'), 'utf8')
+const PAGE = readFileSync(join(ROOT, 'docs/develop/other-languages.md'), 'utf8')
 const PYTHON = process.platform === 'win32' ? 'python' : 'python3'
 
 const CHANGES_TEXT = readFileSync(join(PROGRAMS, 'changes.json'), 'utf8')

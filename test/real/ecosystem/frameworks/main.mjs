@@ -39,7 +39,10 @@ function passes(name, tarballs) {
   const run = (command) => spawnSync(command, { cwd, env, shell: true, stdio: 'inherit' }).status === 0
   cpSync(path.join(import.meta.dirname, source), cwd, { recursive: true })
   cpSync(path.join(import.meta.dirname, '../adapters/replicas.mjs'), path.join(cwd, 'replicas.mjs'))
-  cpSync(path.join(import.meta.dirname, '../../../../docs/stores.md'), path.join(cwd, 'stores.md'))
+  cpSync(
+    path.join(import.meta.dirname, '../../../../docs/integrations/rate-limits.md'),
+    path.join(cwd, 'rate-limits.md'),
+  )
   if (tarballs !== undefined) {
     writeFileSync(path.join(cwd, 'package.json'), '{ "private": true }')
     for (const own of ['rotunda', 'rotunda-client'])

@@ -1,4 +1,4 @@
-/** The commands of docs/atomic.md and the short recipes for atomic keys, taken from the manual and run through three nodes. */
+/** The commands and the short recipes for atomic keys, taken from the manual and run through three nodes. */
 import { exec, execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/
 import { until } from '../../../support/processes/until.js'
 import { rejection } from '../../conformance/client-world.js'
 
-const PAGE = ['docs/atomic.md', 'docs/recipes.md']
+const PAGE = ['docs/develop/locks.md', 'docs/recipes/atomic-keys.md', 'docs/reference/http.md']
   .map((page) => readFileSync(join(ROOT, page), 'utf8'))
   .join('')
 
@@ -139,7 +139,7 @@ async function shell(script: string): Promise<string> {
 }
 
 onPosix('the requests with curl and the commands do what the page says', async (t) => {
-  const requests = [...blockAfter('HTTP', 'console').matchAll(/^\$ (.*)$/gm)]
+  const requests = [...blockAfter('Atomic keys', 'console').matchAll(/^\$ (.*)$/gm)]
     .map(([, line]) => line)
     .join('\n')
   const answers = await shell(requests.replace(/localhost:740(\d)/g, (_, index) => cluster.urls[index]!))

@@ -19,24 +19,24 @@ test.after.always(() => cluster.stop())
 
 const CART_PAGES = [
   'README.md',
-  'docs/documents.md',
+  'docs/develop/documents.md',
   'native/packaging/README.md',
   'native/packaging/client-readme.md',
 ]
 
 /** Their tests run their samples in order, and with the faults that they describe. */
-const PAGES_WITH_OWN_TESTS = ['docs/tutorial.md', 'docs/recipes.md']
+const PAGES_WITH_OWN_TESTS = ['docs/start/tutorial.md', 'docs/recipes/']
 
 const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code) => /\bmerge:/.test(code))
 
 test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(
-    ({ path }) => path.endsWith('.md') && !PAGES_WITH_OWN_TESTS.includes(path),
+    ({ path }) => path.endsWith('.md') && !PAGES_WITH_OWN_TESTS.some((start) => path.startsWith(start)),
   )
   t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
-    'docs/client.md',
-    'docs/client.md',
-    'docs/client.md',
+    'docs/develop/client.md',
+    'docs/develop/mirrors.md',
+    'docs/develop/mirrors.md',
   ])
 })
 
@@ -54,9 +54,9 @@ for (const path of CART_PAGES) {
 }
 
 test.serial(
-  'docs/recipes.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
+  'docs/recipes/cart.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
   async (t) => {
-    const printed = blocks(page('docs/recipes.md'), 'js').find((code) => code.includes('checkOut'))!
+    const printed = blocks(page('docs/recipes/cart.md'), 'js').find((code) => code.includes('checkOut'))!
     const program = `import { SKIP } from 'rotunda-client'
       export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
     const { shopOf } = await import(
@@ -101,8 +101,8 @@ test.serial(
   },
 )
 
-test.serial('docs/client.md: the merge of the first program keeps concurrent visits', async (t) => {
-  const printed = mergesIn(page('docs/client.md'))[0]!
+test.serial('docs/develop/client.md: the merge of the first program keeps concurrent visits', async (t) => {
+  const printed = mergesIn(page('docs/develop/client.md'))[0]!
     .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
     .replace('await db.close()', '')
   const program = `const console = { log() {} }\n${printed}\nexport { db, profiles, visit }`
@@ -115,7 +115,7 @@ test.serial('docs/client.md: the merge of the first program keeps concurrent vis
   t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
 })
 
-test('docs/client.md: the list of who is online shows who comes and goes', async (t) => {
+test('docs/develop/mirrors.md: the list of who is online shows who comes and goes', async (t) => {
   const program = `import { connect, newest } from 'rotunda/client'
     const db = await connect(${JSON.stringify(cluster.urls)})
     const [myId, myName] = ['1', 'Ada']
@@ -129,12 +129,12 @@ test('docs/client.md: the list of who is online shows who comes and goes', async
         if (wanted.length === 0) process.exit(7)
       },
     }
-    ${mergesIn(page('docs/client.md'))[1]}`
+    ${mergesIn(page('docs/develop/mirrors.md'))[0]}`
   const folder = application(t, { 'online.mjs': (await transform(program, { loader: 'ts' })).code })
   t.deepEqual(await runNode(folder, 'online.mjs'), { ending: 7, output: '' })
 })
 
-test('docs/client.md: the hooks for React have stable snapshots, and follow a change', async (t) => {
+test('docs/develop/mirrors.md: the hooks for React have stable snapshots, and follow a change', async (t) => {
   // React renders without end if a snapshot differs between two reads.
   const program = `import assert from 'node:assert/strict'
     import { connect, newest } from 'rotunda/client'
@@ -145,7 +145,7 @@ test('docs/client.md: the hooks for React have stable snapshots, and follow a ch
       changes.push(new Promise(subscribe))
       return snapshot()
     }
-    ${mergesIn(page('docs/client.md'))[2]!.replace(/^import .*/, '')}
+    ${mergesIn(page('docs/develop/mirrors.md'))[1]!.replace(/^import .*/, '')}
     const render = () => [useFlag('shop/a'), useIsCurrent(), useAllFlags()]
     assert.deepEqual(render(), [undefined, true, []])
     await Promise.all([db.bucket('flags').set('shop/a', { on: true }), changes[0], changes[2]])
@@ -155,7 +155,7 @@ test('docs/client.md: the hooks for React have stable snapshots, and follow a ch
 })
 
 test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {
-  const text = page('docs/test-cluster.md')
+  const text = page('docs/develop/testing.md')
   const bug = blocks(text, 'js')[0]!
   const fix = /`(db\.bucket\([^`]*)` makes the test pass/.exec(text)![1]!
   const folder = application(t, { 'bug.mjs': bug, 'fixed.mjs': bug.replace("db.bucket('visits')", fix) })
@@ -166,7 +166,7 @@ test('the test cluster finds the bug that its page shows, and the printed fix me
 })
 
 test('each start command of the operators’ pages has all that a new machine needs', (t) => {
-  const text = ['operations', 'scaling', 'recovery'].map((name) => page(`docs/${name}.md`)).join('')
+  const text = ['nodes', 'scaling', 'recovery'].map((name) => page(`docs/operate/${name}.md`)).join('')
   const lines = blocks(text, 'sh|console').join('').replaceAll('\\\n', '').split('\n')
   const commands = lines.filter((line) => line.includes('rotunda start'))
   t.true(commands.length >= 3)
@@ -176,9 +176,11 @@ test('each start command of the operators’ pages has all that a new machine ne
 })
 
 test.serial(
-  'docs/client.md: with OpenTelemetry each call is a span of its own request, without keys',
+  'docs/develop/tracing.md: with OpenTelemetry each call is a span of its own request, without keys',
   async (t) => {
-    const printed = blocks(page('docs/client.md'), 'js').find((code) => code.includes('@opentelemetry/api'))!
+    const printed = blocks(page('docs/develop/tracing.md'), 'js').find((code) =>
+      code.includes('@opentelemetry/api'),
+    )!
     const program = `import assert from 'node:assert/strict'
     import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
     import { connect } from 'rotunda/client'
@@ -215,9 +217,11 @@ test.serial(
 )
 
 test.serial(
-  'docs/security.md: the page shows the cart of who is signed in, and none after a sign-out',
+  'docs/develop/browsers.md: the page shows the cart of who is signed in, and none after a sign-out',
   async (t) => {
-    const printed = blocks(page('docs/security.md'), 'js').find((code) => code.includes('reauthenticate'))!
+    const printed = blocks(page('docs/develop/browsers.md'), 'js').find((code) =>
+      code.includes('reauthenticate'),
+    )!
     const program = `import assert from 'node:assert/strict'
     import { open } from 'rotunda/client'
     const urls = ${JSON.stringify(cluster.urls)}

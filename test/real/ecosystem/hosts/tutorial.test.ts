@@ -14,7 +14,7 @@ import { until } from '../../../support/processes/until.js'
 import { samplesOf } from '../samples/samples.js'
 import { application, runNode } from './application.js'
 
-const PAGE = readFileSync(join(ROOT, 'docs/tutorial.md'), 'utf8').split('## Without JavaScript')[0]!
+const PAGE = readFileSync(join(ROOT, 'docs/start/tutorial.md'), 'utf8')
 const PATIENT_MS = 60_000
 
 /** By the file name in their first line. */
@@ -40,7 +40,7 @@ function steps(url: string): { args: string[]; shown: string }[] {
 test('each sample of the tutorial is started by a step, or imported by another', (t) => {
   const started = ['crowd.mjs', ...steps('').map(({ args }) => args[0])]
   const isRun = (file: string) => started.includes(file) || PAGE.includes(` from './${file}'`)
-  const files = samplesOf('docs/tutorial.md').map(({ file }) => file)
+  const files = samplesOf('docs/start/tutorial.md').map(({ file }) => file)
   t.deepEqual(files, Object.keys(programs([])).filter(isRun))
 })
 

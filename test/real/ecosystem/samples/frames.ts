@@ -10,14 +10,15 @@ interface Frame {
   readonly around: (code: string) => string
 }
 
-const STORES = 'docs/stores.md'
+const SESSIONS = 'docs/integrations/sessions.md'
+const RATE_LIMITS = 'docs/integrations/rate-limits.md'
 const EXPRESS = "import express from 'express'\nconst app = express()"
 const FASTIFY = "import fastify from 'fastify'\nconst app = fastify({ trustProxy: true })"
 const FASTIFY_URL = "await app.listen({ host: '127.0.0.1', port: 0 })"
 const REACT = "import { createElement } from 'react'\nimport { create } from 'react-test-renderer'"
 
 export const FRAMES: readonly Frame[] = [
-  ...[STORES, 'native/packaging/client-readme.md'].map((page) => ({
+  ...[SESSIONS, 'native/packaging/client-readme.md'].map((page) => ({
     page,
     text: 'app.use(session(',
     around: (code: string) => `${EXPRESS}
@@ -27,7 +28,7 @@ app.get('/', (req, res) => { res.send(req.session.user) })
 await checkLogin(await served(app))`,
   })),
   {
-    page: STORES,
+    page: SESSIONS,
     text: 'req.session.save',
     around: (code) => `${EXPRESS}
 app.use(session({ store: new RotundaStore(db), secret, resave: false, saveUninitialized: false }))
@@ -37,7 +38,7 @@ app.get('/', (req, res) => { res.send(req.session.user) })
 await checkLogin(await served(app))`,
   },
   {
-    page: STORES,
+    page: SESSIONS,
     text: "/fastify-session'",
     around: (code) => `${FASTIFY}
 import fastifyCookie from '@fastify/cookie'
@@ -50,7 +51,7 @@ app.get('/', async (request) => request.session.user)
 await checkLogin(${FASTIFY_URL})`,
   },
   {
-    page: STORES,
+    page: RATE_LIMITS,
     text: "/express-rate-limit'",
     around: (code) => `${EXPRESS}
 import { rateLimit } from 'express-rate-limit'
@@ -59,7 +60,7 @@ app.get('/', (_, res) => { res.end() })
 await checkLimit(statusOf(await served(app)))`,
   },
   {
-    page: STORES,
+    page: RATE_LIMITS,
     text: "/fastify-rate-limit'",
     around: (code) => `${FASTIFY}
 import rateLimit from '@fastify/rate-limit'
@@ -68,19 +69,19 @@ app.get('/', async () => '')
 await checkLimit(statusOf(${FASTIFY_URL}))`,
   },
   {
-    page: STORES,
+    page: RATE_LIMITS,
     text: 'ThrottlerModule',
     around: (code) => `${code}
 await checkLimit(async () => ((await storage.increment('nest', 60_000, 5)).isBlocked ? 429 : 200))`,
   },
   {
-    page: STORES,
+    page: RATE_LIMITS,
     text: 'RateLimiterStoreAbstract',
     around: (code) => `${code}
 await checkLimit(() => limiter.consume(user).then(() => 200, (why) => (why instanceof Error ? 500 : 429)))`,
   },
   {
-    page: STORES,
+    page: SESSIONS,
     text: 'betterAuth(',
     around: (code) => `import { betterAuth } from 'better-auth'
 import { memoryAdapter } from 'better-auth/adapters/memory'
@@ -91,14 +92,14 @@ const { token } = await internalAdapter.createSession(userId)
 assert.ok((await db.atomic('better-auth').get(token)).found)`,
   },
   {
-    page: STORES,
+    page: 'docs/integrations/keyv.md',
     text: 'new Keyv(',
     around: (code) => `${code}
 await cache.set('tea', 3)
 assert.deepEqual([await cache.get('tea'), await db.bucket('keyv').count()], [3, 1])`,
   },
   {
-    page: STORES,
+    page: 'docs/integrations/unstorage.md',
     text: 'createStorage(',
     around: (code) => `import { createStorage } from 'unstorage'
 ${code}
@@ -107,7 +108,7 @@ assert.deepEqual([await storage.getItem('tea'), await db.bucket('unstorage').cou
   },
   {
     // Mounts the driver as Nitro does. test/real/ecosystem/frameworks builds an application with Nitro itself.
-    page: STORES,
+    page: 'docs/integrations/unstorage.md',
     text: 'storage: { cache:',
     around: (code) => `import { createStorage } from 'unstorage'
 const { driver, ...options } = { ${code} }.storage.cache
@@ -116,14 +117,14 @@ assert.equal(await db.bucket('unstorage').count({ prefix: 'cache' }), 1)`,
   },
   {
     // Loads the handlers that the settings name. test/real/ecosystem/frameworks builds applications with Next.js itself.
-    page: STORES,
+    page: 'docs/integrations/next.md',
     text: '// next.config.js',
     around: (code) => `${code}
 for (const file of [module.exports.cacheHandler, ...Object.values(module.exports.cacheHandlers)])
   require('node:assert').equal(require(file).default.name, 'RotundaCacheHandler')`,
   },
   {
-    page: 'docs/client.md',
+    page: 'docs/develop/mirrors.md',
     text: "from 'react'",
     around: (code) => `${REACT}
 ${code}
@@ -133,7 +134,7 @@ await db.bucket('flags').set('shop/a', 1)
 await until(() => view.toJSON() === '[1,true,[["shop/a",1]]]')`,
   },
   {
-    page: 'docs/client.md',
+    page: 'docs/develop/mirrors.md',
     text: 'useCart',
     around: (code) => `${REACT}
 ${code}
@@ -144,7 +145,7 @@ await until(() => view.toJSON() === '[{"tea":1}]')`,
   },
   {
     // The proxy closes the first connection, and answers the second with 502.
-    page: 'docs/watch.md',
+    page: 'docs/reference/http.md',
     text: 'new EventSource',
     around: (code) => `import { EventSource as Standard } from 'eventsource'
 const connection = new AbortController()

@@ -39,11 +39,11 @@ const UNTYPED = `declare module 'rate-limiter-flexible/lib/RateLimiterStoreAbstr
 }`
 
 /** Its programs take arguments and input, so test/real/ecosystem/hosts/tutorial.test.ts runs them. */
-const TUTORIAL = 'docs/tutorial.md'
+const TUTORIAL = 'docs/start/tutorial.md'
 /** test/real/ecosystem/hosts/atomic-manual.test.ts and test/real/ecosystem/examples/generated-client.ts run these samples. */
 const IN_OTHER_LANGUAGES = [
-  ['docs/atomic.md', 'python'],
-  ...['go', 'java', 'python'].map((language) => ['docs/other-languages.md', language]),
+  ...['go', 'java', 'python'].map((language) => ['docs/develop/other-languages.md', language]),
+  ['docs/reference/http.md', 'python'],
 ]
 /** The languages of commands, output and configuration. */
 const NO_PROGRAMS = ['sh', 'console', 'text', 'json', 'yaml', 'nginx', 'haproxy']
@@ -166,7 +166,9 @@ async function runnable(sample: Sample, urls: readonly string[]): Promise<string
 for (const page of new Set(SAMPLES.map((sample) => sample.page))) {
   if (page === TUTORIAL || (asked.length > 0 && !asked.includes(page))) continue
   test(page, async (t) => {
-    const cluster = await startTestCluster(page === 'docs/sites.md' ? { sites: { east: 2, west: 2 } } : {})
+    const cluster = await startTestCluster(
+      page === 'docs/operate/sites.md' ? { sites: { east: 2, west: 2 } } : {},
+    )
     t.after(() => cluster.stop())
     // A watch of carts has something to show.
     await cluster.documents('shop').set('ada', { items: { tea: 1 } }, { timeoutMs: 60_000 })

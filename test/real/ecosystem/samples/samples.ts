@@ -80,12 +80,19 @@ export async function checkLimit(request: () => Promise<number>) {
 `
 
 /** Generated from the client's types: its code blocks are signatures. */
-const REFERENCE = 'docs/client-reference.md'
+const REFERENCE = 'docs/reference/client.md'
+
+/** The pages in a folder and below it. */
+export function pagesIn(folder: string): string[] {
+  return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `${folder}/${name.replaceAll('\\', '/')}`)
+    .sort()
+}
 
 export function pagesOfManual(): string[] {
-  const docs = readdirSync(join(ROOT, 'docs')).map((name) => `docs/${name}`)
-  const pages = docs.filter((page) => page.endsWith('.md') && page !== REFERENCE)
-  return ['README.md', ...pages.sort(), 'native/packaging/README.md', 'native/packaging/client-readme.md']
+  const pages = pagesIn('docs').filter((page) => !page.startsWith('docs/internals/') && page !== REFERENCE)
+  return ['README.md', ...pages, 'native/packaging/README.md', 'native/packaging/client-readme.md']
 }
 
 interface Statement {

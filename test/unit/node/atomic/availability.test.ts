@@ -1,4 +1,4 @@
-/** Plays each cell of the table "What works while nodes are down?" of docs/guarantees.md, at every node that is left. */
+/** Plays each cell of the table "What works while nodes are down?" of docs/reference/guarantees.md, at every node that is left. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
@@ -156,7 +156,7 @@ function cellOf(outcome: unknown): string {
   return status === 'ok' ? 'yes' : code === 'QUORUM_UNMET' ? 'no' : code
 }
 
-const page = readFileSync(new URL('../../../../../docs/guarantees.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../../../docs/reference/guarantees.md', import.meta.url), 'utf8')
 const [head, , ...rows] = /^\| call \|.*?\n\n/ms
   .exec(page)![0]
   .trim()

@@ -26,7 +26,7 @@ export async function containers() {
 }
 
 async function check(lab, base) {
-  const [build] = blocksOf('deployment.md', 'Containers', 1)
+  const [build] = blocksOf('operate/containers.md', 'Containers', 1)
   rmSync(FOLDER, { recursive: true, force: true })
   await podmanAsDocker(lab)
   say('containers: building the image')
@@ -36,8 +36,8 @@ async function check(lab, base) {
 }
 
 async function useImage(lab) {
-  const [compose] = blocksOf('deployment.md', 'Docker Compose', 1)
-  const [dev] = blocksOf('deployment.md', 'A cluster for development', 1)
+  const [compose] = blocksOf('operate/containers.md', 'Docker Compose', 1)
+  const [dev] = blocksOf('operate/containers.md', 'A cluster for development', 1)
   const network = await lab.network('compose')
   const run = (script) =>
     output('nsenter', [`--net=/run/netns/${network}`, 'sh', '-ec', script], { cwd: FOLDER, env })

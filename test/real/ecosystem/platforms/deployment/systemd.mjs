@@ -23,10 +23,10 @@ export async function systemd() {
 }
 
 async function check(lab, base, tarball) {
-  const [collect, install, start] = blocksOf('deployment.md', 'Install and start', 3)
-  const [statusToken, adminToken] = blocksOf('deployment.md', 'Tokens', 2)
-  const [timer, offsite] = blocksOf('deployment.md', 'Hourly backups', 2)
-  const [restore] = blocksOf('deployment.md', 'Restore from the off-site copy', 1)
+  const [collect, install, start] = blocksOf('operate/systemd.md', 'Install and start', 3)
+  const [statusToken, adminToken] = blocksOf('operate/systemd.md', 'Tokens', 2)
+  const [timer, offsite] = blocksOf('operate/systemd.md', 'Hourly backups', 2)
+  const [restore] = blocksOf('operate/systemd.md', 'Restore from the off-site copy', 1)
 
   say('systemd: installing on three hosts')
   const template = await installed(base, tarball, collect, install)

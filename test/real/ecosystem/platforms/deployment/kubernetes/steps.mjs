@@ -44,12 +44,12 @@ export async function kubernetes() {
 }
 
 async function check(lab, base, programs, tarball) {
-  const [install, command] = blocksOf('deployment.md', 'Kubernetes', 2)
-  const [upgrade, restart] = blocksOf('deployment.md', 'Upgrade or restart', 2)
-  const [grow, shrink] = blocksOf('deployment.md', 'Add and remove pods', 2)
-  const [enableBackups, backup] = blocksOf('deployment.md', 'Backups in a CronJob', 2)
-  const [restore] = blocksOf('deployment.md', 'Restore in a Job', 1)
-  const [metrics] = blocksOf('deployment.md', 'Metrics', 1)
+  const [install, command] = blocksOf('operate/kubernetes.md', 'Kubernetes', 2)
+  const [upgrade, restart] = blocksOf('operate/kubernetes.md', 'Upgrade or restart', 2)
+  const [grow, shrink] = blocksOf('operate/kubernetes.md', 'Add and remove pods', 2)
+  const [enableBackups, backup] = blocksOf('operate/kubernetes.md', 'Backups in a CronJob', 2)
+  const [restore] = blocksOf('operate/kubernetes.md', 'Restore in a Job', 1)
+  const [metrics] = blocksOf('operate/kubernetes.md', 'Metrics', 1)
   const images = [install, upgrade].map((block) => /image=(\S+)/.exec(block)[1])
 
   say(`kubernetes: starting a cluster, which logs to ${path.relative(ROOT, FOLDER)}`)
