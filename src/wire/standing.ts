@@ -9,7 +9,10 @@ export interface Standing {
   readonly id: number
   /** The sender has hints to replay to the receiver. */
   readonly hasHints: boolean
-  /** Between processes of one member: why the sender is not settled. Else empty. */
+  /**
+   * `LACK:TEXT`, or empty if the sender is settled (health/settling.ts). Only processes of its own member get the text.
+   * Releases up to 0.9.0 send those the text alone, and neither tell nor read what another member lacks.
+   */
   readonly reason: string
 }
 

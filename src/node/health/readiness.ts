@@ -22,6 +22,11 @@ import { MOST_NOT_READY } from './settling.js'
 const REVIEW_MS = 250
 /** A new pod waits this long for a member of which no peer can tell whether it runs. DNS caches usually last half as long. */
 const NEW_ADDRESS_MS = 60_000
+/**
+ * A node stays sick for a while after a hiccup, but then delays no call. So the time in which it is slow adds up, to a
+ * limit, and other time takes a part of that away. Only a fault that fills over a quarter of the time reaches `countsMs`.
+ */
+const SLOWNESS = { countsMs: 3_000, mostMs: 5_000, recovery: 1 / 3 }
 
 const TEXTS: Readonly<Record<Symptom, string>> = {
   'full-disk': 'its disk takes no rows',
@@ -36,6 +41,8 @@ interface ReadinessDeps {
   /** Why this member fails the probe, however the others are. */
   unsettled(): readonly string[]
   symptoms(): Readonly<Record<Symptom, boolean>>
+  /** True if it is sick, and the latest probes of its disk or of most of its links were slow. */
+  isSlow(): boolean
   /** Peers that may count as up, but whose links fail calls. */
   poorlyLinked(): readonly { readonly id: string }[]
   wireWith(peer: string): number
@@ -50,6 +57,7 @@ export class Readiness implements Service {
   readonly #told = new Map<string, string>()
   readonly #startedMs: number
   #reviewedMs: number
+  #slowMs = 0
   /** True until this process has first been settled and linked. So it is the new pod that waits for a link, not both. */
   #isNew = true
   /** Why the last probe failed, unless the member was unsettled. For the log, since a kubelet is told no reasons. */
@@ -80,6 +88,9 @@ export class Readiness implements Service {
 
   tick(nowMs: number): void {
     if (nowMs - this.#reviewedMs < REVIEW_MS) return
+    const stepMs = Math.min(nowMs - this.#reviewedMs, 2 * REVIEW_MS)
+    const slowMs = this.#slowMs + (this.#deps.isSlow() ? stepMs : -SLOWNESS.recovery * stepMs)
+    this.#slowMs = Math.max(0, Math.min(slowMs, SLOWNESS.mostMs))
     this.#reviewedMs = nowMs
     if (this.lastRefusal !== '') this.probe()
     const { report } = this.#review()
@@ -111,7 +122,12 @@ export class Readiness implements Service {
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
     const up = others.filter(({ id }) => peers.isUp(id))
     const has = this.#deps.symptoms()
-    const symptoms = SYMPTOMS.filter((one) => has[one])
+    const poor = this.#deps.poorlyLinked().map(({ id }) => id)
+    // As a symptom, poor links to all members can be compared with theirs.
+    const remote = others.filter(({ id }) => this.#hostOf(id) !== this.#hostOf(membership.self))
+    const areAllPoor = remote.length > 0 && remote.every(({ id }) => peers.isUp(id) && poor.includes(id))
+    const isSick = areAllPoor || this.#slowMs >= SLOWNESS.countsMs
+    const symptoms = SYMPTOMS.filter((one) => has[one] || (one === 'sick' && isSick))
     const unfit = others.flatMap(({ id }) => (peers.isUp(id) && !this.#saysUnfit(id) ? [] : id))
     const as = (fitness: FitnessReport['fitness'], reasons: readonly string[]) => ({
       report: { type: 'fitnessReport', id: 0, fitness, symptoms, unfit } as const,
@@ -120,7 +136,7 @@ export class Readiness implements Service {
     const unsettled = this.#deps.unsettled()
     if (unsettled.length > 0) return as('out', unsettled)
 
-    const lacking = this.#lacksLinks(others, up)
+    const lacking = this.#lacksLinks(others, up, areAllPoor ? [] : poor)
     this.#isNew &&= lacking.length > 0
     // What all members have is no reason to prefer one, and would stop every rollout.
     const own = symptoms.find((one) => up.some(({ id }) => !this.#heard.get(id)?.symptoms.includes(one)))
@@ -136,17 +152,15 @@ export class Readiness implements Service {
   }
 
   /** A member that is down or sick holds up evictions itself, so a link to it is not missed. */
-  #lacksLinks(others: readonly MemberFacts[], up: readonly MemberFacts[]): string[] {
-    const { peers, poorlyLinked } = this.#deps
-    const poor = poorlyLinked()
+  #lacksLinks(others: readonly MemberFacts[], up: readonly MemberFacts[], poor: readonly string[]): string[] {
+    const { peers } = this.#deps
     const isFitFor = (peer: string, id: string) => {
       const report = this.#heard.get(peer)
       return report === undefined ? this.#isStarting : !report.unfit.includes(id)
     }
     const lacking = others.filter(
       ({ id }) =>
-        (!peers.isUp(id) || poor.some((one) => one.id === id)) &&
-        up.some((peer) => peer.id !== id && isFitFor(peer.id, id)),
+        (!peers.isUp(id) || poor.includes(id)) && up.some((peer) => peer.id !== id && isFitFor(peer.id, id)),
     )
     const names = [...new Set(lacking.map(({ name }) => hostName(name)))].sort()
     return names.length === 0 ? [] : [`it has no good link to ${names.join(', ')}`]

@@ -6,6 +6,7 @@
  *
  * Kubernetes takes a node that is not settled away from clients, so no common event may fail all its probes at once.
  * That is why hints count only after a start, and why few of the members that take over from a removed one tell it so.
+ * Members also tell each other what they lack, so that all stay in service if they lack the same, or else the best one.
  */
 import { hostName } from '../../common/core-names.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -25,6 +26,14 @@ import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 /** A disruption budget lets no pod go while one is not ready, except that pod itself. With two it lets none go. */
 export const MOST_NOT_READY = 2
 
+/** What keeps a process from being settled, the mildest first. With all but the last, it serves. */
+const LACKS = ['nothing', 'takeover', 'hints', 'damage', 'unsynced', 'rows', 'service'] as const
+type Lack = (typeof LACKS)[number]
+type Reason = readonly [lack: Lack, text: string]
+
+const rankOf = (reasons: readonly Reason[]) => Math.max(0, ...reasons.map(([lack]) => LACKS.indexOf(lack)))
+const textsOf = (reasons: readonly Reason[]) => reasons.map(([, text]) => text)
+
 export interface SettlingDeps {
   readonly membership: Pick<Membership, 'self' | 'own' | 'confirmed' | 'state' | 'ring'>
   readonly peers: Pick<Peers, 'ids' | 'isUp' | 'isStranger'>
@@ -32,6 +41,10 @@ export interface SettlingDeps {
   unready(): readonly string[]
   /** What is damaged on its disk, and can be fetched from other owners. */
   damage(): { readonly tables: number; readonly rows: number }
+  /** False while its disk is full. */
+  takesRows(): boolean
+  /** True if it is refilled after a crash, and has all that it had synced. */
+  hasOnlyCrashed(): boolean
   hasHintsFor(peer: string): boolean
   wireWith(peer: string): number
   send(to: string, message: Standing): void
@@ -58,35 +71,55 @@ export class Settling implements Service {
 
   /** Why this member is not settled; empty if it is. */
   get reasons(): string[] {
-    const { state, self } = this.#deps.membership
-    const partitions = this.#takers.get(hostOf(state, self))
-    const takeover = `it takes over from a removed member, and ${partitions} of those partitions have not arrived`
-    return partitions === undefined ? this.#ofProcesses() : [...this.#ofProcesses(), takeover]
+    return textsOf([...this.#ownReasons(), ...this.#ofSiblings(), ...this.#takeover()])
   }
 
-  /** As `reasons`, for a probe that also decides who gets clients: a removal leaves most members in service. */
+  /** As `reasons`, for a probe that also decides who gets clients. */
   get reasonsForReadiness(): string[] {
+    const { membership, peers } = this.#deps
+    const reasons = [...this.#ownForReadiness(), ...this.#ofSiblings()].filter(([lack]) => lack !== 'nothing')
+    if (reasons.length === 0) return []
+    const [rank, host] = [rankOf(reasons), hostOf(membership.state, membership.self)]
+    const ranks = new Map<string, number>()
+    for (const { id } of presentMembers(membership.state)) {
+      const member = hostOf(membership.state, id)
+      const said = peers.isUp(id) ? parsed(this.#heard.get(id)?.reason ?? '') : (['service', ''] as const)
+      if (member !== host) ranks.set(member, Math.max(rankOf([said]), ranks.get(member) ?? 0))
+    }
+    // An evicted pod may come back without its rows. If all such pods passed, a drain would empty one after the other.
+    const isShared = LACKS[rank] !== 'rows' && [...ranks.values()].every((its) => its === rank)
+    const isBest = [...ranks].every(([member, its]) => its > rank || (its === rank && member > host))
+    return LACKS[rank] !== 'service' && ranks.size > 0 && (isShared || isBest) ? [] : textsOf(reasons)
+  }
+
+  /** A removal leaves most members in service. */
+  #ownForReadiness(): Reason[] {
     const { membership, peers } = this.#deps
     const { state, self, ring } = membership
     const host = hostOf(state, self)
-    if (!this.#takers.has(host)) return this.#ofProcesses()
+    if (!this.#takers.has(host)) return this.#ownReasons()
     const sound = ring.table.hosts.filter(
       (id) => (id === host || peers.isUp(id)) && factsOf(state, id)?.incomplete !== true,
     )
     const telling = sound.filter((id) => this.#takers.has(id)).sort()
     const tells = telling.slice(0, Math.min(MOST_NOT_READY, sound.length - 1)).includes(host)
-    return tells ? this.reasons : this.#ofProcesses()
+    return [...this.#ownReasons(), ...(tells ? this.#takeover() : [])]
   }
 
-  #ofProcesses(): string[] {
-    const ofSiblings = this.#siblings.flatMap(({ id, name }) => {
+  #takeover(): Reason[] {
+    const { state, self } = this.#deps.membership
+    const partitions = this.#takers.get(hostOf(state, self))
+    const text = `it takes over from a removed member, and ${partitions} of those partitions have not arrived`
+    return partitions === undefined ? [] : [['takeover', text]]
+  }
+
+  #ofSiblings(): Reason[] {
+    return this.#siblings.flatMap(({ id, name }): Reason[] => {
       const reason = this.#deps.peers.isUp(id) ? this.#heard.get(id)?.reason : undefined
-      if (reason === '') return []
-      return reason === undefined
-        ? `its process ${name} does not answer`
-        : `in its process ${name}, ${reason}`
+      if (reason === undefined) return [['service', `its process ${name} does not answer`]]
+      const [lack, text] = parsed(reason)
+      return text === '' ? [] : [[lack, `in its process ${name}, ${text}`]]
     })
-    return [...this.#ownReasons(), ...ofSiblings]
   }
 
   adopted(): void {
@@ -100,7 +133,7 @@ export class Settling implements Service {
   peerUp(peer: string): void {
     this.#heard.delete(peer)
     this.#told.delete(peer)
-    this.#tell(peer)
+    this.#tell([peer])
   }
 
   away({ kind, to }: PeerUnavailable): void {
@@ -110,8 +143,7 @@ export class Settling implements Service {
   }
 
   tick(): void {
-    if (!this.#hasCaughtUp) this.#ownReasons()
-    for (const peer of this.#deps.peers.ids) this.#tell(peer)
+    this.#tell(this.#deps.peers.ids)
   }
 
   /** A peer that was still joining has dropped what it was told. Its first word shows that it listens now. */
@@ -120,17 +152,20 @@ export class Settling implements Service {
     this.#heard.set(peer, message)
   }
 
-  #tell(peer: string): void {
+  #tell(peers: readonly string[]): void {
     const { hasHintsFor, send } = this.#deps
-    const told = this.#told.get(peer)
-    const isSibling = this.#siblings.some(({ id }) => id === peer)
-    if ((told?.hasHints === false && !isSibling) || !this.#speaksOfStanding(peer)) return
-    const hasHints = hasHintsFor(peer)
-    const reason = isSibling ? (this.#ownReasons()[0] ?? '') : ''
-    if (told?.hasHints === hasHints && told.reason === reason) return
-    const message = { type: 'standing', id: 0, hasHints, reason } as const
-    this.#told.set(peer, message)
-    send(peer, message)
+    const lack = LACKS[rankOf(this.#ownForReadiness())]
+    for (const peer of peers) {
+      if (!this.#speaksOfStanding(peer)) continue
+      const told = this.#told.get(peer)
+      const hasHints = told?.hasHints !== false && hasHintsFor(peer)
+      const text = this.#siblings.some(({ id }) => id === peer) ? (this.#ownReasons()[0]?.[1] ?? '') : ''
+      const reason = lack === 'nothing' && text === '' ? '' : `${lack}:${text}`
+      if (told?.hasHints === hasHints && told.reason === reason) continue
+      const message = { type: 'standing', id: 0, hasHints, reason } as const
+      this.#told.set(peer, message)
+      send(peer, message)
+    }
   }
 
   #speaksOfStanding(peer: string): boolean {
@@ -138,22 +173,26 @@ export class Settling implements Service {
     return !peers.isStranger(peer) && wireWith(peer) >= WIRE_OF_STANDING
   }
 
-  #ownReasons(): string[] {
-    const { membership, unready, damage } = this.#deps
+  #ownReasons(): Reason[] {
+    const { membership, unready, damage, takesRows, hasOnlyCrashed } = this.#deps
     const { own, state, self, confirmed } = membership
-    const reasons = [...unready()]
+    const reasons = unready().map((text): Reason => ['service', text])
     if (reasons.length === 0 && !confirmed)
-      reasons.push('no other member has confirmed its data directory yet')
-    // Only a node that is ready has tried to reach all members.
-    if (reasons.length === 0) reasons.push(...this.#catchUp())
+      reasons.push(['service', 'no other member has confirmed its data directory yet'])
+    // Only a node that is ready has tried to reach all members. A full one gets no hints, and is judged by its disk.
+    if (reasons.length === 0)
+      for (const text of this.#catchUp()) reasons.push([takesRows() ? 'hints' : 'nothing', text])
     const { tables, rows } = damage()
     // The end of a refill counts once it is on the disk.
     if (own.incomplete || factsOf(state, self)?.incomplete === true)
-      reasons.push('it lost rows and is being refilled')
+      reasons.push([hasOnlyCrashed() ? 'unsynced' : 'rows', 'it lost rows and is being refilled'])
     if (this.#partitionsAwaited > 0)
-      reasons.push(`it is joining, and ${this.#partitionsAwaited} of its partitions have not arrived`)
-    if (tables > 0) reasons.push('a table of its database is damaged, and not repaired yet')
-    if (rows > 0) reasons.push(`damaged rows are being fetched from other owners (${rows})`)
+      reasons.push([
+        'rows',
+        `it is joining, and ${this.#partitionsAwaited} of its partitions have not arrived`,
+      ])
+    if (tables > 0) reasons.push(['damage', 'a table of its database is damaged, and not repaired yet'])
+    if (rows > 0) reasons.push(['damage', `damaged rows are being fetched from other owners (${rows})`])
     return reasons
   }
 
@@ -173,6 +212,12 @@ export class Settling implements Service {
       ? []
       : [`it waits for writes that it has missed, from ${[...names].sort().join(', ')}`]
   }
+}
+
+/** Reads `Standing.reason`. */
+function parsed(reason: string): Reason {
+  const lack = reason === '' ? 'nothing' : LACKS.find((one) => reason.startsWith(`${one}:`))
+  return lack === undefined ? ['service', reason] : [lack, reason.slice(lack.length + 1)]
 }
 
 /** The partitions that are on their way to this process because it is new. */

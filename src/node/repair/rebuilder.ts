@@ -134,13 +134,17 @@ export class Rebuilder implements Service {
     return this.#refill
   }
 
+  get hasOnlyCrashed(): boolean {
+    return this.#onlyCrashed.has(this.#deps.membership.self)
+  }
+
   get suspectRows(): number {
     return this.#suspects.size
   }
 
   peerUp(peer: string): void {
     this.#onlyCrashed.delete(peer)
-    if (this.#onlyCrashed.has(this.#deps.membership.self)) this.#tellOfCrash(peer, true)
+    if (this.hasOnlyCrashed) this.#tellOfCrash(peer, true)
   }
 
   #tellOfCrash(peer: string, isSo: boolean): void {

@@ -1,5 +1,6 @@
 /** What the node observes about itself and its cluster, for the doctor, the alerts and `/health/settled`. */
 
+import { isSlowBeside } from '../../common/health-judge.js'
 import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
@@ -104,6 +105,7 @@ export function wireSettling(
   hintReplay: HintReplay,
   rebuilder: Rebuilder,
 ) {
+  const isFull = () => guard.refusal(false) === 'full' || guard.isClogged
   const settling = new Settling({
     membership,
     peers,
@@ -113,20 +115,30 @@ export function wireSettling(
       membership.ring.n === 1
         ? { tables: 0, rows: 0 }
         : { tables: guard.stats.tablesDamaged, rows: rebuilder.suspectRows },
+    takesRows: () => !isFull(),
+    hasOnlyCrashed: () => rebuilder.hasOnlyCrashed,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
     wireWith,
     send,
   })
+  const hasQuickLink = (id: string) => {
+    const { delayMs, disk, askedMs, distanceMs } = peers.health.of(id)
+    const overdueMs = askedMs === undefined ? 0 : ports.clock.monotonicMs() - askedMs - distanceMs
+    const linkMs = Math.max(delayMs - disk.readMs - disk.writeMs, overdueMs)
+    return id === membership.self || (peers.isUp(id) && !isSlowBeside(linkMs, 0))
+  }
+  const hasSlowDisk = () => peers.health.judge.isSlow(guard.readMs + guard.batchMs, ports.clock.monotonicMs())
   const readiness = new Readiness(ports.clock.monotonicMs(), {
     membership,
     peers,
     unsettled: () => settling.reasonsForReadiness,
     symptoms: () => ({
-      'full-disk': guard.refusal(false) === 'full' || guard.isClogged,
+      'full-disk': isFull(),
       'slow-disk': slowDisk.commitMs > 0,
       'unmeasured-disk': guard.unmeasured !== undefined,
-      sick: healthProbes.isSick || sickness.report !== undefined,
+      sick: (sickness.report?.pauses ?? 0) > 0,
     }),
+    isSlow: () => healthProbes.isSick && (hasSlowDisk() || isInMinority(membership, hasQuickLink)),
     poorlyLinked: () => [...poorLinks.found, ...replicaAnswers.unanswered],
     wireWith,
     send,

@@ -4,12 +4,13 @@
  *   npm run verdicts -- --states 2000     fresh states; --from N names the first seed
  *   npm run verdicts -- SEED…             these states again
  *   npm run verdicts -- --probes          the chart's readiness probes instead of the tools
+ *   npm run verdicts -- --service         those probes under hiccups, and under faults that all pods share
  */
 
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
 import { judge } from './judge.js'
-import { judgeProbes } from './probes.js'
+import { judgeProbes, judgeService } from './probes.js'
 
 restartWithYoungFlags()
 
@@ -19,6 +20,7 @@ const { values, positionals } = parseArgs({
     states: { type: 'string', default: '200' },
     from: { type: 'string' },
     probes: { type: 'boolean' },
+    service: { type: 'boolean' },
   },
 })
 const from = Number(values.from ?? Date.now())
@@ -28,17 +30,16 @@ const seeds =
     : Array.from({ length: Number(values.states) }, (_, at) => from + at)
 if (seeds.length === 0 || seeds.some(Number.isNaN)) throw new Error('seeds, --states and --from are numbers')
 
+const judgeState = values.service ? judgeService : values.probes ? judgeProbes : judge
 const counts = new Map<string, number>()
 let wrong = 0
 for (const [at, seed] of seeds.entries()) {
   if (at % 100 === 0 && at > 0) console.error(`${at} states so far`)
-  const { story, tested, errors } = await (values.probes ? judgeProbes : judge)(seed).catch(
-    (error: Error) => ({
-      story: [],
-      tested: [],
-      errors: [error.stack],
-    }),
-  )
+  const { story, tested, errors } = await judgeState(seed).catch((error: Error) => ({
+    story: [],
+    tested: [],
+    errors: [error.stack],
+  }))
   for (const claim of tested) counts.set(claim, (counts.get(claim) ?? 0) + 1)
   if (errors.length === 0) continue
   wrong++

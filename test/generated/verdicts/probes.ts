@@ -5,7 +5,8 @@ import { ROOT } from '../../house/repository.js'
 import type { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import { Prng } from '../sim/prng.js'
-import { type Call, failingCalls } from './calls.js'
+import { type Call, failingCalls, trickle } from './calls.js'
+import { drawHarmlessState } from './harmless-states.js'
 import { drawState, stop } from './states.js'
 
 function inChart(template: string, pattern: RegExp): string {
@@ -20,6 +21,8 @@ const FAILURES = Number(ofProbe('failureThreshold'))
 const SUCCESSES = Number(ofProbe('successThreshold'))
 const MAX_UNAVAILABLE = Number(inChart('disruptions.yaml', /maxUnavailable: (\d+)/))
 const ROUNDS = 6
+/** Longer than it takes until a node reports a sickness that lasts. */
+const LASTING_ROUNDS = 40
 
 const isRunning = ({ state, isStopped }: SimHost) => state === 'up' && !isStopped
 
@@ -31,18 +34,38 @@ function isCutOff({ node }: SimHost): boolean {
   )
 }
 
-/** The pods that are ready after some rounds of probes, if all were before. */
-function readyPods(cluster: ScriptedCluster): SimHost[] {
+/** The pods that are ready after each round of probes, if all were before. `between` runs before each round. */
+function probeRounds(
+  cluster: ScriptedCluster,
+  rounds: number,
+  between = (_round: number) => {},
+): SimHost[][] {
   const pods = cluster.hosts.map((host) => ({ host, isReady: true, against: 0 }))
-  for (let round = 0; round < ROUNDS; round++) {
+  return Array.from({ length: rounds }, (_, round) => {
+    between(round)
     cluster.wait(PERIOD_MS)
     for (const pod of pods) {
       const passes = isRunning(pod.host) && pod.host.node!.unsettled(IS_FOR_READINESS).length === 0
       pod.against = passes === pod.isReady ? 0 : pod.against + 1
       if (pod.against === (passes ? SUCCESSES : FAILURES)) Object.assign(pod, { isReady: passes, against: 0 })
     }
-  }
-  return pods.flatMap(({ host, isReady }) => (isReady ? host : []))
+    return pods.flatMap(({ host, isReady }) => (isReady ? host : []))
+  })
+}
+
+/** No pod may leave the service for a fault that all pods share, or for hiccups. */
+export async function judgeService(seed: number) {
+  const { cluster, story } = drawHarmlessState(new Prng(`service ${seed}`))
+  const reasons = new Set<string>()
+  const rounds = probeRounds(cluster, LASTING_ROUNDS, (round) => {
+    trickle(cluster, round)
+    for (const { name, node } of cluster.hosts)
+      for (const reason of node?.unsettled(IS_FOR_READINESS) ?? []) reasons.add(`${name}: ${reason}`)
+  })
+  const short = rounds.filter((ready) => ready.length < cluster.hosts.length)
+  const counts = [...new Set(short.map(({ length }) => length))]
+  const error = `${counts.join(' or ')} pods are ready for ${(short.length * PERIOD_MS) / 1_000} s (${[...reasons].join('; ')})`
+  return { story, tested: new Set(['pods stay in service']), errors: short.length > 0 ? [error] : [] }
 }
 
 export async function judgeProbes(seed: number) {
@@ -62,7 +85,7 @@ export async function judgeProbes(seed: number) {
   const failedBefore = new Set(failingCalls(cluster, hosts.filter(isRunning), isPromised, 1).map(idOf))
 
   const settledBefore = settled()
-  const ready = readyPods(cluster)
+  const ready = probeRounds(cluster, ROUNDS).at(-1)!
   const able = settled().filter((host) => settledBefore.includes(host))
   if (story.length === 0 && ready.length < hosts.length)
     errors.push(`only ${names(ready)} of a healthy cluster are ready`)

@@ -22,7 +22,7 @@ export const FLOOR_BYTES = 1_000_000
 /** How long the faults last before the question. Only repeated use shows that a disk is slow, or a link poor. */
 const LASTED_MS = { plain: 3_000, gradual: 10_000 }
 const GRADUAL = /flapping|reset|clog|frames|slow/
-const REFILL = /^(treeRoots|partitionRead|rangeRows)/
+export const REFILL = /^(treeRoots|partitionRead|rangeRows)/
 
 const rowsOn = ({ disk }: SimHost) => disk.keys().filter((key) => key.startsWith('d'))
 
@@ -133,8 +133,7 @@ export function stop(cluster: ScriptedCluster, host: SimHost): void {
   host.crash(false)
 }
 
-/** The story is empty if the cluster is healthy and settled. */
-export function drawState(prng: Prng): { cluster: ScriptedCluster; story: string[] } {
+export function drawHealthyCluster(prng: Prng): ScriptedCluster {
   const [size, n] = prng.pick([
     [3, 3],
     [3, 3],
@@ -164,7 +163,12 @@ export function drawState(prng: Prng): { cluster: ScriptedCluster; story: string
     () => failingCalls(cluster, [first], ({ kind }) => /^(put|increment|query)$/.test(kind)).length === 0,
   )
   cluster.wait(600)
+  return cluster
+}
 
+/** The story is empty if the cluster is healthy and settled. */
+export function drawState(prng: Prng): { cluster: ScriptedCluster; story: string[] } {
+  const cluster = drawHealthyCluster(prng)
   const story: string[] = []
   const act = (name: string, strike: (target: Target) => unknown) => {
     const [host, other] = prng.shuffled(cluster.hosts) as [SimHost, SimHost]

@@ -3,7 +3,7 @@ import test from 'ava'
 import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { trickle } from '../../../generated/verdicts/calls.js'
-import { judgeProbes } from '../../../generated/verdicts/probes.js'
+import { judgeProbes, judgeService } from '../../../generated/verdicts/probes.js'
 import { FLOOR_BYTES, stop } from '../../../generated/verdicts/states.js'
 import { sized } from '../../../support/full-run.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -124,5 +124,21 @@ const FOUND = [6, 27, 42]
 for (const seed of new Set([...FOUND, ...Array.from({ length: sized(1, 100) }, (_, at) => at + 1)]))
   test.serial(`the chart's probes allow no harmful eviction in state ${seed}`, async (t) => {
     const { story, errors } = await judgeProbes(seed)
+    t.deepEqual(errors, [], story.join('; '))
+  })
+
+/** In these, a pod left the service. The pattern shows that the seed still draws that state. */
+const LEFT = [
+  [7, /late reads/],
+  [58, /slow links 700/],
+] as const
+
+for (const [seed, fault] of [
+  ...LEFT,
+  ...Array.from({ length: sized(0, 100) }, (_, at) => [100 + at, /./] as const),
+])
+  test.serial(`all pods stay in service in harmless state ${seed}`, async (t) => {
+    const { story, errors } = await judgeService(seed)
+    t.regex(story.join('; '), fault)
     t.deepEqual(errors, [], story.join('; '))
   })

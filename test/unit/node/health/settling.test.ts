@@ -42,7 +42,14 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
   const self = idOf(name)
   const membership = { self, state, ring: new Ring(state), own: factsOf(state, self)!, confirmed: true }
   const wires = new Map<string, number>()
-  const world = { unready: [] as string[], tables: 0, rows: 0, hintsFor: '', sent: [] as Standing[] }
+  const world = {
+    unready: [] as string[],
+    tables: 0,
+    rows: 0,
+    isFull: false,
+    hintsFor: '',
+    sent: [] as Standing[],
+  }
   const peers = {
     get ids() {
       return [...wires.keys()]
@@ -55,6 +62,8 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
     peers,
     unready: () => world.unready,
     damage: () => world,
+    takesRows: () => !world.isFull,
+    hasOnlyCrashed: () => false,
     hasHintsFor: (id) => id === idOf(world.hintsFor),
     wireWith: (id) => wires.get(id)!,
     send: (_, message) => world.sent.push(message),
@@ -151,4 +160,34 @@ test('a node that joins is not settled, but those that take over from a leaving 
   const leaving = changed(clusterOf('b', 'c', 'd'), 'd', { kind: 'leave' })
   t.true(new Ring(leaving).moving.size > 0)
   for (const name of ['a', 'b', 'c']) t.is(processOf(name, leaving).why(), '')
+})
+
+test('a full node that waits for hints is not settled, but passes the readiness probe', (t) => {
+  const { settling, world, connect, hear, why } = processOf('a')
+  connect('b')
+  hear('b', { hasHints: true })
+  t.regex(settling.reasonsForReadiness.join(), /missed, from b$/)
+  world.isFull = true
+  t.regex(why(), /missed, from b$/)
+  t.deepEqual(settling.reasonsForReadiness, [])
+})
+
+test('an unsettled node passes the readiness probe if all lack the same, or if it lacks least', (t) => {
+  const passes = (name: string, reasons: Record<string, string>, isRefilled = false) => {
+    const { settling, membership, world, connect, hear } = processOf(name)
+    if (isRefilled) membership.own = { ...membership.own, incomplete: true }
+    else world.tables = 1
+    for (const [peer, reason] of Object.entries(reasons)) {
+      connect(peer)
+      hear(peer, { reason })
+    }
+    return settling.reasonsForReadiness.length === 0
+  }
+  t.true(passes('b', { a: 'damage:', c: 'damage:' }))
+  t.true(passes('b', { a: 'rows:', c: 'service:' }))
+  t.false(passes('b', { a: 'damage:', c: 'rows:' }), 'one of two equals stays')
+  t.false(passes('b', { a: 'damage:', c: 'hints:' }))
+  t.false(passes('a', { b: 'damage:', c: '' }), 'c is settled, or of an earlier release')
+  t.true(passes('a', { b: 'rows:', c: 'rows:' }, true))
+  t.false(passes('b', { a: 'rows:', c: 'rows:' }, true), 'a drain must not empty all volumes in turn')
 })
