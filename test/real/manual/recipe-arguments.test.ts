@@ -338,6 +338,30 @@ test.serial('a rush of 100 buyers costs 14 requests for each, and sells exactly 
   t.deepEqual([sold.filter(Boolean).length, await accountFaults(client)], [90, []])
 })
 
+test.serial('transfer takes the usual kinds of id as names of accounts and moves', async (t) => {
+  const ids = [
+    '-Zp4nC8e',
+    '_k3XbQ7t',
+    '+4930123',
+    '/8a+Qw==',
+    '@ann',
+    '#7',
+    '{1b9d6bcd}',
+    '..',
+    'f'.repeat(128),
+  ]
+  for (const schemas of [{}, SCHEMAS]) {
+    const raw = bucketsOf(await newBucket(), schemas)
+    const { openAccount, move, transfer }: Any = load(raw)
+    await openAccount('bank').then(() => move('delivery', [['bank', 100]]))
+    for (const id of ids) t.true(await openAccount(id).then(() => transfer(id, 'bank', id, 5)), id)
+    t.deepEqual(
+      [(await raw.atomic('accounts').get('bank')).value, await accountFaults(raw)],
+      [{ free: 55, holds: [] }, []],
+    )
+  }
+})
+
 test.serial('setUnique takes both Unicode forms of a letter as one value', async (t) => {
   const raw = bucketsOf(await newBucket())
   for (const id of ['a', 'b']) await raw.atomic('profiles').create(id, {})
