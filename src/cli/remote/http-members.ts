@@ -30,7 +30,8 @@ const RETRY_STATUSES = [502, 503, 504]
 
 export class HttpMembers implements Members {
   readonly #url: URL
-  readonly #agents: readonly [Agent, SecureAgent]
+  /** By URL, because a connection stays with one process of a member, and they all share a port. */
+  readonly #agents = new Map<string, Agent>()
   readonly #routes: MemberRoutes
   #cluster: ClusterJson
   #members: readonly Member[] = []
@@ -41,10 +42,7 @@ export class HttpMembers implements Members {
 
   private constructor(url: URL, cluster: ClusterJson) {
     this.#url = url
-    const kept = { keepAlive: true, maxSockets: 16 }
-    const [plain, secure] = [new Agent(kept), new SecureAgent(kept)]
-    this.#agents = [plain, secure]
-    this.#routes = new MemberRoutes(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
+    this.#routes = new MemberRoutes(url, (to) => this.#agentOf(to))
     this.#cluster = cluster
     const { wallMs = Date.now(), time } = cluster.condition ?? {}
     this.#wallOffsetMs = wallMs - (time?.hostAheadMs ?? 0) - performance.now()
@@ -100,7 +98,7 @@ export class HttpMembers implements Members {
   }
 
   close(): void {
-    for (const agent of this.#agents) agent.destroy()
+    for (const agent of this.#agents.values()) agent.destroy()
   }
 
   json<T extends object>(answer: HttpResponse, fields: readonly (keyof T)[]): T {
@@ -188,6 +186,12 @@ export class HttpMembers implements Members {
     const cluster = await clusterOf(this.#url).catch(ignoreFault)
     if (cluster !== undefined && cluster.clusterId === this.clusterId) this.#updateMembers(cluster)
     return this.member(id) !== undefined
+  }
+
+  #agentOf({ href, protocol }: URL): Agent {
+    const Kind = protocol === 'https:' ? SecureAgent : Agent
+    if (!this.#agents.has(href)) this.#agents.set(href, new Kind({ keepAlive: true, maxSockets: 16 }))
+    return this.#agents.get(href)!
   }
 
   /** Skips replacements that have not joined yet: they have no data and no address. */

@@ -6,6 +6,7 @@
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { coreIn, coreProtocol } from '../../common/network/core-address.js'
 import { sharedLookup, wasSlowLookup } from '../../common/network/name-lookup.js'
 import { type AnsweredError, isPlainNotFound, reasonOf, wroteNothing } from '../../common/older-answers.js'
 import { VERSION } from '../../common/version.js'
@@ -51,6 +52,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
   const lookup = sharedLookup((is) => {
     isLookingUp = is
   })
+  const core = coreIn(`${url.pathname}/`)
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const sent = request(address(url, httpRequest), {
@@ -58,6 +60,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
         headers: headers(httpRequest),
         agent: httpRequest.agent ?? false,
         ...tlsOptions(),
+        ...(core !== undefined && { ALPNProtocols: [coreProtocol(core), 'http/1.1'] }),
         signal,
         lookup,
         maxHeaderSize: 2 * limits.headBytes,

@@ -39,7 +39,7 @@ export class MemberRoutes {
   /** Addresses whose last request failed. */
   readonly #failed = new Set<string>()
 
-  /** `agentOf` supplies a keep-alive agent for the URL's protocol. */
+  /** `agentOf` supplies a keep-alive agent for the URL. */
   constructor(url: URL, agentOf?: (url: URL) => Agent) {
     this.#url = url
     this.#agentOf = agentOf
@@ -76,7 +76,7 @@ export class MemberRoutes {
     const isLost =
       answer === undefined ||
       (isNamed && !isFromMember(answer, member.id)) ||
-      // Another process of its node has answered: this one is down, or a kept connection leads to the other.
+      // Another process of its node has answered, so this one is down.
       (url !== this.#url && coreIn(`${url.pathname}/`) !== undefined && codeOf(answer) === 'NOT_FOUND')
     if (isLost) this.#failed.add(url.href)
     else this.#failed.delete(url.href)

@@ -5,6 +5,7 @@ import {
   copyFileSync,
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   symlinkSync,
@@ -14,6 +15,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
+import type { ClusterJson } from '../../../../src/common/status/cluster-json.js'
 import { thinkTime } from '../../../support/full-run.js'
 import { Certificates, type Pair } from '../../../support/model/certificates.js'
 import type { Told } from '../../../support/processes/client-child.js'
@@ -129,6 +131,32 @@ test('values by HTTP, WebSocket, library and command, and a certificate that is 
   const told = await end(nodes)
   t.deepEqual(told.failures, [])
   t.deepEqual([...told.connected].sort(), nodes.map(({ url }) => url).sort(), 'straight to each owner')
+})
+
+test('commands reach each process of a member, so a backup outlasts the node that it asks', async (t) => {
+  const made = new Certificates((remove) => t.teardown(remove))
+  const authority = made.authority.certificate
+  const flags = ['--cores', '2', '--partitions', '16', ...tlsFlags(made.make('nodes'))]
+  const { nodes } = await TestCluster.start(t, { flags, ca: readFileSync(authority, 'utf8'), byList: true })
+  const [first, second] = nodes as [TestNode, TestNode]
+  const isWhole = async (node: TestNode) => {
+    const { members, transfers } = await node.json<ClusterJson>('/v1/cluster')
+    return transfers === 0 && members.filter(({ status }) => status === 'member').length === 6
+  }
+  for (const node of nodes) await until('all processes have joined', () => isWhole(node), 180_000)
+  for (let key = 0; key < 40; key++)
+    t.is((await first.request('PUT', `/v1/kv/b/${key}?w=all&timeout=30000`, { body: 'v' })).status, 204)
+  const status = await rotunda(['status', '--url', `${second.url}/2`, '--ca', authority])
+  t.regex(status.stdout.toString(), /as n2\/2 sees them/, status.stderr)
+
+  const folder = made.path('backup')
+  const command = ['backup', folder, '--url', first.url, '--ca', authority, '--json']
+  const backup = rotunda(command, { timeoutMs: 300_000 })
+  const hasBegun = () => existsSync(folder) && readdirSync(folder).some((name) => name.endsWith('.rows'))
+  await until('the backup has begun', hasBegun, 120_000)
+  await first.kill()
+  const { stdout, stderr } = await backup
+  t.like(JSON.parse(stdout.toString()), { rows: 40, absent: ['n1', 'n1/2'] }, stderr)
 })
 
 test('from clear to TLS, node by node, while clients go on', async (t) => {
