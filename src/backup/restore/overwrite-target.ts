@@ -64,6 +64,8 @@ export class OverwriteTarget implements RestoreTarget {
   #unservedKeys = 0
   #withSiblings = 0
   #withTombstones = 0
+  /** Why some keys that may have been written since --written-after were not checked. */
+  #unchecked: string | undefined
 
   constructor(members: Members, backup: StoredBackup, settings: Settings, warn: Warn) {
     this.#members = members
@@ -92,6 +94,37 @@ export class OverwriteTarget implements RestoreTarget {
       if (live.length > 0 && tombstones.length > 0) this.#withTombstones++
     }
     await this.#send(shown, tally)
+    // An expired value replaces nothing.
+    if (this.#settings.writtenAfter !== undefined && !(this.#settings.prune && this.#settings.into))
+      await this.#noteLeft([shown.filter((row) => !this.#hadValue(row, this.#members.nowMs))], tally)
+  }
+
+  /** Notes the keys that were written since --written-after, and stay because the backup lacks them. */
+  noteLacking(isAtomic: boolean, tally: Tally): Promise<void> {
+    return this.#noteLeft(this.lacking(isAtomic, this.#begunMs), tally)
+  }
+
+  /** A dry run of their deletion tells which keys were written since. It only informs, so it fails no restore. */
+  async #noteLeft(pages: AsyncIterable<Page> | Iterable<Page>, tally: Tally): Promise<void> {
+    const query = {
+      dryRun: 'true',
+      writtenAfter: String(Math.max(0, Date.parse(this.#settings.writtenAfter!))),
+    }
+    await forEachConcurrently(pages, PRUNES_AT_ONCE, async (page) => {
+      for (let [rows, failures] = [page, 0]; rows.length > 0 && this.#unchecked === undefined; ) {
+        const asked = rows.map(({ rowKey }) => ({ rowKey, object: NOTHING }))
+        const { effects, reason = 'TIMEOUT' } = await this.#ask(asked, query)
+        for (const row of rows.filter((_, index) => effects[index] === 'removed')) tally.noteLeft(row)
+        const failed = rows.filter((_, index) => effects[index] === 'failed')
+        failures = failed.length < rows.length ? 0 : failures + 1
+        if (failures >= TRIES) throw new Fault(reason)
+        if (failures > 0) await sleep(backoffMs(failures, RETRY_MS))
+        rows = failed
+      }
+    }).catch((error: unknown) => {
+      if (!(error instanceof Fault)) throw error
+      this.#unchecked ??= error.message.replace(/\.$/, '')
+    })
   }
 
   /** Without the siblings that `resolve: newest` hid. The nodes know only the properties of the bucket that they write to. */
@@ -104,6 +137,10 @@ export class OverwriteTarget implements RestoreTarget {
   async differences(buckets: readonly SavedBucket[]): Promise<string[]> {
     const { bucket, into = bucket } = this.#settings
     const found: string[] = []
+    if (this.#unchecked !== undefined)
+      found.push(
+        `keys that the backup lacks may keep bad values, and could not be counted (${this.#unchecked}): run this again with --dry-run`,
+      )
     if (this.#withTombstones > 0)
       found.push(
         `${count(this.#withTombstones, 'key')} had a value beside a concurrent delete; only the value is written`,
@@ -154,11 +191,15 @@ export class OverwriteTarget implements RestoreTarget {
     return false
   }
 
-  /** The keys of the bucket that the backup lacks. Both are read in the same order. */
-  async *lacking(isAtomic: boolean): AsyncGenerator<Page> {
-    const { bucket, prefix, into } = this.#settings
-    // The nodes have skipped the values that expired since the backup. A copy must not keep older ones in their place.
-    const atMs = into === undefined ? this.#begunMs : this.#members.nowMs
+  /**
+   * The keys of the bucket for which the backup has no value at `atMs`. Both are read in the same order. The nodes
+   * skip values that have expired since the backup, and a copy must not keep older ones in their place.
+   */
+  async *lacking(
+    isAtomic: boolean,
+    atMs = this.#settings.into === undefined ? this.#begunMs : this.#members.nowMs,
+  ): AsyncGenerator<Page> {
+    const { bucket, prefix } = this.#settings
     const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
     const sorter = new RowSorter()
     try {

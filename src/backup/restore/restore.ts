@@ -114,17 +114,7 @@ export class Restore {
         bar.step()
       })
       await forEachConcurrently(this.#misplaced.sorted(), CONCURRENCY, (rows) => target.restore(rows, tally))
-      if (prune && this.#damaged.length > 0)
-        warnings.push('nothing was pruned, because the backup is damaged')
-      else if (prune) {
-        for (const isAtomic of kinds) await rewrite?.prune(isAtomic, progress.begunMs, tally)
-        const { absent } = backup.manifest
-        const lacks = absent.length > 0 ? `only ${absent.join(', ')} held` : 'was lost'
-        if (rewrite?.sparesOlderKeys)
-          warnings.push(
-            `the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`,
-          )
-      }
+      if (rewrite) warnings.push(...(await this.#settleLacking(rewrite, kinds, progress.begunMs)))
       if (mayHaveExtra && this.#damaged.length === 0)
         for (const isAtomic of kinds)
           for await (const rows of rewrite!.lacking(isAtomic)) extraKeys += rows.length
@@ -149,6 +139,23 @@ export class Restore {
       indexes,
       warnings,
     }
+  }
+
+  /** Prunes the keys that the backup lacks, or notes those that --written-after cannot undo. Returns warnings. */
+  async #settleLacking(
+    target: OverwriteTarget,
+    kinds: readonly boolean[],
+    begunMs: number,
+  ): Promise<string[]> {
+    const { prune, writtenAfter } = this.#settings
+    if (this.#damaged.length > 0) return prune ? ['nothing was pruned, because the backup is damaged'] : []
+    for (const isAtomic of kinds)
+      if (prune) await target.prune(isAtomic, begunMs, this.#tally)
+      else if (writtenAfter !== undefined) await target.noteLacking(isAtomic, this.#tally)
+    if (!prune || !target.sparesOlderKeys) return []
+    const { absent } = this.#backup.manifest
+    const lacks = absent.length > 0 ? `only ${absent.join(', ')} held` : 'was lost'
+    return [`the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`]
   }
 
   *#timeWarnings(): Generator<string> {

@@ -16,6 +16,7 @@ import type { CopiedRow } from '../../wire/backup-rows.js'
  * - `failed`: an overwrite could not write them.
  * - `undated`: gone without a trace, so that --written-after cannot tell when. Also counted as `returned` or `deleted`.
  * - `spared`: written after the restore began, and therefore not pruned. Also counted as `newer`.
+ * - `left`: written since --written-after, and left as they are, because the backup has no value for them.
  * - `notCompared`: restored while too few owners could be read, so that the effect is unknown.
  */
 export const COUNTS = [
@@ -28,17 +29,21 @@ export const COUNTS = [
   'failed',
   'undated',
   'spared',
+  'left',
   'notCompared',
   ...EFFECTS,
 ] as const
 export type Counts = Partial<Record<(typeof COUNTS)[number], number>>
 
 const EXAMPLES = 5
+/** An operator has to repair these by hand, so examples are not enough. */
+export const NAMED_LEFT_KEYS = 10_000
 const SUGGESTED_BUCKETS = 3
 
 /** Some keys of each effect, and the buckets in which keys stay deleted. */
 export class Examples {
   readonly keys = Object.fromEntries(EFFECTS.map((effect) => [effect, [] as string[]]))
+  readonly left: string[] = []
   /** By name: whether atomic keys are among them. */
   readonly deletedIn = new Map<string, boolean>()
 
@@ -88,5 +93,10 @@ export class Tally {
   note(effect: RestoreEffect, row: CopiedRow): void {
     this.add(effect, 1)
     this.examples.note(effect, row)
+  }
+
+  noteLeft(row: CopiedRow): void {
+    this.add('left', 1)
+    if (this.examples.left.length < NAMED_LEFT_KEYS) this.examples.left.push(shownRow(row))
   }
 }

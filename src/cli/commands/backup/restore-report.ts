@@ -2,7 +2,7 @@
 
 import { damageText, lossWarnings, type StoredBackup } from '../../../backup/files/stored-backup.js'
 import type { RestoreOutcome } from '../../../backup/restore/restore.js'
-import { COUNTS, type Counts } from '../../../backup/restore/tally.js'
+import { COUNTS, type Counts, NAMED_LEFT_KEYS } from '../../../backup/restore/tally.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { indexLabel } from '../../../diagnostics/load/usage.js'
 import type { RestoreEffect } from '../../../server/restore-effects.js'
@@ -17,7 +17,12 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   const { backup, tally, skipped, canTell, properties, indexes } = outcome
   const { json, dryRun, salvage, overwrite, into, at } = invocation.settings
   const afterLoss = lossWarnings(backup)
-  const warnings = [...outcome.warnings, ...afterLoss, ...staleCopyNotes(outcome, invocation)]
+  const warnings = [
+    ...outcome.warnings,
+    ...afterLoss,
+    ...leftNotes(outcome, invocation.settings),
+    ...staleCopyNotes(outcome, invocation),
+  ]
   const counts = Object.fromEntries(COUNTS.map((name) => [name, tally.counts[name] ?? 0])) as Required<Counts>
   const totals = { ...counts, differ: counts.returned + counts.changed + counts.removed }
   const damaged = outcome.damaged.map(({ isOurs, ...file }) => ({ ...file, restored: salvage && isOurs }))
@@ -33,6 +38,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
       properties,
       indexes,
       examples: tally.examples.keys,
+      leftKeys: tally.examples.left,
       warnings,
     })
   else for (const line of linesOf(outcome, totals, invocation.settings)) await printLine(oneLine(line))
@@ -147,6 +153,19 @@ function suggestOverwrite({ backup, tally }: RestoreOutcome, totals: Totals, inv
       `to undo the deletes and writes since the backup: ${restoreCommand(backup, flags, invocation)}`,
     )
   }
+}
+
+const SHOWN_LEFT_KEYS = 20
+
+function leftNotes({ backup, tally }: RestoreOutcome, { dryRun, prune }: Settings): string[] {
+  const { left = 0 } = tally.counts
+  if (left === 0) return []
+  const more = left > SHOWN_LEFT_KEYS ? `, … (--json names up to ${count(NAMED_LEFT_KEYS)})` : ''
+  const names = tally.examples.left.slice(0, SHOWN_LEFT_KEYS).join(', ')
+  const mayPrune = !prune && backup.manifest.directory === undefined
+  return [
+    `the restore ${dryRun ? 'would not undo' : 'has not undone'} ${keysOf(left)} written since --written-after, for which the backup has no value, or an expired one: ${names}${more}. Check them for bad values${mayPrune ? '. --prune deletes those that the backup lacks, even if they are good' : ''}`,
+  ]
 }
 
 function staleCopyNotes({ backup, tally, extraKeys }: RestoreOutcome, invocation: Invocation): string[] {

@@ -77,7 +77,9 @@ test.serial('the two accidents of the manual are taken back, and nothing else is
     Promise.all(['k0', 'k1', 'k2', 'new'].map(async (key) => (await bucket.get(key)).value))
   t.regex((await typed(look)).said, /^2 get other values: profiles\/k[12], profiles\/k[12]$/m)
   t.deepEqual(await valuesOf(), ['edited by its user', 'bad', 'bad', 'new'])
-  t.regex((await typed(undo)).said, /^2 keys read differently now; 0 stay deleted, 1 stay newer$/m)
+  const undone = await typed(undo)
+  t.regex(undone.said, /^2 keys read differently now; 0 stay deleted, 1 stay newer$/m)
+  t.regex(undone.stderr, /has not undone 1 key written since --written-after, .*: profiles\/new\. .*--prune/)
   t.deepEqual(await valuesOf(), ['edited by its user', 'good', 'good', 'new'])
 
   // With the exit code 1 if the tombstones are gone already.
@@ -92,6 +94,53 @@ test.serial('the two accidents of the manual are taken back, and nothing else is
   const audited = () => node.lines.filter((line) => line.includes('/v1/cluster/overwrite')).join('\n')
   await until('the audit log has it', () => /carts/.test(audited()))
   t.regex(audited(), /profiles.*writtenAfter/)
+})
+
+test.serial('an undo names exactly the keys that keep a later write', async (t) => {
+  const { db, backups, run, restore } = await world(t, 1)
+  const kinds = [db.bucket<string>('b'), db.atomic<string>('b')]
+  // Each key is named for its state in the backup, and for when it is written next.
+  const keys = ['saved', 'expired', 'deleted', 'absent'].flatMap((state) =>
+    ['never', 'before', 'since'].map((written) => `${state}-${written}`),
+  )
+  const each = (part: string, call: (bucket: (typeof kinds)[number], key: string) => Promise<unknown>) =>
+    Promise.all(
+      kinds.flatMap((bucket) => keys.filter((key) => key.includes(part)).map((key) => call(bucket, key))),
+    )
+  await each('saved', (bucket, key) => bucket.set(key, 'good'))
+  await each('deleted', (bucket, key) => bucket.set(key, 'good'))
+  await each('deleted', (bucket, key) => bucket.delete(key))
+  await each('expired', (bucket, key) => bucket.set(key, 'good', { ttlMs: 4_000 }))
+  const expiresMs = Date.now() + 4_000
+  await run('backup', backups)
+  await until('the values have expired', () => Date.now() > expiresMs + 1_000)
+  await each('before', (bucket, key) => bucket.set(key, 'good too'))
+  const sinceMs = Date.now() + 5
+  await until('the clock has moved on', () => Date.now() > sinceMs + 5)
+  await each('since', (bucket, key) => bucket.set(key, 'bad'))
+
+  const undo = [
+    '--bucket',
+    'b',
+    '--overwrite',
+    '--atomic',
+    '--written-after',
+    new Date(sinceMs).toISOString(),
+  ]
+  for (const more of [[], ['--prune']]) {
+    const told: Record<string, unknown>[] = [
+      await restore(...undo, ...more, '--dry-run'),
+      await restore(...undo, ...more),
+    ]
+    const bad: string[] = []
+    await each('-', async (bucket, key) => {
+      if ((await bucket.get(key)).value === 'bad')
+        bad.push(`b/${key}${bucket === kinds[0] ? '' : ' (atomic)'}`)
+    })
+    if (more.length === 0) t.is(bad.length, 6)
+    for (const { left, leftKeys } of told)
+      t.deepEqual([left, (leftKeys as string[]).sort()], [bad.length, bad.sort()])
+  }
 })
 
 test.serial('siblings, documents, expiries and atomic keys come back with a member away', async (t) => {
