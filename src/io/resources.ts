@@ -27,7 +27,7 @@ export interface MemoryShares {
 
 const MiB = 1024 * 1024
 
-/** With this much, a process has buffers and queues of their full size (docs/operate/sizing.md#memory-and-disk). */
+/** With this much, a process has buffers and queues of their full size (docs/operate/sizing.md#memory). */
 const FULL_BYTES = 1024 * MiB
 /** What a busy process takes beside them: Node, compiled code, and garbage. */
 const FIXED_BYTES = 128 * MiB

@@ -71,6 +71,6 @@ function wayWithout(survey: Survey): string[] {
   const way =
     joiners.length > 0
       ? `rotunda remove ${joiners.join()} --force`
-      : 'docs/operate/recovery.md#losing-two-machines-at-once'
+      : 'docs/operate/data-loss.md#losing-two-machines-at-once'
   return [`If their machines are gone for good: ${way}`]
 }

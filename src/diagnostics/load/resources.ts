@@ -71,8 +71,7 @@ export const memory: Check = ({ members }) =>
         {
           ...found,
           problem: `${name} takes ${bytesText(memoryBytes)} of memory, and may have ${bytesText(limitBytes)}`,
-          remedy:
-            'Give it more (docs/operate/sizing.md#memory-and-disk), or start it with a smaller --cache-bytes',
+          remedy: 'Give it more (docs/operate/sizing.md#memory), or start it with a smaller --cache-bytes',
         },
       ]
     const shortage = host[0].report?.condition?.memoryShortage
@@ -81,8 +80,7 @@ export const memory: Check = ({ members }) =>
         {
           ...found,
           problem: `${name} may be killed under load: ${shortage}`,
-          remedy:
-            'Give it more memory (docs/operate/sizing.md#memory-and-disk), or lower --cores or --cache-bytes',
+          remedy: 'Give it more memory (docs/operate/sizing.md#memory), or lower --cores or --cache-bytes',
         },
       ]
     const swappedBytes = sum((one) => one.swappedBytes)
@@ -201,7 +199,7 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
     return {
       urgency: 'now',
       problem: `${name} has a damaged table, and no other member has its keys: some reads, all listings and backups fail`,
-      remedy: `Give up the rows that cannot be read: rotunda repair ${hostName(name)}. Then restore them from a backup, as the doctor will say (docs/operate/recovery.md#a-damaged-table-on-a-single-node)`,
+      remedy: `Give up the rows that cannot be read: rotunda repair ${hostName(name)}. Then restore them from a backup, as the doctor will say (docs/operate/data-loss.md#a-damaged-table-on-a-single-node)`,
     }
   if (tablesDamaged > 0)
     return {

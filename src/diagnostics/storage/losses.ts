@@ -56,7 +56,7 @@ export function wayBackText(name: string, atMs?: number): string {
     atMs === undefined
       ? 'rotunda restore DIR --at TIME --allow-reaped, with the time that rotunda doctor gives'
       : `rotunda restore DIR --at ${new Date(atMs).toISOString()} --allow-reaped`
-  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/operate/recovery.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/operate/data-loss.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
 /** Equal for the reports of one loss. */
@@ -104,7 +104,7 @@ export const lostMajority: Check = (survey) => {
       urgency: 'now',
       members,
       problem: `Acknowledged writes may be lost: most owners of ${share(partitions, of)} lost their data before ${timeText(new Date(atMs).toISOString())}, and with it the writes that the others had missed${atomic}`,
-      remedy: `Was another member down or cut off before? Check or repeat the writes since then (docs/operate/recovery.md#losing-most-copies). Then: rotunda acknowledge-loss ${name}`,
+      remedy: `Was another member down or cut off before? Check or repeat the writes since then (docs/operate/data-loss.md#losing-most-copies). Then: rotunda acknowledge-loss ${name}`,
     }),
   )
 }
