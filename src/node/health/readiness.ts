@@ -185,7 +185,10 @@ export class Readiness implements Service {
   /** A peer that tells nothing, as an earlier release, is relied on only just after the start. */
   #fitnessOf(id: string): FitnessReport['fitness'] {
     const { peers } = this.#deps
-    if (peers.isUp(id)) return this.#heard.get(id)?.fitness ?? (this.#isStarting ? 'fit' : 'out')
+    const said = peers.isUp(id) ? (this.#heard.get(id)?.fitness ?? (this.#isStarting && 'fit')) : false
+    if (said) return said
+    if (peers.isUp(id) && !this.#reports(id)) return 'out'
+    // Its report may never come over a link that keeps breaking.
     const servesOthers = [...this.#heard].some(([peer, { unfit }]) => peers.isUp(peer) && !unfit.includes(id))
     return servesOthers ? 'unlinked' : 'out'
   }

@@ -120,8 +120,10 @@ test('after a cold start, the readiness probe does not wait for a member that no
 
 /** In these, a probe that only asks whether its member is settled allows a harmful eviction. */
 const FOUND = [6, 27, 42]
+/** A link that flaps beside a slow disk. */
+const FLAPPING = 9
 
-for (const seed of new Set([...FOUND, ...Array.from({ length: sized(1, 100) }, (_, at) => at + 1)]))
+for (const seed of new Set([...FOUND, FLAPPING, ...Array.from({ length: sized(1, 100) }, (_, at) => at + 1)]))
   test.serial(`the chart's probes allow no harmful eviction in state ${seed}`, async (t) => {
     const { story, errors } = await judgeProbes(seed)
     t.deepEqual(errors, [], story.join('; '))
