@@ -2,7 +2,7 @@
 image: rotunda
 pullPolicy: IfNotPresent
 
-# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/operate/kubernetes.md#add-and-remove-pods).
+# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/operate/kubernetes-changes.md#add-and-remove-pods).
 replicas: 3
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
@@ -11,10 +11,12 @@ secretName: rotunda
 # Clients need API tokens (docs/operate/tokens.md#api-tokens).
 requireAuth: true
 
-# A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS. The certificate holds for RELEASE-clients and *.RELEASE.
+# A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS.
+# The certificate names RELEASE-clients and each pod, as RELEASE-0.RELEASE (docs/operate/kubernetes.md#tls).
 tlsSecretName:
 
 storage:
+  # To change it later: docs/operate/kubernetes-changes.md#enlarge-the-volumes
   size: 20Gi
   # Default: the cluster's own.
   className:
@@ -47,7 +49,7 @@ monitor:
   caKey: ca.crt
 
 # A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/operate/backup.md#every-hour).
-# RELEASE-restore is the template of a job that restores it (docs/operate/kubernetes.md#restore-in-a-job).
+# RELEASE-restore is the template of a job that restores it (docs/operate/kubernetes-backups.md#restore-in-a-job).
 backup:
   enabled: false
   schedule: '0 * * * *'

@@ -109,12 +109,11 @@ export class ControlPlane {
     return answer.headers['content-type'] === 'application/json' ? JSON.parse(said) : said
   }
 
-  /** Rejects with what helm printed if it fails. */
-  helm(...args: string[]): Promise<void> {
+  /** Runs it in `directory`. Rejects with what it printed if it fails. */
+  execute(namespace: string, program: string, ...args: string[]): Promise<void> {
+    const options = { cwd: this.directory, env: { ...this.#env, HELM_NAMESPACE: namespace } }
     return new Promise((resolve, reject) => {
-      this.#children.push(
-        execFile('helm', args, { env: this.#env }, (error) => (error ? reject(error) : resolve())),
-      )
+      this.#children.push(execFile(program, args, options, (error) => (error ? reject(error) : resolve())))
     })
   }
 

@@ -35,16 +35,22 @@ if (missing === undefined) {
       { key: 'node-role.kubernetes.io/control-plane', effect: 'NoSchedule' },
     ])
     for (const name of ['worker-1', 'worker-2']) await plane.addMachine(name)
-    await plane.addVolumes(20)
+    await plane.addVolumes(30)
   })
   test.after.always(() => plane.stop())
 }
 
-/** Makes a namespace, and returns a way to run helm in it and one to list its objects. */
+/** Makes a namespace, and returns ways to run helm in it and to see its objects. */
 async function namespace(name: string) {
   await plane.addNamespace(name)
   return {
-    helm: (...args: string[]) => plane.playKubelet(plane.helm(...args, '--namespace', name)),
+    helm: (...args: string[]) => plane.playKubelet(plane.execute(name, 'helm', ...args)),
+    documentedUpgrade: (...args: string[]) =>
+      plane.playKubelet(plane.execute(name, 'sh', '-c', upgradeScript(), 'sh', ...args)),
+    installed: async () => {
+      const { spec } = await plane.call('GET', `/apis/apps/v1/namespaces/${name}/statefulsets/rotunda`)
+      return [spec.replicas, spec.template.spec.containers[0].image]
+    },
     list: async (kind: string, api = 'api/v1'): Promise<Manifest[]> =>
       (await plane.call('GET', `/${api}/namespaces/${name}/${kind}`)).items,
   }
@@ -58,20 +64,16 @@ function releasedChart({ ref }: Release): string {
   return join(folder, CHART)
 }
 
-/** The arguments of the command in the manual, for the image `rotunda:new`. */
-function documentedUpgrade(): string[] {
-  const [, command] = /helm (upgrade [^`\n]+IMAGE)/.exec(
-    readFileSync(join(ROOT, 'docs/operate/upgrading.md'), 'utf8'),
-  )!
-  return command!
-    .split(' ')
-    .map((word) => (word === CHART ? join(ROOT, CHART) : word.replace('IMAGE', 'rotunda:new')))
+/** Calls the manual's function `upgrade` with the script's arguments. */
+function upgradeScript(): string {
+  const page = readFileSync(join(ROOT, 'docs/operate/kubernetes.md'), 'utf8')
+  return `${/^upgrade\(\) \{.*?^\}/ms.exec(page)![0].replace(CHART, `'${join(ROOT, CHART)}'`)}; upgrade "$@"`
 }
 
 onKubernetes(
   'helm --wait ends on two workers beside a tainted control plane, before any backup',
   async (t) => {
-    const { helm, list } = await namespace('new')
+    const { helm, documentedUpgrade, list } = await namespace('new')
     const values = 'backup.enabled=true,backup.schedule=0 0 1 1 *,tlsSecretName=tls,zones=true'
     await helm('install', 'rotunda', join(ROOT, CHART), '--set', values, ...WAIT)
     const nodes = (await list('pods')).filter(({ metadata }) => metadata.labels.app === 'rotunda')
@@ -83,9 +85,45 @@ onKubernetes(
     )
 
     // The API server would refuse a new image in the job that exists.
-    await helm(...documentedUpgrade())
+    await documentedUpgrade('--set', 'image=rotunda:new')
     const jobs = await list('jobs', 'apis/batch/v1')
     t.true(jobs.some(({ spec }) => spec.template.spec.containers[0].image === 'rotunda:new'))
+  },
+)
+
+onKubernetes(
+  'pods that Helm has not recorded are removed only by an upgrade that changes nothing else',
+  async (t) => {
+    const { helm, documentedUpgrade, installed } = await namespace('timed-out')
+    const reusing = ['upgrade', 'rotunda', join(ROOT, CHART), '--reset-then-reuse-values', '--set']
+    const replicas = async () => (await installed())[0]
+    // Without a kubelet no pod gets ready, as during a long join.
+    const timeOut = (values: string) =>
+      t.throwsAsync(plane.execute('timed-out', 'helm', ...reusing, values, '--wait', '--timeout=2s'), {
+        message: /UPGRADE FAILED/,
+      })
+    const refusal = { message: /from 5 to 3 beside another change.*--set replicas=5\./ }
+    await helm('install', 'rotunda', join(ROOT, CHART))
+
+    await timeOut('replicas=5')
+    await t.throwsAsync(helm(...reusing, 'drainSeconds=1'), refusal)
+    t.is(await replicas(), 5)
+    await helm(...reusing, 'replicas=3')
+    t.is(await replicas(), 3)
+
+    await timeOut('replicas=5')
+    await documentedUpgrade('--set', 'drainSeconds=2', '--wait=false')
+    t.is(await replicas(), 5)
+
+    // Helm knows these five, so neither a later failure nor another change stands in the way.
+    await timeOut('drainSeconds=3')
+    await helm(...reusing, 'replicas=3')
+    t.is(await replicas(), 3)
+
+    await plane.call('PATCH', '/apis/apps/v1/namespaces/timed-out/statefulsets/rotunda/scale', {
+      spec: { replicas: 5 },
+    })
+    await t.throwsAsync(helm(...reusing, 'drainSeconds=4'), refusal)
   },
 )
 
@@ -93,12 +131,10 @@ for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
   onKubernetes(
     `upgrades from the chart of ${release.version} keep four replicas`,
     async (t) => {
-      const { helm, list } = await namespace(`from-${release.ref.replaceAll('.', '-')}`)
+      const { helm, documentedUpgrade, installed } = await namespace(
+        `from-${release.ref.replaceAll('.', '-')}`,
+      )
       const upgrade = (...args: string[]) => helm('upgrade', 'rotunda', join(ROOT, CHART), ...args)
-      const installed = async () => {
-        const [{ spec }] = await list('statefulsets', 'apis/apps/v1')
-        return [spec.replicas, spec.template.spec.containers[0].image]
-      }
       await helm('install', 'rotunda', releasedChart(release), '--set', 'image=rotunda:old,replicas=4')
 
       await t.throwsAsync(upgrade('--set', 'image=rotunda:new'), {
@@ -113,7 +149,7 @@ for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
           message: /backup\.schedule is not set\. Use --reset-then-reuse-values/,
         })
 
-      await helm(...documentedUpgrade(), '--set', 'backup.enabled=true')
+      await documentedUpgrade('--set', 'image=rotunda:new,backup.enabled=true', '--wait=false')
       t.deepEqual(await installed(), [4, 'rotunda:new'])
       await upgrade('--reuse-values', '--set', 'replicas=3')
       t.deepEqual(await installed(), [3, 'rotunda:new'])
