@@ -7,7 +7,7 @@ import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const { open } = createRequire('/usr/local/lib/')('rotunda/client')
-const SERVICE = 'http://rotunda-clients:7400'
+const SERVICE = 'https://rotunda-clients:7400'
 const PAUSE_MS = 250
 
 const [written, failures] = [[], []]

@@ -18,7 +18,14 @@ const [ADDRESS, PODS, SERVICES] = ['10.1.0.1', '10.1.0.0/24', '10.2.0.0/24']
 const API = `https://${ADDRESS}:6443`
 /** As in most clusters. For so long, the name of a new pod may lead to its old address. */
 const DNS_CACHE_SECONDS = 30
-const VOLUMES = 10
+const STORAGE_CLASS = {
+  apiVersion: 'storage.k8s.io/v1',
+  kind: 'StorageClass',
+  metadata: { name: 'local', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
+  volumeBindingMode: 'WaitForFirstConsumer',
+  allowVolumeExpansion: true,
+  provisioner: 'kubernetes.io/no-provisioner',
+}
 
 /** Returns their folder. Debian's are only unpacked, since an installed containerd would run on the host. */
 export async function kubernetesPrograms() {
@@ -31,7 +38,7 @@ export async function kubernetesPrograms() {
   })
 }
 
-/** Each daemon logs to `folder`. `images` is an archive of all images, since none can be pulled. */
+/** Each daemon logs to `folder`. `images` is an archive of all images, since none can be pulled. It has no volumes yet. */
 export async function startCluster(lab, folder, programs, images) {
   const searchPath = ['conda/bin', 'usr/bin', 'usr/sbin'].map((bin) => path.join(programs, bin))
   const run = await bootMachine(lab, folder, [...searchPath, process.env.PATH].join(':'))
@@ -54,7 +61,7 @@ export async function startCluster(lab, folder, programs, images) {
   await startRuntime(cluster, programs, images)
   await startControlPlane(cluster)
   await startWorker(cluster)
-  await addVolumes(cluster)
+  await cluster.create(STORAGE_CLASS)
   await run('kubectl label namespace default pod-security.kubernetes.io/enforce=restricted')
   await eventually(() => run('kubectl wait --for condition=Ready node/machine; kubectl get sa default'))
   return cluster
@@ -101,7 +108,7 @@ async function startControlPlane({ run, write, daemon }) {
     `--advertise-address=${ADDRESS} --service-cluster-ip-range=${SERVICES} --etcd-servers=http://127.0.0.1:2379`,
     '--cert-dir=. --token-auth-file=users.csv --kubelet-preferred-address-types=InternalIP',
     '--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key',
-    `--service-account-issuer=${API} --feature-gates=SizeBasedListCostEstimate=false`,
+    `--service-account-issuer=${API} --feature-gates=SizeBasedListCostEstimate=false,PodTopologyLabelsAdmission=true`,
   )
   await eventually(() => run('kubectl get --raw /readyz'))
   const alone = '--kubeconfig=kubeconfig --leader-elect=false --secure-port=0'
@@ -153,18 +160,11 @@ async function startWorker({ run, write, daemon }) {
 }
 
 /** Each is a tmpfs in /run/NAME, so a remount can fill it. Unlike `hostPath`, `local` heeds a pod's `fsGroup`. */
-async function addVolumes({ run, create }) {
-  const names = Array.from({ length: VOLUMES }, (_, number) => `volume-${number}`)
+export async function addVolumes({ run, create }, count) {
+  const names = Array.from({ length: count }, () => `volume-${randomUUID()}`)
   for (const name of names) await run(`mount --mkdir --types tmpfs -o size=20g,mode=755 ${name} /run/${name}`)
   const here = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['machine'] }] }
   await create(
-    {
-      apiVersion: 'storage.k8s.io/v1',
-      kind: 'StorageClass',
-      metadata: { name: 'local', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
-      volumeBindingMode: 'WaitForFirstConsumer',
-      provisioner: 'kubernetes.io/no-provisioner',
-    },
     ...names.map((name) => ({
       apiVersion: 'v1',
       kind: 'PersistentVolume',
