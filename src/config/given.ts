@@ -39,7 +39,9 @@ export function parseSettings(
 ): Pick<Invocation, 'settings' | 'given'> {
   const values = settingKeys.map((key) => [key, settingValue(known, key, given.get(key))] as const)
   const settings = Object.fromEntries(values)
-  return { settings: withUrls(settings as Settings, settings.url as URL[]), given: new Set(given.keys()) }
+  // A shared file also has the settings of other commands.
+  const own = new Set(known.filter((key) => given.has(key)))
+  return { settings: withUrls(settings as Settings, settings.url as URL[]), given: own }
 }
 
 export function withUrls(settings: Settings, urls: readonly URL[]): Settings {

@@ -189,6 +189,16 @@ test('--url takes several addresses: with commas, repeated, as a variable and as
   t.throws(() => resolved('status --url a:1,'), { message: /^--url wants a node's URL/ })
 })
 
+test('a key of the shared file does not count as given for a command that lacks it', (t) => {
+  // With `data`, a command would take itself for one that reads files, and would not choose among the addresses.
+  const { given } = resolved(
+    'status --config c',
+    {},
+    { c: { url: ['a:1', 'b:2'], data: 'd', secretFile: 's' } },
+  )
+  t.deepEqual([...given].sort(), ['config', 'url'])
+})
+
 test('a remembered cluster is asked where nothing else says which, and its token is shown to no other', (t) => {
   const env = { XDG_CONFIG_HOME: '/cfg', APPDATA: '/cfg' }
   const prod = { url: 'https://prod:1', ca: 'prod.pem', tokenFile: 'prod.token', cert: 'a', key: 'b' }
