@@ -79,7 +79,8 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   if (ca !== undefined) (await import('./cli/remote/credentials.js')).useCa(ca)
   if (cert !== undefined || key !== undefined)
     (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
-  if (command.settings.includes('tokenFile'))
+  // The secret takes the place of a token, whose file may be lost or not made yet.
+  if (command.settings.includes('tokenFile') && !invocation.given.has('secretFile'))
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   if (command.isVerdict) markAsVerdict()
   const run = await command.load()
