@@ -647,7 +647,7 @@ const TABLE: readonly Command[] = [
     operands: [MEMBER, { name: 'NEW', check: cleanText }],
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory.',
+      'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory. Add the settings of the other members, such as --require-auth.',
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
       'Also refused if atomic keys would lose the majority of their owners.',
       'The new machine can also ask for the place itself:',

@@ -145,7 +145,7 @@ function forced({ settings }: Invocation): { force?: true } {
 export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
-  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
+  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members, such as --require-auth`
   const room = await roomText(invocation, member, by)
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
   return record('replace', invocation, { member, by, ...forced(invocation) }, told)

@@ -1,3 +1,4 @@
+import { isCoreName } from '../../common/core-names.js'
 import type { PlanJson, RingJson, ShareJson } from '../../common/status/cluster-json.js'
 import { zoneCopiesText } from '../../common/status/zone-copies.js'
 import { UsageError } from '../../config/errors.js'
@@ -30,7 +31,8 @@ function ringText({ q, ringDigest, members, partitions }: RingJson): string {
   const paragraphs = [...byOwners]
     .sort(([one], [other]) => (one < other ? -1 : 1))
     .map(([owners, theirs]) => `${owners}  (${theirs.length})\n${wrapped(ranges(theirs), '  ')}`)
-  return `${q} partitions on ${members.length} members, owners in order; ring ${ringDigest}\n\n${paragraphs.join('\n')}`
+  const count = members.filter(({ name }) => !isCoreName(name)).length
+  return `${q} partitions on ${count} members, owners in order; ring ${ringDigest}\n\n${paragraphs.join('\n')}`
 }
 
 /** 0, 1, 2, 5 as `0–2 5`. */

@@ -91,11 +91,13 @@ export async function tokenNotes(
 export function commandText(
   words: readonly string[],
   flags: Record<string, string | boolean | null | undefined>,
-  { settings: { cluster, url, tokenFile }, given }: Invocation,
+  { settings: { cluster, url, tokenFile, ca, cert, key }, given }: Invocation,
 ): string {
   const address = given.has('url') && url.origin + url.pathname.replace(/\/$/, '')
   const place =
-    cluster === undefined ? { '--url': address, '--token-file': tokenFile } : { '--cluster': cluster }
+    cluster === undefined
+      ? { '--url': address, '--token-file': tokenFile, '--ca': ca, '--cert': cert, '--key': key }
+      : { '--cluster': cluster }
   const rest = Object.entries<(typeof flags)[string]>({ ...flags, ...place }).flatMap(([flag, value]) =>
     value === true ? flag : value ? [flag, value] : [],
   )
