@@ -6,7 +6,7 @@ import { cached, debianPackages, NotRun, npmPackage, provide } from '../tools.mj
 
 /** That of the image. */
 const NODE_VERSION = '24'
-const PACKAGES = 'systemd,dbus,libstdc++6,rclone'
+const PACKAGES = 'systemd,dbus,libstdc++6,rclone,curl'
 export const CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt'
 
 /** Returns its folder. It has Node.js and npm in /usr/local, and nothing of Rotunda. */

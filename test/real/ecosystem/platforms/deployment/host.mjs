@@ -50,9 +50,10 @@ export class Host {
     await eventually(() => this.run('systemctl is-active basic.target'))
   }
 
-  /** Runs a script as root, in root's home. Rejects if any command fails. */
+  /** Runs a script as root after a login, in root's home. Rejects if any command fails. */
   run(script) {
-    return output('nsenter', ['--all', `--target=${this.#init}`, ...ROOT_SHELL, 'sh', '-ec', `cd\n${script}`])
+    const login = ['sh', '-lec', `cd\n${script}`]
+    return output('nsenter', ['--all', `--target=${this.#init}`, ...ROOT_SHELL, ...login])
   }
 
   /** Ends all its processes at once. */
