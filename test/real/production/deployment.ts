@@ -1,0 +1,156 @@
+/** A cluster that is set up and looked after as the manual says. What the pages tell in prose is done here in code. */
+import { cpSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { until } from '../../support/processes/until.js'
+import { ROOT } from '../releases/table.js'
+import { filledIn, MANUAL } from './manual.js'
+import type { Machine, Network } from './network.js'
+
+export const PATIENCE_MS = 5 * 60_000
+const CONFIG = '/etc/rotunda/config.json'
+const EXAMPLE_ADDRESS = '10.0.0.1'
+
+export class Deployment {
+  /** The machines of the members. */
+  hosts: Machine[] = []
+  /** The operator's own machine. It has the checkout and the CA. */
+  readonly desk: Machine
+  scheme: 'http' | 'https' = 'https'
+  readonly #network: Network
+
+  private constructor(network: Network, desk: Machine) {
+    this.#network = network
+    this.desk = desk
+  }
+
+  static async prepare(network: Network): Promise<Deployment> {
+    const desk = await network.add('desk', 100)
+    cpSync(join(ROOT, 'examples/deployment'), desk.path('examples/deployment'), { recursive: true })
+    await desk.run(MANUAL.makeCa)
+    return new Deployment(network, desk)
+  }
+
+  get first(): Machine {
+    return this.hosts[0]!
+  }
+
+  urlOf({ address }: Machine): string {
+    return `${this.scheme}://${address}:7400`
+  }
+
+  /** Makes the setup folder, with the package of this launcher. */
+  async collect(launcher: string): Promise<void> {
+    await this.desk.run('rm -rf dist')
+    this.desk.write(
+      'dist/package/rotunda-0.tgz',
+      `#!/usr/bin/env node\nrequire(${JSON.stringify(launcher)})\n`,
+    )
+    await this.desk.run(MANUAL.collect)
+  }
+
+  /** Copies the package and the units to a host. */
+  copyRelease(host: Machine): void {
+    for (const file of readdirSync(this.desk.path('dist/setup')).filter((name) => name !== 'secret'))
+      cpSync(this.desk.path(`dist/setup/${file}`), host.path(file))
+  }
+
+  async issueCertificate(host: Machine): Promise<void> {
+    await this.desk.run(filledIn(MANUAL.makeCertificate, EXAMPLE_ADDRESS, host.address))
+    cpSync(this.desk.path(host.address), host.path('.'), { recursive: true })
+  }
+
+  /** Sets up n1 to n3. `beforeInstall` may change the files in a host's setup folder. */
+  async found(launcher: string, beforeInstall = (_host: Machine) => {}): Promise<void> {
+    await this.collect(launcher)
+    this.hosts = []
+    for (const number of [1, 2, 3]) {
+      const host = await this.#newHost(number, this.desk.read('dist/setup/secret'), MANUAL.config)
+      beforeInstall(host)
+      await host.run(MANUAL.install + MANUAL.start)
+    }
+    for (const host of this.hosts) await this.#makeTokens(host)
+  }
+
+  /** Follows "Adding a node". */
+  async add(number: number): Promise<Machine> {
+    const host = await this.#newHost(number, this.first.read('/etc/rotunda/secret'), this.first.read(CONFIG))
+    await host.run(MANUAL.install + MANUAL.start)
+    await this.#makeTokens(host)
+    this.updateJoin()
+    return host
+  }
+
+  /** Destroys the machine of a member. */
+  async lose(host: Machine): Promise<void> {
+    this.hosts = this.hosts.filter((other) => other !== host)
+    await host.destroy()
+  }
+
+  updateJoin(): void {
+    const keys = JSON.stringify({ join: this.hosts.map(({ address }) => `${address}:7500`) })
+    for (const host of this.hosts) this.configure(host, keys)
+  }
+
+  /** Sets keys in a host's configuration file. */
+  configure(host: Machine, keys: string): void {
+    host.write(CONFIG, JSON.stringify({ ...JSON.parse(host.read(CONFIG)), ...ownKeys(host, keys) }))
+  }
+
+  /** Throws unless the unit has also asked the cluster, and got a yes. */
+  async restart(host: Machine): Promise<void> {
+    const before = journalOf(host).length
+    await host.run(filledIn(MANUAL.restart, EXAMPLE_ADDRESS, host.address))
+    const journal = journalOf(host).slice(before)
+    if (!journal.includes(`Ok to stop ${host.name}`) || !journal.includes('ExecStop exited with 0'))
+      throw new Error(`the stop guard of ${host.name} has failed:\n${journal}`)
+  }
+
+  async rollingRestart(): Promise<void> {
+    for (const host of this.hosts) await this.restart(host)
+  }
+
+  async untilHealthy(host: Machine, check: 'ready' | 'settled'): Promise<void> {
+    const curl = `curl --fail --silent --cacert ca.pem ${this.urlOf(host)}/health/${check}`
+    const waiting = `until ${curl}; do [ -e /run/rotunda.pid ]; sleep 0.5; done`
+    if ((await host.attempt(waiting)).code !== 0)
+      throw new Error(`${host.name} is not ${check}:\n${journalOf(host)}`)
+  }
+
+  /** Waits until `look` returns no complaint. Throws with the last one. */
+  async untilRight(look: () => Promise<string | undefined>): Promise<void> {
+    let complaint: string | undefined
+    const isRight = async () => {
+      complaint = await look()
+      return complaint === undefined
+    }
+    await until('', isRight, PATIENCE_MS).catch((error) => {
+      throw complaint === undefined ? error : new Error(complaint)
+    })
+  }
+
+  async #newHost(number: number, secret: string, config: string): Promise<Machine> {
+    const host = await this.#network.add(`n${number}`, number)
+    this.hosts.push(host)
+    this.copyRelease(host)
+    await this.issueCertificate(host)
+    host.write('secret', secret)
+    host.write('config.json', JSON.stringify(ownKeys(host, config)))
+    return host
+  }
+
+  async #makeTokens(host: Machine): Promise<void> {
+    await this.untilHealthy(host, 'ready')
+    await host.run(filledIn(MANUAL.hostTokens, `https://${EXAMPLE_ADDRESS}:7400`, this.urlOf(host)))
+  }
+}
+
+/** The keys of a configuration file, with the host's own address in those that need it. */
+function ownKeys({ address }: Machine, json: string): object {
+  return JSON.parse(json, (key, value) =>
+    ['listen', 'peerListen', 'url'].includes(key) ? value.replace(/10\.0\.0\.\d+/g, address) : value,
+  )
+}
+
+export function journalOf(host: Machine): string {
+  return host.read('/var/log/rotunda.log')
+}

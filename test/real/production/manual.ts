@@ -1,0 +1,51 @@
+/** The code blocks of the operators' pages, so that what is run is what a user would paste. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from '../releases/table.js'
+
+/** Names the blocks between a heading and the next. Throws unless there is a name for each, so that none is left out. */
+function section<const Name extends string>(page: string, heading: string, ...names: Name[]) {
+  const sections = readFileSync(join(ROOT, 'docs/operate', page), 'utf8').split(/^#+ (?=[A-Z]|systemd)/m)
+  const text = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
+  const blocks = Array.from(text.matchAll(/^( *)```(?:sh|json)\n(.*?)^\1```/gms), ([, indent, block]) =>
+    block!.replace(new RegExp(`^${indent}`, 'gm'), ''),
+  )
+  if (blocks.length !== names.length)
+    throw new Error(
+      `docs/operate/${page} has ${blocks.length} blocks under "${heading}", and ${names.length} are run`,
+    )
+  return Object.fromEntries(names.map((name, at) => [name, blocks[at]!])) as Record<Name, string>
+}
+
+export const MANUAL = {
+  ...section('production.md', 'The configuration file', 'config'),
+  ...section('production.md', 'The last check', 'lastCheck'),
+  ...section('systemd.md', 'Collect the files', 'collect'),
+  ...section('systemd.md', 'Install and start', 'install', 'start'),
+  ...section('systemd.md', 'Tokens', 'hostTokens'),
+  ...section('systemd.md', 'Hourly backups', 'timer', 'offsite'),
+  ...section('systemd.md', 'Restore from the off-site copy', 'restoreOffsite'),
+  ...section('restarts.md', 'Rolling restarts', 'restart'),
+  ...section('tls.md', 'Make the certificates', 'makeCa', 'makeCertificate'),
+  ...section('tls.md', 'Renew a certificate', 'installCertificate'),
+  ...section('tls.md', 'Turning TLS on', 'tlsKeys', 'tlsOnlyKeys'),
+  ...section('tls.md', 'Client certificates', 'clientCaKeys', 'scopesForCertificate'),
+  ...section('tokens.md', 'API tokens', 'shopToken'),
+  ...section('tokens.md', 'Replacing a token', 'secondShopToken', 'revokeShopToken'),
+  ...section('tokens.md', 'A lost admin token', 'newAdminToken'),
+  ...section('tokens.md', 'Turning tokens on', 'authKeys'),
+  ...section('upgrading.md', 'Steps', 'beforeUpgrade', 'upgrade'),
+  ...section('nodes.md', 'Rotating the secret', 'newSecret', 'addKey', 'signWithKey', 'dropKey'),
+  ...section('scaling.md', 'Removing a node', 'leave', 'afterLeave'),
+  ...section('scaling.md', 'How fast data moves', 'hurry'),
+  ...section('cores.md', 'Several cores', 'coresKeys'),
+  ...section('recovery.md', 'A lost disk', 'emptyDisk'),
+  ...section('recovery.md', 'Replacing a dead machine', 'replace'),
+  ...section('restore.md', 'Take back a mistake', 'undoWrites', 'undoClear'),
+}
+
+/** Replaces a value that the page tells its reader to replace. Throws if the block lacks it. */
+export function filledIn(block: string, example: string | RegExp, value: string): string {
+  if (block.replaceAll(example, '') === block) throw new Error(`"${example}" is not in:\n${block}`)
+  return block.replaceAll(example, value)
+}
