@@ -84,13 +84,15 @@ export function checkShares(cluster: Deployment, coresOf = (_host: Machine) => C
     const owners = ring.partitions.map((list) => list.map((at) => ring.members[at]!.name))
     if (owners.some((list) => new Set(list.map((name) => hostName(name))).size !== ring.n))
       return 'a partition has its copies on too few hosts'
-    for (const name of wanted) {
-      const host = hosts.find((each) => each.name === hostName(name))!
-      const share = (ring.n * ring.q) / hosts.length / coresOf(host)
-      const owned = owners.filter((list) => list.includes(name)).length
-      if (Math.abs(owned - share) > 2) return `${name} owns ${owned} partitions, and its share is ${share}`
-    }
+    const share = (ring.n * ring.q) / hosts.length
     for (const host of hosts) {
+      const own = wanted.filter((name) => hostName(name) === host.name)
+      const counts = own.map((name) => owners.filter((list) => list.includes(name)).length)
+      // A member has its share to the partition. Its processes divide that only roughly.
+      const isFair =
+        Math.abs(counts.reduce((sum, count) => sum + count) - share) <= 1 &&
+        Math.min(...counts) >= (0.75 * share) / own.length
+      if (!isFair) return `${host.name} owns ${counts.join(' + ')} partitions, and its share is ${share}`
       const count =
         Number((await host.attempt('pgrep --count --uid rotunda --parent $(cat /run/rotunda.pid)')).stdout) +
         1

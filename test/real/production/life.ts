@@ -211,6 +211,8 @@ export class Life {
     await host.run(MANUAL.emptyDisk)
     await this.#cluster.untilHealthy(host, 'settled')
     assert.match(journalOf(host), /"event":"rebuild-complete"/)
+    // It has old values of the shop's keys, and the audit shows that none of them comes back.
+    await host.run(filledIn(MANUAL.salvage, '/var/lib/rotunda ', '/var/lib/rotunda.* '))
   }
 
   /** Down to one, and up again to what the checks expect. */
@@ -263,6 +265,8 @@ export class Life {
       await first.run(filledIn(filledIn(undo, '/backups', SERIES), '2030-01-31T14:00Z', since))
     assert.equal(await contents('profiles'), good)
     assert.equal(await contents('carts'), good)
+    const drill = filledIn(filledIn(MANUAL.drill, '/backups', SERIES), 'alice', 'user-1')
+    assert.match(await first.run(drill), /"good"/)
     // The restores ran as root, and the timer's user must still be able to use the series.
     await first.run('systemctl start rotunda-backup')
   }

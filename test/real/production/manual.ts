@@ -42,6 +42,8 @@ export const MANUAL = {
   ...section('recovery.md', 'A lost disk', 'emptyDisk'),
   ...section('recovery.md', 'Replacing a dead machine', 'replace'),
   ...section('restore.md', 'Take back a mistake', 'undoWrites', 'undoClear'),
+  ...section('restore.md', 'From a data directory', 'salvage'),
+  ...section('backup.md', 'A backup drill', 'drill'),
 }
 
 /** Replaces a value that the page tells its reader to replace. Throws if the block lacks it. */
