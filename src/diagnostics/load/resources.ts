@@ -118,8 +118,7 @@ export const processor: Check = ({ members }) =>
           {
             ...found,
             problem: `${was}, with all processor cores that it may use`,
-            remedy:
-              'Add a node (docs/operate/scaling.md#adding-a-node), or give this one more cores',
+            remedy: 'Add a node (docs/operate/scaling.md#adding-a-node), or give this one more cores',
           },
         ]
   })
