@@ -20,7 +20,7 @@ const installed = path.join(folder, 'node_modules', 'rotunda-client')
 const TSC = path.join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
 
 const EXPECTED =
-  /^(package\.json|LICENSE|[A-Z]+\.md|docs\/[\w./-]+\.(md|svg|png)|dist\/src\/(client|common|adapters|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
+  /^(package\.json|LICENSE|[A-Z]+\.md|docs\/[\w./-]+\.(md|svg|png)|examples\/recipes\/[\w-]+\.(md|mjs)|dist\/src\/(client|common|adapters|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
 /** What ioredis takes on a disk, with its dependencies. Files count in blocks of 4 KiB. */
 const MAX_BYTES = 1_700_000
 

@@ -20,6 +20,7 @@ const EXPECTED = [
   /^sbom\.cdx\.json$/,
   /^THIRD-PARTY-NOTICES\.txt$/,
   /^docs\/[\w./-]+\.(md|svg|png)$/,
+  /^examples\/recipes\/[\w-]+\.(md|mjs)$/,
   /^dist\/src\/.*\.(js|d\.ts)$/,
   /^dist\/src\/bundle\/[\w-]+\.js\.lines$/,
   /^dist\/src\/commonjs\/[\w-]+\.(cjs|d\.cts)$/,

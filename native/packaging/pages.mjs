@@ -1,7 +1,7 @@
 /**
- * A package's documentation: docs/ with its pictures, and a README for users (the repository's explains how to
- * build). Links between pages keep working; links to other files lead to the repository, or become plain text if
- * package.json names none.
+ * A package's documentation: docs/ with its pictures, the code of the recipes, and a README for users (the repository's
+ * explains how to build). Links between these keep working; links to other files lead to the repository, or become
+ * plain text if package.json names none.
  */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -12,8 +12,8 @@ const LINK = /\[([^\]]+)\]\(([\w./-]+)(#[\w-]+)?\)/g
 
 /** Copies `readme` and the pages for which `isWanted(path)` holds. */
 export function stagePages(folder, readme, isWanted = () => true) {
-  const docs = filesUnder('docs')
-    .filter((file) => /\.(md|svg|png)$/.test(file))
+  const docs = [...filesUnder('docs'), ...filesUnder('examples/recipes')]
+    .filter((file) => /\.(md|svg|png|mjs)$/.test(file))
     .map((file) => file.split(path.sep).join('/'))
   const pages = ['CHANGELOG.md', 'LICENSE', 'SECURITY.md', ...docs].filter(isWanted)
   const placeOf = new Map([[readme, 'README.md'], ...pages.map((file) => [file, file])])

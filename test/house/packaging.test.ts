@@ -55,7 +55,7 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   t.false('os' in manifest || 'cpu' in manifest || 'libc' in manifest)
   t.deepEqual(manifest.bundleDependencies, ['rocksdb'])
   const pages = ['CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'THIRD-PARTY-NOTICES.txt']
-  t.deepEqual(manifest.files, [...pages, 'dist', 'docs', 'native', 'sbom.cdx.json'])
+  t.deepEqual(manifest.files, [...pages, 'dist', 'docs', 'examples', 'native', 'sbom.cdx.json'])
   t.deepEqual(readdirSync(path.join(folder, 'dist')), ['src'])
   const bundled = path.join(folder, 'node_modules', 'rocksdb')
   t.false('scripts' in JSON.parse(readFileSync(path.join(bundled, 'package.json'), 'utf8')))
@@ -71,6 +71,8 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   }))
   const leadNowhere = documents(sources).filter(({ what }) => !what.startsWith('no such file'))
   t.deepEqual(leadNowhere, [])
+  const recipe = sources.find(({ path: file }) => file === 'docs/recipes/cart.md')!.text
+  t.true(recipe.includes('(../../examples/recipes/cart.mjs)'))
   const readme = sources.find(({ path: file }) => file === 'README.md')!.text
   t.regex(readme, /npx rotunda dev/)
   t.regex(readme, /\[JavaScript client\]\(docs\/develop\/client\.md\)/)

@@ -1,8 +1,8 @@
 /**
  * The recipes with several keys, across a live backup and its restore into a new cluster. The applications write when
- * the backup has read half of the keys. Each test first finds the damage, and then takes the step of docs/recipes/README.md.
+ * the backup has read half of the keys. Each test first finds the damage, and then takes the step of docs/recipes/after-a-restore.md.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -10,8 +10,8 @@ import { RANGES } from '../../../src/backup/files/range-file.js'
 import { LiveBackup } from '../../../src/backup/take/live-backup.js'
 import { type Client, connect } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'
-import { ROOT } from '../../house/repository.js'
 import { until } from '../../support/processes/until.js'
+import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import {
   accountFaults,
   all,
@@ -39,7 +39,7 @@ let app: Recipes
 
 /** The functions of those samples on a page that match. */
 function samples(page: string, wanted: RegExp, client: Parameters<typeof load>[0]): Untyped {
-  const blocks = readFileSync(join(ROOT, 'docs', page), 'utf8').match(/(?<=^```js\n).*?(?=^```)/gms)!
+  const blocks = recipeCodeOf(`docs/${page}`)
   return load(client, blocks.filter((code) => wanted.test(code)).join('\n'))
 }
 const pointersOf = (client: Client) => samples('develop/keys.md', /keyOf/, client)

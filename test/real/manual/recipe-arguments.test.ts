@@ -12,7 +12,8 @@ import { connect, type Database } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
 import { IS_FULL } from '../../support/full-run.js'
 import { db, newBucket, node } from '../conformance/expiry-world.js'
-import { pagesIn, samplesOf } from '../ecosystem/samples/samples.js'
+import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
+import { pagesIn } from '../ecosystem/samples/samples.js'
 import { accountFaults, all, claimFaults, emailFaults, load } from './recipes.js'
 
 const ODD = [undefined, null, '', '5', -5, 0.5, ' Ann ', 'a/b', '__proto__', 'x'.repeat(70_000)]
@@ -298,10 +299,10 @@ for (const { calls, framed, prepare, check } of RECIPES)
   test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {
     const [mark, frame] = framed ?? [`function ${Object.keys(calls)[0]}(`]
     const sample = pagesIn('docs/recipes')
-      .flatMap(samplesOf)
-      .find((one) => one.code.includes(mark))!
+      .flatMap(recipeCodeOf)
+      .find((one) => one.includes(mark))!
     // Node 20 lacks `await using`.
-    const { code } = frame ? await transform(frame(sample.code), { target: 'node20' }) : sample
+    const code = frame ? (await transform(frame(sample), { target: 'node20' })).code : sample
     const faults: string[] = []
     for (const [name, ordinary] of Object.entries(calls))
       for (const [at, given] of [ordinary, ...variants(ordinary)].entries())

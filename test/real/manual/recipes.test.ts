@@ -1,5 +1,5 @@
 /**
- * What docs/recipes/README.md promises, with the code of that page. A caller is stopped at each of its calls in turn while a
+ * What the recipes promise, with their own code. A caller is stopped at each of its calls in turn while a
  * rival runs, so no race depends on timing. Each scenario must also find the fault of a naive version.
  * test/real/cluster/clients/recipes.test.ts kills nodes and processes.
  */
@@ -387,7 +387,7 @@ async function listsAfterLostAnswer(code: string): Promise<string[][]> {
 test.serial('offline page: a write whose answer was lost does not bring a removed item back', async (t) => {
   t.deepEqual(await listsAfterLostAnswer(CODE), [['tea'], ['tea']])
   const removesEntry = naive(
-    /remove: \(item\).*/g,
+    /remove\(item\) \{\n.*\n *\},/g,
     'remove(item) { delete localStorage[prefix + item.id]; lists.change(key, { remove: { entries: [item] } }) },',
   )
   t.deepEqual(await listsAfterLostAnswer(removesEntry), [

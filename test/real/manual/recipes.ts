@@ -1,14 +1,13 @@
 /** The code of the recipes as functions, and clients that a test can stop between any two of their calls. */
 import { compileFunction } from 'node:vm'
 import { type Database, type Page, SKIP } from '../../../src/client/node.js'
+import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { pagesIn, textOf } from '../ecosystem/samples/samples.js'
 
 /** The tests in test/real/ecosystem/hosts run these. */
 const ELSEWHERE = ['docs/recipes/atomic-keys.md', 'docs/recipes/cart.md']
-const PAGE = pagesIn('docs/recipes')
-  .filter((page) => !ELSEWHERE.includes(page))
-  .map(textOf)
-  .join('')
+const PAGES = pagesIn('docs/recipes').filter((page) => !ELSEWHERE.includes(page))
+const TEXT = PAGES.map(textOf).join('')
 
 export interface Order {
   status: string
@@ -73,12 +72,12 @@ export interface Recipes {
 }
 
 export function blocks(language: string): string[] {
-  return [...PAGE.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms'))].map(([, code]) => code!)
+  return [...TEXT.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms'))].map(([, code]) => code!)
 }
 
-export const CODE = blocks('js').join('\n')
+export const CODE = PAGES.flatMap(recipeCodeOf).join('\n')
 
-/** The page's code with one precaution taken out. */
+/** The recipes' code with one precaution taken out. */
 export function naive(careful: string | RegExp, careless: string): string {
   const code = CODE.replaceAll(careful, () => careless)
   if (code === CODE) throw new Error(`no recipe has ${careful}`)

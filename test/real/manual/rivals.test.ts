@@ -11,7 +11,8 @@ import { type Bucket, type Client, open, SKIP } from '../../../src/client/node.j
 import { isFields } from '../../../src/client/schemas/trees.js'
 import type { Fields } from '../../../src/client/transport/target.js'
 import { node } from '../conformance/expiry-world.js'
-import { samplesOf, textOf } from '../ecosystem/samples/samples.js'
+import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
+import { textOf } from '../ecosystem/samples/samples.js'
 import { newStorage } from './recipes.js'
 import { CASES, PAGES, type RivalCase, type Topic } from './rival-cases.js'
 
@@ -30,10 +31,10 @@ interface Rival extends Key {
   readonly kind: 'update' | 'delete' | 'expiry'
 }
 
-/** The blocks of a page, and the calls that its tables show. */
+/** The blocks of a page, the recipe that it links, and the calls that its tables show. */
 function codeOf(page: string): string[] {
   const inTables = textOf(page).matchAll(/^\|.*`(\w+\.update\(.*?)`/gm)
-  return [...samplesOf(page).map(({ code }) => code), ...Array.from(inTables, ([, call]) => `await ${call}`)]
+  return [...recipeCodeOf(page), ...Array.from(inTables, ([, call]) => `await ${call}`)]
 }
 
 const find = (topic: Topic, text: string) =>

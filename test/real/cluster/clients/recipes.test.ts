@@ -1,4 +1,4 @@
-/** The code of docs/recipes/README.md with real processes: nodes and callers are killed while it runs. */
+/** The code of the recipes with real processes: nodes and callers are killed while it runs. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

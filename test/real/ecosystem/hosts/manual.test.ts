@@ -6,6 +6,7 @@ import test from 'ava'
 import { transform } from 'esbuild'
 import { startTestCluster } from '../../../../src/testing/index.js'
 import { ROOT, repositorySources } from '../../../house/repository.js'
+import { recipeCodeOf } from '../samples/recipe-code.js'
 import { application, runNode } from './application.js'
 
 const page = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
@@ -56,7 +57,7 @@ for (const path of CART_PAGES) {
 test.serial(
   'docs/recipes/cart.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
   async (t) => {
-    const printed = blocks(page('docs/recipes/cart.md'), 'js').find((code) => code.includes('checkOut'))!
+    const printed = recipeCodeOf('docs/recipes/cart.md').join('\n')
     const program = `import { SKIP } from 'rotunda-client'
       export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
     const { shopOf } = await import(

@@ -17,7 +17,30 @@ const FASTIFY = "import fastify from 'fastify'\nconst app = fastify({ trustProxy
 const FASTIFY_URL = "await app.listen({ host: '127.0.0.1', port: 0 })"
 const REACT = "import { createElement } from 'react'\nimport { create } from 'react-test-renderer'"
 
+/** Each `console.log(value)   // expected` becomes an assertion. */
+const asPrinted = (code: string): string =>
+  code.replace(/^console\.log\((.*)\) +\/\/ (.*)/gm, 'assert.deepEqual($1, $2)')
+
 export const FRAMES: readonly Frame[] = [
+  ...['backfill', 'cart', 'devices', 'find-by-email', 'tenants', 'unique-fields'].map((name) => ({
+    page: `docs/recipes/${name}.md`,
+    text: `from './${name}.mjs'`,
+    around: asPrinted,
+  })),
+  {
+    page: 'docs/recipes/offline.md',
+    text: "from './offline.mjs'",
+    around: (
+      code,
+    ) => `const methods = { getItem(name) { return this[name] }, setItem(name, value) { this[name] = value } }
+Object.defineProperty(globalThis, 'localStorage', { value: Object.create(methods) })
+const drawn = []
+const draw = (items, error) => drawn.push([items.map(({ text }) => text), error])
+${code}
+await until(() => drawn.length === 3)
+assert.deepEqual(drawn, [[[], undefined], [['oat milk'], undefined], [['oat milk'], undefined]])
+assert.equal((await db.documents('lists').get(userId)).value.entries.length, 3)`,
+  },
   ...[SESSIONS, 'native/packaging/client-readme.md'].map((page) => ({
     page,
     text: 'app.use(session(',

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ import { startTestCluster } from '../../../../src/testing/index.js'
 import { ROOT } from '../../../house/repository.js'
 import { runNode } from '../hosts/application.js'
 import { FRAMES } from './frames.js'
-import { GIVEN, pagesOfManual, type Sample, samplesOf, textOf } from './samples.js'
+import { GIVEN, pagesIn, pagesOfManual, type Sample, samplesOf, textOf } from './samples.js'
 
 const script = (file: string) => import(pathToFileURL(join(ROOT, file)).href)
 const { packClient } = await script('native/packaging/pack.mjs')
@@ -83,8 +83,13 @@ write('untyped.d.ts', UNTYPED)
 write('given.mts', GIVEN)
 write('given.mjs', (await transform(GIVEN, { loader: 'ts' })).code)
 
-const pathOf = ({ page, file }: Sample): string => `${page.replaceAll('/', '-')}/${file}`
+const folderOf = (page: string): string => page.replaceAll('/', '-')
+const pathOf = ({ page, file }: Sample): string => `${folderOf(page)}/${file}`
 const isTyped = ({ file }: Sample): boolean => file.endsWith('ts')
+
+// A user copies the files of the recipes out of the installed package.
+const recipes = join(folder, 'node_modules/rotunda-client/examples/recipes')
+for (const page of pagesIn('docs/recipes')) cpSync(recipes, join(folder, folderOf(page)), { recursive: true })
 
 test('no page has a program that is not taken for a sample', () => {
   const others = pagesOfManual().flatMap((page) => {
