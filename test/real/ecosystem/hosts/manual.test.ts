@@ -36,6 +36,7 @@ test('every merge that a page prints is tested here', (t) => {
   )
   t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
     'docs/develop/client.md',
+    'docs/develop/conflicts.md',
     'docs/develop/mirrors.md',
     'docs/develop/mirrors.md',
   ])
@@ -114,6 +115,15 @@ test.serial('docs/develop/client.md: the merge of the first program keeps concur
   const later = { ...visit('/c')(before), seenAt: before.seenAt + 60_000 }
   await cluster.conflict(profiles, 'bob', [later, visit('/b')(before)])
   t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
+})
+
+test.serial('docs/develop/conflicts.md: the read has the values of both siblings', async (t) => {
+  await cluster.conflict('visits', 'alice', [['/games'], ['/books']])
+  const program = `import assert from 'node:assert/strict'
+    import { connect } from 'rotunda/client'
+    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
+    ${mergesIn(page('docs/develop/conflicts.md'))[0]!.replace(/console\.log\((.*)\) +\/\/ (.*)/, 'assert.deepEqual($1, $2); process.exit(7)')}`
+  t.deepEqual(await runNode(application(t, { 'merge.mjs': program }), 'merge.mjs'), { ending: 7, output: '' })
 })
 
 test('docs/develop/mirrors.md: the list of who is online shows who comes and goes', async (t) => {

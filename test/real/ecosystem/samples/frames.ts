@@ -28,6 +28,14 @@ export const FRAMES: readonly Frame[] = [
     around: asPrinted,
   })),
   {
+    page: 'docs/develop/locks.md',
+    text: 'buildReport',
+    around: (code) => `const holders = []
+const buildReport = async (_signal) => holders.push(await db.atomic('jobs').holder('report'))
+${code}
+assert.deepEqual([holders[0].version, await db.atomic('jobs').holder('report')], [lock.version, undefined])`,
+  },
+  {
     page: 'docs/recipes/offline.md',
     text: "from './offline.mjs'",
     around: (
@@ -104,7 +112,7 @@ await checkLimit(async () => ((await storage.increment('nest', 60_000, 5)).isBlo
 await checkLimit(() => limiter.consume(user).then(() => 200, (why) => (why instanceof Error ? 500 : 429)))`,
   },
   {
-    page: SESSIONS,
+    page: 'docs/integrations/better-auth.md',
     text: 'betterAuth(',
     around: (code) => `import { betterAuth } from 'better-auth'
 import { memoryAdapter } from 'better-auth/adapters/memory'
