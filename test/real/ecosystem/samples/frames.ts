@@ -22,7 +22,7 @@ const asPrinted = (code: string): string =>
   code.replace(/^console\.log\((.*)\) +\/\/ (.*)/gm, 'assert.deepEqual($1, $2)')
 
 export const FRAMES: readonly Frame[] = [
-  ...['backfill', 'cart', 'devices', 'find-by-email', 'tenants', 'unique-fields'].map((name) => ({
+  ...['backfill', 'cart', 'devices', 'find-by-email', 'tenants', 'transfer', 'unique-fields'].map((name) => ({
     page: `docs/recipes/${name}.md`,
     text: `from './${name}.mjs'`,
     around: asPrinted,
