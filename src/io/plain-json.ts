@@ -1,13 +1,8 @@
-/** Control and bidirectional characters that JSON does not escape, but terminals act on. */
-const ODD = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g
+import { escaped, INVISIBLE } from '../common/encoding/json-scan.js'
 
-function escaped(char: string): string {
-  return `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`
-}
-
-/** Escapes them, so that JSON with untrusted text is safe to print. */
+/** Escapes invisible characters, so that JSON with untrusted text is safe to print. */
 export function plainJson(json: string): string {
-  return json.replace(ODD, escaped)
+  return json.replace(INVISIBLE, escaped)
 }
 
 /** Formats any key for one line, without control characters. */

@@ -75,6 +75,25 @@ export function sourceOf(object: string, name: string): string {
   return membersOf(object).findLast(([one]) => one === name)![1]
 }
 
+/** Control and bidirectional characters that JSON does not escape. Editors hide them, and terminals act on them. */
+export const INVISIBLE = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g
+
+/** The `\u` escapes of a character. */
+export function escaped(char: string): string {
+  return char.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
+/** The invisible characters of this JSON that `unescaped` can put back: those that it does not also have as escapes. */
+export function escapableIn(json: string): string {
+  return [...new Set(json.match(INVISIBLE))].filter((char) => unescaped(json, char) === json).join('')
+}
+
+/** Puts these invisible characters in the place of their escapes. */
+export function unescaped(json: string, chars: string): string {
+  const byEscape = new Map(chars.match(INVISIBLE)?.map((char) => [escaped(char), char]))
+  return chars === '' ? json : json.replace(/\\(?:u[\da-f]{4}|.)/g, (one) => byEscape.get(one) ?? one)
+}
+
 export function isJson(text: string): boolean {
   try {
     JSON.parse(text)

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import fc from 'fast-check'
+import { entryIn, lineOf } from '../../../src/cli/commands/import-export/entry.js'
 import { type Column, toColumns, toTable } from '../../../src/cli/commands/import-export/table-sink.js'
 import { isJson } from '../../../src/common/encoding/json-scan.js'
 import { read } from '../../unit/cli/read-records.js'
@@ -55,6 +56,21 @@ test('an exported table gives its keys and objects back, and reports other value
     }
   })
   await t.notThrowsAsync(fc.assert(property, RUNS))
+})
+
+test('JSON with invisible characters is exported as JSON with escapes, and imported byte for byte', (t) => {
+  const pieces = fc.array(fc.constantFrom('a', '\u0085', '\u200e', '\\u200e', '\\u2028', '\\\\', 'u0085'))
+  const property = fc.property(pieces, (all) => {
+    const json = `{"title":"${all.join('')}"}`
+    const version = { value: Buffer.from(json), contentType: 'application/json' }
+    const line = lineOf({ key: Buffer.from('a'), versions: [version] })
+    assert.doesNotMatch(line, /[\u0085\u200e]/)
+    assert.equal(`${entryIn(line).versions[0]!.value}`, json)
+    // Only a string can tell a character from its own escape.
+    const hasBothForms = all.includes('\u200e') && all.includes('\\u200e')
+    assert.deepEqual(JSON.parse(line).value, hasBothForms ? json : JSON.parse(json))
+  })
+  t.notThrows(() => fc.assert(property, RUNS))
 })
 
 test('a JSON array gives its records unchanged, and with a character less is reported if it is no JSON', async (t) => {

@@ -9,7 +9,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../../common/encoding/bytes.js'
-import { isJson, partsOf, sourceOf } from '../../../common/encoding/json-scan.js'
+import { escapableIn, isJson, partsOf, sourceOf, unescaped } from '../../../common/encoding/json-scan.js'
 import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { isObject } from '../../../protocol/documents/change.js'
@@ -79,6 +79,7 @@ export function fieldsOf({
 }: Version): string {
   const document = contentType === JSON_TYPE ? documentIn(value) : undefined
   const rest = {
+    unescape: (document && escapableIn(document)) || undefined,
     ...(contentType !== USUAL_TYPE && document === undefined && { contentType }),
     ...(contentEncoding !== undefined && { contentEncoding }),
     ...(Object.keys(meta).length > 0 && { meta }),
@@ -92,19 +93,19 @@ export function fieldsOf({
 const NO_TEXT = /[\x00-\x08\x0e-\x1f]/
 
 function valueField(value: Uint8Array, document: string | undefined): string {
-  if (document !== undefined) return `"value":${document}`
+  if (document !== undefined) return `"value":${plainJson(document)}`
   const bytes = asBuffer(value)
   if (isUtf8(bytes) && !NO_TEXT.test(bytes.toString())) return `"value":${text(bytes)}`
   return `"value64":"${bytes.toString('base64')}"`
 }
 
-/** The value if it is JSON that can be embedded byte for byte. A JSON string cannot: import would drop its quotes. */
+/** The value if it is JSON that import can restore byte for byte. A JSON string is not: import would drop its quotes. */
 function documentIn(value: Uint8Array): string | undefined {
   const bytes = asBuffer(value)
   if (!isUtf8(bytes)) return undefined
   const json = bytes.toString()
-  if (!/^[^\s"]/.test(json) || /\s$|[\r\n]/.test(json) || plainJson(json) !== json) return undefined
-  return isJson(json) ? json : undefined
+  if (!/^[^\s"]/.test(json) || /\s$|[\r\n]/.test(json)) return undefined
+  return isJson(json) && unescaped(plainJson(json), escapableIn(json)) === json ? json : undefined
 }
 
 /** True if the version has more than its value and this content type. */
@@ -120,7 +121,7 @@ export function hasMoreThan(
 }
 
 const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta', 'expiresAt']
-const VALUES = ['value', 'value64']
+const VALUES = ['value', 'value64', 'unescape']
 const OF_VERSION = [...VALUES, ...ATTRIBUTES]
 const OF_ENTRY = ['key', 'key64', 'versions', ...OF_VERSION]
 
@@ -207,10 +208,15 @@ function versionIn(fields: Fields, source: () => string): Version {
   const given = bytesOf(fields, 'value', 'value64')
   const isBytes = given instanceof Uint8Array
   const isEmbedded = !isBytes && typeof given !== 'string'
-  const value = isBytes ? given : Buffer.from(isEmbedded ? source() : given)
-  const { contentType = isEmbedded ? JSON_TYPE : undefined, contentEncoding, meta } = fields
-  for (const [name, text] of Object.entries({ contentType, contentEncoding }))
+  const {
+    contentType = isEmbedded ? JSON_TYPE : undefined,
+    contentEncoding,
+    meta,
+    unescape: raw = '',
+  } = fields
+  for (const [name, text] of Object.entries({ contentType, contentEncoding, unescape: raw }))
     if (text !== undefined && typeof text !== 'string') throw new InvalidEntry(`its ${name} is not a string`)
+  const value = isBytes ? given : Buffer.from(isEmbedded ? unescaped(source(), raw as string) : given)
   if (
     meta !== undefined &&
     !(isObject(meta) && Object.values(meta).every((text) => typeof text === 'string'))
