@@ -133,6 +133,7 @@ function announce(plans: readonly NodePlan[], root: string, temporary: boolean):
 function printReady(plans: readonly NodePlan[], supervisor: Supervisor): void {
   for (const plan of plans) say(`  ${plan.name}  ${plan.url}  pid ${supervisor.pid(plan)}`)
   say(`Peer ports, for traffic between nodes: ${plans.map(({ peerPort }) => peerPort).join(', ')}`)
+  say(`Dashboard: ${plans[0]!.url}/`)
   const tookSeconds = (performance.now() / 1000).toFixed(1)
   say(`Ready to serve after ${tookSeconds} s. Ctrl-C stops it. Try:`)
   const [first, last] = [plans[0]!, plans.at(-1)!]

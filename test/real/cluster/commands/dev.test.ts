@@ -39,6 +39,7 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   for (const url of first.urls) t.true(first.output().includes(url))
   const { peerPorts } = JSON.parse(readFileSync(join(data, 'dev.json'), 'utf8'))
   t.true(first.output().includes(`between nodes: ${peerPorts.join(', ')}\n`))
+  t.true(first.output().includes(`Dashboard: ${first.urls[0]}/\n`))
   const printed = () => /curl -X PUT .* "(.*)"/.exec(first.output())?.[1]
   await until('the curl line is printed', () => printed() !== undefined)
   for (const body of ['hi', 'hello']) t.is((await http('PUT', printed()!, { body })).status, 204)
