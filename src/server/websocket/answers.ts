@@ -76,6 +76,7 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
     meta,
     writtenAt: isoTime(sibling.wallMs),
     expiresAt: expiresAt(sibling.expiryMs),
+    document: 'seen' in sibling || undefined,
   }
 }
 
