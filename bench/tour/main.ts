@@ -52,12 +52,14 @@ async function load(url: string, until: AbortSignal): Promise<void> {
 async function fill(url: string): Promise<void> {
   const client = await connect(url, { direct: false })
   for (let order = 0; order < 60; order++)
-    await client.bucket('orders').set(`order-${1_001 + order}`, {
+    await client.documents('orders').set(`order-${1_001 + order}`, {
       status: ['paid', 'sent', 'open', 'paid', 'sent'][order % 5],
       customer: ['alice', 'bob', 'carol', 'dave'][order % 4],
       items: { milk: 1 + (order % 3), eggs: 6 },
+      gift: order % 7 === 3,
       cents: 450 + 120 * (order % 3),
     })
+  await fetch(`${url}/v1/buckets/orders/indexes/status`, { method: 'PUT' })
   await client.bucket('products').set('milk', { cents: 120 })
   await client.atomic('stock').create('milk', 40)
   await client.close()
@@ -97,6 +99,12 @@ await page.send('Emulation.setScrollbarsHidden', { hidden: true })
 while (!(await page.run("document.querySelector('#shortcuts') !== null"))) await sleep(200)
 await photograph(page, 'page', 'light')
 await page.run("location.hash = '#/data/orders/order-1004'")
+while (
+  !(await page.run(
+    '/Range.*Columns.*All hold the same/s.test(document.body.innerText) && !/building/.test(range.innerText)',
+  ))
+)
+  await sleep(200)
 for (const theme of ['light', 'dark'] as const) await photograph(page, 'data', theme)
 const loaded = load(url, ended.signal)
 const session = [

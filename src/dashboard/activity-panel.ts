@@ -3,6 +3,7 @@
 import type { ActivityJson } from '../common/status/activity-json.js'
 import { type ActivityTable, activityNotes, activityTables } from '../diagnostics/load/activity.js'
 import { ApiError, ask } from './api.js'
+import { withVisibleNames } from './data/names.js'
 import { type Child, columnHead, html } from './dom.js'
 
 /** Each request goes to all members. */
@@ -33,7 +34,8 @@ export class ActivityPanel {
   async #refresh(): Promise<void> {
     this.#nextMs = performance.now() + REFRESH_MS
     try {
-      this.#activity = await ask<ActivityJson>('v1/cluster/activity')
+      const { keys, slow, ...rest } = await ask<ActivityJson>('v1/cluster/activity')
+      this.#activity = { ...rest, keys: keys.map(withVisibleNames), slow: slow.map(withVisibleNames) }
     } catch (error) {
       const isForbidden = error instanceof ApiError && error.code === 'FORBIDDEN'
       // Each refusal would go into the audit log.

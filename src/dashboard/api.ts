@@ -18,6 +18,11 @@ export class ApiError extends Error {
   }
 }
 
+/** True if only another token helps. The node refuses the cluster's status to narrow tokens. */
+export function needsOtherToken(error: Error): boolean {
+  return error instanceof ApiError && (error.code === 'UNAUTHENTICATED' || error.code === 'FORBIDDEN')
+}
+
 /** The node did not answer, or the answer did not come from a node. */
 export class NoAnswerError extends Error {}
 

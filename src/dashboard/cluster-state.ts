@@ -5,7 +5,7 @@ import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/jobs/rebalance.js'
 import { aged, type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
-import { ApiError, NoStreamError } from './api.js'
+import { NoStreamError, needsOtherToken } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
 export interface Snapshot {
@@ -85,7 +85,7 @@ export class ClusterState {
 
   fail(error: Error): void {
     const state = this.#state
-    if (error instanceof ApiError && error.code === 'UNAUTHENTICATED') {
+    if (needsOtherToken(error)) {
       this.#forget()
       this.#set({ is: 'locked', refused: error.message })
     } else if (state.is === 'seen') {

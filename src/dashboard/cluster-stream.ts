@@ -7,7 +7,7 @@
  * ends or falls silent, each window opens its own again.
  */
 import type { ClusterEventJson } from '../common/status/cluster-json.js'
-import { ApiError, askEvents, NoAnswerError, token } from './api.js'
+import { askEvents, NoAnswerError, needsOtherToken, token } from './api.js'
 import type { ClusterState } from './cluster-state.js'
 
 /** The node sends an event every two seconds. */
@@ -96,8 +96,7 @@ export class ClusterStream {
   #fail(error: Error): void {
     this.#close()
     this.#state.fail(error)
-    // Only another token helps then.
-    if (error instanceof ApiError && error.code === 'UNAUTHENTICATED') return
+    if (needsOtherToken(error)) return
     this.#timer = setTimeout(() => this.open(), this.#retryMs)
     this.#retryMs = RETRY_MS
   }

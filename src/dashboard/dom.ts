@@ -90,6 +90,19 @@ export function submitted(take: (fields: Record<string, string>) => void): (even
   }
 }
 
+/** Asks before typed text is dropped. */
+export function mayDiscard(hasUnsavedText: boolean | undefined): boolean {
+  return !hasUnsavedText || confirm('Discard what you have typed?')
+}
+
+/** The first click may put another control under the pointer, such as a confirmation. Pages and toggles are harmless. */
+export function ignoreSecondClick(event: MouseEvent): void {
+  const control = (event.target as Element).closest('a, button, tr')
+  if (event.detail < 2 || control === null || control.matches('#pager *, [aria-pressed]')) return
+  event.preventDefault()
+  event.stopPropagation()
+}
+
 /** False if there is no such element. */
 export function focus(selector: string): boolean {
   const element = document.querySelector<HTMLElement>(selector)

@@ -3,7 +3,7 @@
 import { token } from './api.js'
 import { html } from './dom.js'
 
-export function loginPanel(refused: string | undefined, done: () => void): Node {
+export function loginPanel(refused: string | undefined, hasUnsavedText: boolean, done: () => void): Node {
   const wasShown = token.value !== undefined
   const submit = (event: SubmitEvent) => {
     event.preventDefault()
@@ -27,6 +27,7 @@ export function loginPanel(refused: string | undefined, done: () => void): Node 
       html('code', {}, 'admin'),
       ' changes it.',
     ),
+    hasUnsavedText && html('p', { class: 'notice' }, 'What you have typed is kept. Sign in to write it.'),
     html('label', { for: 'token' }, 'API token'),
     html(
       'div',
@@ -46,7 +47,9 @@ export function loginPanel(refused: string | undefined, done: () => void): Node 
     html(
       'p',
       { id: 'token-note', class: wasShown ? 'refused' : 'note', role: wasShown ? 'alert' : undefined },
-      wasShown ? (refused ?? '') : 'It stays in this tab, and is forgotten when you close it.',
+      wasShown
+        ? `This token cannot open the dashboard. ${refused ?? ''}`
+        : 'It stays in this tab, and is forgotten when you close it.',
     ),
   )
 }

@@ -11,7 +11,7 @@ import { ClusterState, type Snapshot, type State } from './cluster-state.js'
 import { ClusterStream } from './cluster-stream.js'
 import { DataPanel } from './data/data-panel.js'
 import { loadScopes } from './data/keys.js'
-import { button, type Child, html, link, show, timeText } from './dom.js'
+import { button, type Child, html, ignoreSecondClick, link, mayDiscard, show, timeText } from './dom.js'
 import { Failover } from './failover.js'
 import { healthPanel, sentence } from './health-panel.js'
 import { groupByHost } from './hosts.js'
@@ -35,6 +35,8 @@ const changesPanel = new ChangesPanel(redraw)
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
 /** Created once the node has answered, so users without a token see nothing. */
 let dataPanel: DataPanel | undefined
+/** That of a token which has ended, for the sake of its unsaved text. */
+let lockedPanel: DataPanel | undefined
 let activityPanel: ActivityPanel | undefined
 let spacePanel: SpacePanel | undefined
 
@@ -89,7 +91,7 @@ function bar(state: State): Node {
         html('span', { class: state.isLost ? 'pulse is-lost' : 'pulse', 'aria-hidden': 'true' }),
         timeText(state.answeredMs),
       ),
-    isSeen && token.value !== undefined && button('Forget the token', forget),
+    token.value !== undefined && button('Forget the token', forget),
   )
 }
 
@@ -98,9 +100,19 @@ function tab([view, words]: [string, string]): Node {
   return html('a', { href, 'aria-current': view === viewOf(location.hash) && 'page' }, words)
 }
 
+function hasUnsavedText(): boolean {
+  return (dataPanel ?? lockedPanel)?.hasUnsavedText === true
+}
+
 function forget(): void {
+  if (!mayDiscard(hasUnsavedText())) return
+  removeEventListener('beforeunload', askBeforeLeaving)
   token.value = undefined
   location.reload()
+}
+
+function askBeforeLeaving(event: Event): void {
+  if (hasUnsavedText()) event.preventDefault()
 }
 
 function content(state: State): Child[] {
@@ -109,10 +121,11 @@ function content(state: State): Child[] {
       return [html('p', { class: 'asking', role: 'status' }, 'Asking the node …')]
     case 'locked':
       dataPanel?.follow([])
+      lockedPanel = dataPanel ?? lockedPanel
       dataPanel = undefined
       spacePanel = undefined
       activityPanel = undefined
-      return [loginPanel(state.refused, () => stream.open())]
+      return [loginPanel(state.refused, hasUnsavedText(), () => stream.open())]
     case 'silent':
       return [
         sentence({
@@ -133,15 +146,17 @@ function currentView(seen: Snapshot): Child[] {
   if (seen.cluster.members.length === 0) return healthPanel(seen)
   if (dataPanel === undefined) {
     const isInTrouble = seen.findings.some(({ urgency }) => urgency === 'now')
-    dataPanel = new DataPanel(redraw, seen.cluster, isInTrouble)
+    dataPanel = new DataPanel(redraw, seen.cluster, isInTrouble, lockedPanel)
+    lockedPanel = undefined
     void loadScopes().then(redraw)
   }
   dataPanel.consider(seen.isLost ? undefined : seen.cluster)
   const view = viewOf(location.hash)
-  if (view === 'cluster') return clusterView(seen, dataPanel)
+  spacePanel ??= new SpacePanel(redraw)
+  if (view === 'cluster') return clusterView(seen, dataPanel, spacePanel)
   return [
     seen.isLost ? lost(seen) : trouble(seen),
-    ...(view === 'data' ? [dataPanel.panel()] : activityView(seen)),
+    ...(view === 'data' ? [dataPanel.panel(spacePanel.usageAfter(dataPanel.listing))] : activityView(seen)),
   ]
 }
 
@@ -153,8 +168,7 @@ function trouble({ cluster, ring, findings, look }: Snapshot): Child {
   )
 }
 
-function clusterView(seen: Snapshot, data: DataPanel): Child[] {
-  spacePanel ??= new SpacePanel(redraw)
+function clusterView(seen: Snapshot, data: DataPanel, space: SpacePanel): Child[] {
   const hosts = groupByHost(seen.cluster, seen.ring)
   ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, data.partition)
   return [
@@ -168,7 +182,7 @@ function clusterView(seen: Snapshot, data: DataPanel): Child[] {
       ringPanel.element,
       html('div', { class: 'table' }, membersPanel(hosts, seen.look, { pointed, pressed, point, press })),
     ),
-    html('section', { id: 'usage', class: 'card' }, spacePanel.panel()),
+    html('section', { id: 'usage', class: 'card' }, space.panel()),
     html('section', { id: 'changes', class: 'card' }, changesPanel.panel(hosts.cluster)),
   ]
 }
@@ -206,7 +220,8 @@ function lost(seen: Snapshot): Child {
 }
 
 addEventListener('hashchange', () => (dataPanel ? dataPanel.navigate() : redraw()))
-addEventListener('beforeunload', (event) => dataPanel?.hasUnsavedText && event.preventDefault())
+addEventListener('beforeunload', askBeforeLeaving)
+addEventListener('click', ignoreSecondClick, { capture: true })
 // Buckets cannot be watched. A user who returns from another window may have made one there.
 addEventListener('focus', () => dataPanel?.buckets.load())
 document.addEventListener('visibilitychange', () => dataPanel?.resume())

@@ -4,6 +4,7 @@ import type { UsageJson } from '../common/status/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { bucketLabel, indexLabel, sizeText, usageNotes } from '../diagnostics/load/usage.js'
 import { ask } from './api.js'
+import { withVisibleNames } from './data/names.js'
 import { button, type Child, html } from './dom.js'
 
 /** Each request goes to all members. */
@@ -17,9 +18,19 @@ export class SpacePanel {
   #failure: string | undefined
   #nextMs = 0
   #showsAll = false
+  #listing: object | undefined
 
   constructor(changed: () => void) {
     this.#changed = changed
+  }
+
+  /** For the view Data. New figures are asked for only after a new listing. */
+  usageAfter(listing: object | undefined): UsageJson | undefined {
+    if (listing !== this.#listing && performance.now() >= this.#nextMs) {
+      this.#listing = listing
+      void this.#refresh()
+    }
+    return this.#usage
   }
 
   /** Also asks for new figures when they are due. */
@@ -64,7 +75,11 @@ export class SpacePanel {
       {},
       html('h3', {}, 'Buckets: one copy of their values'),
       shown.map((one) =>
-        bar(bucketLabel(one), `${bytesText(one.bytes)} in ${count(one.keys, 'key')}`, one.bytes / total),
+        bar(
+          bucketLabel(withVisibleNames(one)),
+          `${bytesText(one.bytes)} in ${count(one.keys, 'key')}`,
+          one.bytes / total,
+        ),
       ),
       shown.length < buckets.length && button(`Show all ${buckets.length}`, showAll),
     )

@@ -1,6 +1,7 @@
 /** The buckets of both kinds that hold keys: the first page of each, narrowed by a prefix. */
 import { addressOf } from '../address.js'
 import { button, type Child, html, link, submitted, textField } from '../dom.js'
+import { shownName } from './key-table.js'
 import { type Bucket, bucketNamed, callNode } from './keys.js'
 
 const SHORTCUTS = 8
@@ -93,5 +94,5 @@ export class BucketList {
 
 function bucketLink(bucket: Bucket, attributes: object): Node {
   const tag = bucket.atomic && html('b', { class: 'tag' }, 'atomic')
-  return html('a', { href: addressOf({ bucket }), ...attributes }, bucket.bucket, tag)
+  return html('a', { href: addressOf({ bucket }), ...attributes }, shownName(bucket.bucket), tag)
 }

@@ -3,7 +3,8 @@
 import { count } from '../../diagnostics/amounts.js'
 import { addressOf } from '../address.js'
 import { button, type Child, html, link, timeText } from '../dom.js'
-import { callNode, type Found, type Key, nameOf } from './keys.js'
+import { callNode, type Found, type Key } from './keys.js'
+import { nameOf } from './names.js'
 
 interface SearchedBucket {
   readonly name: string
@@ -98,7 +99,9 @@ export class ConflictsPanel {
   }
 
   panel(): Child[] {
-    const links = this.#places().map((one) => link(`${one.bucket.bucket}/${nameOf(one.key)}`, addressOf(one)))
+    const links = this.#places().map((one) =>
+      link(`${nameOf(one.bucket.bucket)}/${nameOf(one.key)}`, addressOf(one)),
+    )
     return [
       html('div', { class: 'row title' }, html('h2', {}, 'Conflicts'), this.#action()),
       html('small', { class: this.#failure && 'refused' }, this.#failure ?? this.#summary()),

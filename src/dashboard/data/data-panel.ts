@@ -1,13 +1,15 @@
 /** The view Data: the buckets, a table of keys, and the chosen key beside it. It shows what the address names. */
-import type { ClusterJson } from '../../common/status/cluster-json.js'
+import type { ClusterJson, UsageJson } from '../../common/status/cluster-json.js'
+import { count } from '../../diagnostics/amounts.js'
 import { addressOf, go, type Place, placeOf, viewOf } from '../address.js'
 import { button, type Child, focus, html, link } from '../dom.js'
 import { BucketList } from './bucket-list.js'
 import { ConflictsPanel } from './conflicts-panel.js'
 import { type Follower, ListFollower } from './followers.js'
 import { KeyPanel } from './key-panel.js'
-import { emptyText, keyTable, pager, rangeForm } from './key-table.js'
-import { mayWrite, nameOf } from './keys.js'
+import { emptyText, keyTable, pager, rangeForm, shownName } from './key-table.js'
+import { type Found, mayWrite } from './keys.js'
+import { nameOf } from './names.js'
 import { NewKey } from './new-key.js'
 
 export class DataPanel {
@@ -18,15 +20,24 @@ export class DataPanel {
   readonly #changed: () => void
   #list: ListFollower | undefined
   #key: KeyPanel | undefined
+  /** It stays while it has unsaved text. */
   #newKey: NewKey | undefined
+  /** The last state that the list of conflicts was told of. */
+  #lookedUp: Found | undefined
   #running: readonly (Follower | undefined)[] = []
   /** The chosen key, and those that were left with unsaved text, by address. */
   readonly #panels = new Map<string, KeyPanel>()
   /** What the replicas and the watches depend on. Undefined while the node does not answer. */
   #cluster: string | undefined
 
-  constructor(changed: () => void, cluster: ClusterJson, isInTrouble: boolean) {
+  /** Of the view that an `earlier` token had, only the unsaved text is taken over. */
+  constructor(changed: () => void, cluster: ClusterJson, isInTrouble: boolean, earlier?: DataPanel) {
     this.#changed = changed
+    if (earlier !== undefined) {
+      this.#newKey = earlier.#newKey
+      for (const [address, panel] of earlier.#panels)
+        if (panel.hasUnsavedText) this.#panels.set(address, panel)
+    }
     this.buckets = new BucketList(() => this.#listed(), cluster.features?.includes('atomic') === true)
     this.conflicts = new ConflictsPanel(changed, isInTrouble)
     // Deferred, because the caller has no reference to this view yet.
@@ -36,6 +47,15 @@ export class DataPanel {
   /** The partition of the chosen key. */
   get partition(): number | undefined {
     return this.#key?.follower.explained?.partition
+  }
+
+  /** Changes whenever the keys were listed anew. */
+  get listing(): object | undefined {
+    return this.#list?.keys
+  }
+
+  get #form(): NewKey | undefined {
+    return this.place.isNew ? this.#newKey : undefined
   }
 
   get hasUnsavedText(): boolean {
@@ -59,12 +79,15 @@ export class DataPanel {
     const now = cluster && `${cluster.ringDigest} ${cluster.transfers > 0} ${cluster.features} ${members}`
     if (now !== this.#cluster && now !== undefined) this.resume()
     this.#cluster = now
+    const found = this.#key?.follower.found
+    if (found && found !== this.#lookedUp) this.conflicts.lookedUp(found)
+    this.#lookedUp = found
   }
 
   /** Shows what the address names now. */
   navigate(): void {
     const isShown = viewOf(location.hash) === 'data'
-    const [list, detail] = [this.#list, this.#newKey ?? this.#key]
+    const [list, detail] = [this.#list, this.#form ?? this.#key]
     const row = document.querySelector<HTMLElement>('.keys [aria-current]')
     if (isShown) this.#open(placeOf(location.hash))
     // Turning pages and choosing keys needs no new list of buckets.
@@ -74,31 +97,27 @@ export class DataPanel {
     this.follow(isShown ? [this.#list, this.#key?.follower] : [])
     this.#changed()
     if (list !== this.#list) document.querySelector<HTMLFormElement>('#range')?.reset()
-    if (detail === (this.#newKey ?? this.#key)) return
+    if (detail === (this.#form ?? this.#key)) return
     if (!focus('#new-key :invalid') && !focus('#key h2') && list === this.#list) row?.focus()
   }
 
   #open(place: Place): void {
     const { bucket, range = {}, key, isNew } = place
     const list = this.#list
+    const form = this.#form
     this.place = place
     if (addressOf(list ?? {}) !== addressOf({ bucket, range }))
       this.#list = bucket && new ListFollower(bucket, range, this.#changed)
     // The form keeps its fields for queries until the node has answered.
     if (list && addressOf({ bucket: list.bucket }) === addressOf({ bucket }))
       this.#list!.indexes = list.indexes
-    this.#newKey = isNew ? (this.#newKey ?? new NewKey(this.#changed)) : undefined
+    if (!this.#newKey?.hasUnsavedText) this.#newKey = isNew ? (form ?? new NewKey(this.#changed)) : undefined
     const chosen = addressOf({ bucket, key })
     for (const [address, panel] of this.#panels)
       if (address !== chosen && !panel.hasUnsavedText) this.#panels.delete(address)
     if (bucket && key && !this.#panels.has(chosen))
-      this.#panels.set(chosen, new KeyPanel(bucket, key, () => this.#keyChanged()))
+      this.#panels.set(chosen, new KeyPanel(bucket, key, this.#changed))
     this.#key = isNew ? undefined : this.#panels.get(chosen)
-  }
-
-  #keyChanged(): void {
-    if (this.#key?.follower.found) this.conflicts.lookedUp(this.#key.follower.found)
-    this.#changed()
   }
 
   /** Completes the address: without a bucket it means the first, and the short form may mean the other kind. */
@@ -111,12 +130,18 @@ export class DataPanel {
     this.#changed()
   }
 
-  panel(): Node {
+  panel(usage: UsageJson | undefined): Node {
     const { bucket } = this.place
     const title = html(
       'div',
-      { class: 'row title' },
-      html('h1', {}, bucket?.bucket ?? 'Data', bucket?.atomic && html('b', { class: 'tag' }, 'atomic')),
+      { id: 'heading', class: 'row title' },
+      html(
+        'h1',
+        {},
+        bucket ? shownName(bucket.bucket) : 'Data',
+        bucket?.atomic && html('b', { class: 'tag' }, 'atomic'),
+        html('small', { class: 'total' }, this.#list && totalText(this.#list, usage)),
+      ),
       mayWrite(bucket)
         ? link('New key', addressOf({ ...this.place, key: undefined, isNew: true }), 'main')
         : html('small', {}, 'Your token may not write here.'),
@@ -126,17 +151,31 @@ export class DataPanel {
       'div',
       { id: 'data' },
       html('section', { id: 'buckets', class: 'stack' }, this.buckets.panel(bucket)),
-      html('section', { id: 'keys', class: 'card stack' }, title, keys),
+      html('section', { id: 'keys', class: 'card stack' }, this.#unsaved(), title, keys),
       this.#detail(),
       html('section', { id: 'conflicts', class: 'stack' }, this.conflicts.panel()),
     )
+  }
+
+  /** Leads back to the texts that are not on screen. */
+  #unsaved(): Child {
+    const links = [...this.#panels]
+      .filter(([, panel]) => panel !== this.#key && panel.hasUnsavedText)
+      .map(([address, { follower }]) =>
+        link(`${nameOf(follower.bucket.bucket)}/${nameOf(follower.key)}`, address),
+      )
+    if (this.#newKey?.hasUnsavedText && !this.#form)
+      links.push(link('a new key', addressOf({ ...this.place, key: undefined, isNew: true })))
+    return links.length > 0 && html('p', { id: 'unsaved', class: 'notice row' }, 'Not written yet:', links)
   }
 
   #keys(list: ListFollower): Child[] {
     const { place } = this
     return [
       rangeForm(place, list),
-      list.keys?.keys.length ? keyTable(place, list.keys) : html('p', { class: 'empty' }, this.#noKeys(list)),
+      ...(list.keys?.keys.length
+        ? keyTable(place, list.keys, this.#changed)
+        : [html('p', { class: 'empty' }, this.#noKeys(list))]),
       html('div', { id: 'foot', class: 'row title' }, list.keys && this.#liveness(list), pager(place, list)),
     ]
   }
@@ -159,7 +198,7 @@ export class DataPanel {
 
   #detail(): Child {
     const { bucket, range, key } = this.place
-    const [panel, form] = [this.#key, this.#newKey?.panel(bucket)]
+    const [panel, form] = [this.#key, this.#form?.panel(this.place)]
     if (panel === undefined && form === undefined) return undefined
     const onkeydown = (event: KeyboardEvent) => {
       if (event.key === 'Escape' && !(event.target as Element).closest('form')) go({ bucket, range })
@@ -167,7 +206,7 @@ export class DataPanel {
     const title = html(
       'h2',
       { tabindex: -1 },
-      form ? 'New key' : [html('small', {}, bucket!.bucket), nameOf(key!)],
+      form ? 'New key' : [html('small', {}, shownName(bucket!.bucket)), shownName(key!)],
     )
     return html(
       'section',
@@ -185,4 +224,11 @@ export class DataPanel {
         : [`Not live. ${follower.failure ?? ''}`, button('Look again', () => follower.start(), 'plain')]
     return html('small', { class: 'row' }, content)
   }
+}
+
+/** The number of keys in the bucket. It is exact if one page has them all. */
+function totalText({ bucket, range, keys }: ListFollower, usage: UsageJson | undefined): string | undefined {
+  if (keys && keys.cursor == null && Object.keys(range).length === 0) return count(keys.keys.length, 'key')
+  const counted = usage?.buckets.find((one) => one.bucket === bucket.bucket && one.atomic === !!bucket.atomic)
+  return counted && `about ${counted.keys.toLocaleString('en')} ${counted.keys === 1 ? 'key' : 'keys'}`
 }

@@ -1,9 +1,33 @@
 /** A stored text in the editor. What the user does not touch is written back byte for byte. */
-import { endOfString, isJson, partsOf, withoutSpaces } from '../../common/encoding/json-scan.js'
+import {
+  endOfString,
+  escapableIn,
+  escaped,
+  INVISIBLE,
+  isJson,
+  membersOf,
+  objectOf,
+  partsOf,
+  unescaped,
+  withoutSpaces,
+} from '../../common/encoding/json-scan.js'
 import { reindented } from './value-text.js'
 
+interface Editable {
+  readonly shown: string
+  toStored(typed: string): string
+}
+
+/** JSON shows its invisible characters as escapes. */
+export function editable(stored: string): Editable {
+  const chars = isJson(stored) ? escapableIn(stored) : ''
+  const visible = stored.replace(INVISIBLE, (char) => (chars.includes(char) ? escaped(char) : char))
+  const { shown, toStored } = laidOut(visible)
+  return { shown, toStored: (typed) => unescaped(toStored(typed), chars) }
+}
+
 /** A text area turns every line end into LF. So a text is shown in a form without CR that can be reversed exactly. */
-export function editable(stored: string): { readonly shown: string; toStored(typed: string): string } {
+function laidOut(stored: string): Editable {
   if (isCompact(stored)) {
     const end = stored.slice(stored.trimEnd().length)
     return {
@@ -21,6 +45,28 @@ export function editable(stored: string): { readonly shown: string; toStored(typ
 
 function isCompact(text: string): boolean {
   return /^[{[]/.test(text) && isJson(text) && withoutSpaces(text) === text.trimEnd()
+}
+
+/** Parts of at most this length, which end with a line where they can. */
+export function splitText(text: string, letters: number): string[] {
+  return text.match(new RegExp(`[^]{1,${letters}}$|[^]{0,${letters - 1}}\\n|[^]{${letters}}`, 'gu')) ?? ['']
+}
+
+/** Two JSON objects without the fields that are equal in both. */
+export function changedFields(base: string, mine: string): [string, string] {
+  const [from, to] = [new Map(membersOf(base)), new Map(membersOf(mine))]
+  for (const [name, old] of from) {
+    const now = to.get(name)
+    if (now === undefined) continue
+    const isNested = old.startsWith('{') && now.startsWith('{')
+    const [before, after] = isNested ? changedFields(old, now) : [withoutSpaces(old), withoutSpaces(now)]
+    if (before === after) for (const side of [from, to]) side.delete(name)
+    else {
+      from.set(name, before)
+      to.set(name, after)
+    }
+  }
+  return [objectOf([...from]), objectOf([...to])]
 }
 
 /** A three-way merge: applies the edit from `base` to `mine` to `theirs`. Undefined if the two changes overlap. */

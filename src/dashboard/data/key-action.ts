@@ -1,14 +1,18 @@
 /**
  * An edit, merge or deletion that waits for the user. It belongs to the state of the key that the user saw when it
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
- * The text and the context always come from one read: a newer context with the older text would undo a write.
+ * The text and the context always come from one read: a newer context with the older text would undo a write. A
+ * document is the exception: its changes merge, so only those that the edit would undo need a decision.
  */
 import { isJson } from '../../common/encoding/json-scan.js'
 import { timeText } from '../../diagnostics/storage/replicas.js'
-import { button, type Child, focus, html, submitted } from '../dom.js'
+import { button, type Child, focus, html, mayDiscard, submitted } from '../dom.js'
+import { hasDocument, isStillDocument, OverlapError, writeDocument } from './document-edit.js'
 import { editable, rebased } from './draft.js'
+import { Editor } from './editor.js'
+import { ExpiryField } from './expiry-field.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
-import { readable, textIn } from './value-text.js'
+import { shownValue, textIn } from './value-text.js'
 
 export type Intent = { readonly to: 'keep' | 'edit'; readonly version: Version } | { readonly to: 'delete' }
 
@@ -26,119 +30,121 @@ const WORDS = {
   delete: { title: 'Delete the key', does: 'Delete it', done: 'Deleted' },
 } as const
 
-const OVERLAP = 'Your edit cannot be merged, so the editor now has the current value. You had typed:'
+const UNAPPLIED = 'Your edit cannot be merged, so the editor now has the current value. You had typed:'
 
-let actions = 0
+const NO_CHANGE =
+  'The document is in use, so it must stay a JSON object, and the edited fields must fit into one change. Nothing was written.'
 
 export class KeyAction {
-  /** A new id replaces the editor, which otherwise keeps its text. */
-  #id = `action-${actions++}`
   readonly #listener: Listener
+  readonly #expiry: ExpiryField
   #intent: Intent
   /** The state that is to be replaced. */
   #seen: Found
-  /** Restores the editor if the page had to show something else for a while. */
-  #typed: string | undefined
-  /** Typed text that could not be applied to a newer value. */
-  #unapplied: string | undefined
-  #refusal: string | undefined
+  #editor: Editor | undefined
+  /** Typed texts that could not be applied to a newer value. */
+  readonly #unapplied: string[] = []
+  /** Why the last write was not made. */
+  #refusal: Error | undefined
   #isWriting = false
 
   constructor(intent: Intent, seen: Found, listener: Listener) {
     this.#intent = intent
     this.#seen = seen
     this.#listener = listener
+    this.#expiry = new ExpiryField(listener.changed)
+    if (intent.to === 'edit')
+      this.#editor = new Editor(editable(textIn(intent.version.value)!).shown, false, listener.changed)
   }
 
   get hasUnsavedText(): boolean {
-    return (this.#typed ?? this.#unapplied) !== undefined
+    return this.#editor?.isEdited === true || this.#unapplied.length > 0
   }
 
   /** `found` is the state that the page shows beside it. */
   panel(found: Found): Node {
-    const { to } = this.#intent
+    const [intent, refusal] = [this.#intent, this.#refusal]
+    const { title, does } = WORDS[intent.to]
+    const merges = intent.to !== 'delete' && isStillDocument(this.#seen, found)
     // While it writes, the change may be its own.
-    const hasChanged = !this.#isWriting && !isSame(found, this.#seen)
+    const hasChanged = !this.#isWriting && !merges && !isSame(found, this.#seen)
+    const overlaps = merges && refusal instanceof OverlapError
     return html(
       'form',
-      { id: this.#id, class: 'version action', onsubmit: submitted(() => void this.#write(true)) },
-      html('h3', {}, WORDS[to].title),
-      this.#value(),
+      { id: 'action', class: 'version action', onsubmit: submitted(() => void this.#write(false)) },
+      html('h3', {}, title),
+      this.#editor?.panel(title, this.#isWriting),
+      intent.to === 'keep' &&
+        html('pre', { tabindex: 0, 'aria-label': title }, shownValue(intent.version).text),
+      intent.to === 'edit' && this.#expiry.panel(this.#usualExpiry(intent.version)),
       html('p', { class: 'note' }, this.#effect()),
       html(
         'div',
-        { class: 'row' },
+        { id: 'confirmation', class: 'row' },
         html(
           'button',
-          { class: to === 'delete' ? 'danger' : 'main', disabled: hasChanged || this.#isWriting },
-          WORDS[to].does,
+          { class: intent.to === 'delete' ? 'danger' : 'main', disabled: hasChanged || this.#isWriting },
+          does,
         ),
-        button('Cancel', () => this.#listener.ended(undefined)),
+        button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#listener.ended(undefined)),
       ),
-      this.#refusal !== undefined && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
-      hasChanged && this.#choices(found),
-      this.#unapplied !== undefined && [
-        html('p', { class: 'notice is-soon', role: 'alert' }, OVERLAP),
-        html('pre', { tabindex: 0, 'aria-label': 'Your earlier text' }, this.#unapplied),
-      ],
+      refusal && !overlaps && html('p', { class: 'refused', role: 'alert' }, refusal.message),
+      (hasChanged || overlaps) && this.#choices(found, overlaps ? refusal.message : undefined),
+      this.#unapplied.length > 0 && html('p', { class: 'notice is-soon', role: 'alert' }, UNAPPLIED),
+      this.#unapplied.map((text) => html('pre', { tabindex: 0, 'aria-label': 'Your earlier text' }, text)),
     )
   }
 
-  #value(): Child {
-    const intent = this.#intent
-    if (intent.to === 'delete') return undefined
-    const { value, contentType, contentEncoding } = intent.version
-    const label = { 'aria-label': WORDS[intent.to].title }
-    if (intent.to === 'keep')
-      return html('pre', { tabindex: 0, ...label }, readable(value, contentType, contentEncoding).text)
-    const text = textIn(value)!
-    const oninput = ({ target }: Event) => {
-      this.#typed = (target as HTMLTextAreaElement).value
-    }
-    return html(
-      'textarea',
-      { rows: 12, spellcheck: 'false', oninput, ...label },
-      this.#typed ?? editable(text).shown,
-    )
+  #usualExpiry({ expiresAt }: Version): string {
+    const { versions } = this.#seen
+    if (versions.length === 0) return 'As the bucket says'
+    if (versions.length > 1 && hasDocument(this.#seen)) return 'With the last sibling'
+    return `As before: ${expiresAt === undefined ? 'never' : timeText(expiresAt)}`
   }
 
   #effect(): string {
     const intent = this.#intent
     if (intent.to === 'delete') return 'This deletes the key for all clients.'
     const { length } = this.#seen.versions
-    if (length === 0) return 'It creates the key again, with the bucket’s default TTL if there is one.'
-    const { expiresAt } = intent.version
-    const place = length === 1 ? 'takes the place of one version' : `takes the place of ${length} versions`
-    const end = expiresAt === undefined ? 'does not expire' : `expires ${timeText(expiresAt)}`
-    return `It ${place}, and ${end}.`
+    if (length === 0) return 'It creates the key again.'
+    if (length === 1 && intent.version.document)
+      return 'Only the fields that you edit are written. Other clients’ changes stay.'
+    const place = `It takes the place of ${length === 1 ? 'one version' : `${length} versions`}`
+    return `${place}${intent.version.document ? ', with this document’s changes until then' : ''}.`
   }
 
-  #choices(found: Found): Node {
+  #choices(found: Found, overlap: string | undefined): Node {
     const isGone = found.versions.length === 0
     const isDeletion = this.#intent.to === 'delete'
     const what = isGone ? 'The key was deleted or has expired' : 'The key has changed'
-    // The way out for a key that changes faster than anybody can confirm.
-    const anyway = !isGone &&
-      !found.bucket.atomic && [
-        button(isDeletion ? 'Delete only what I saw before' : 'Write anyway', () => void this.#write(false)),
-        !isDeletion &&
-          html(
-            'small',
-            {},
-            'Writing anyway makes a sibling. In a bucket that shows only the newest version, it hides the other write.',
-          ),
-      ]
     const words = isGone ? 'Create it again' : 'Continue from the current value'
     const onward =
       isGone !== isDeletion
         ? button(words, () => this.#accept(found))
         : found.versions.length === 1 && this.continuation(words, found, found.versions[0]!)
+    const [anyway, effect] = this.#anyway(found, overlap !== undefined)
     return html(
       'div',
       { class: 'notice is-soon stack' },
-      html('p', { role: 'alert' }, `${what} since you began.`),
-      html('div', { class: 'row' }, onward, anyway),
+      html('p', { role: 'alert' }, overlap ?? `${what} since you began.`),
+      html('div', { class: 'row' }, onward, anyway && button(anyway, () => void this.#write(true))),
+      effect && html('small', {}, effect),
     )
+  }
+
+  /** The way out for a key that changes faster than anybody can confirm: the words of its button, and what it does. */
+  #anyway(found: Found, overlaps: boolean): string[] {
+    if (found.versions.length === 0 || found.bucket.atomic) return []
+    if (this.#intent.to === 'delete')
+      return [
+        isStillDocument(this.#seen, found) ? 'Delete it with its changes' : 'Delete only what I saw before',
+      ]
+    if (overlaps) return ['Write anyway', 'Writing anyway overwrites those changes. It makes no sibling.']
+    if (hasDocument(found)) return []
+    return [
+      'Write anyway',
+      'Writing anyway makes a sibling. In a bucket that shows only the newest version, it hides the other write.',
+    ]
   }
 
   /** The button that moves an outdated edit to this version, if that is text. */
@@ -153,59 +159,72 @@ export class KeyAction {
       // The merged text may have other line ends than the version.
       const shown = merged && editable(merged).shown
       const fits = shown !== undefined && editable(theirs).toStored(shown) === merged
-      if (!fits) this.#unapplied = this.#typed
-      this.#typed = fits ? shown : undefined
+      const { isEdited, text } = this.#editor!
+      if (!fits && isEdited) this.#unapplied.push(text)
+      this.#editor = new Editor(
+        fits ? shown : editable(theirs).shown,
+        fits && isEdited,
+        this.#listener.changed,
+      )
       this.#intent = { to: 'edit', version }
       this.#accept(found)
     })
   }
 
   #accept(found: Found): void {
-    // The expiry of a key that is gone may have passed.
-    if (this.#intent.to !== 'delete' && found.versions.length === 0) {
-      const { expiresAt: _, ...version } = this.#intent.version
-      this.#intent = { ...this.#intent, version }
-    }
-    this.#id = `action-${actions++}`
     this.#seen = found
     this.#refusal = undefined
     this.#listener.changed()
-    focus('.action textarea, .action .quiet')
+    focus('.action textarea, #confirmation .quiet')
   }
 
-  async #write(onlyIfUnchanged: boolean): Promise<void> {
+  async #write(isForced: boolean): Promise<void> {
     if (this.#isWriting) return
-    const [intent, seen] = [this.#intent, this.#seen]
     this.#isWriting = true
     this.#refusal = undefined
     this.#listener.changed()
     try {
-      const version =
-        intent.to === 'edit' ? this.#edited(intent.version) : intent.to === 'keep' && intent.version
-      // The page may lag, and in a bucket that shows only the newest version the context protects nothing.
-      if (onlyIfUnchanged && !isSame(await read(seen.bucket, seen.key), seen)) {
-        this.#listener.outdated()
-        throw new Error('Another client changed the key first. Nothing was written.')
-      }
-      await (version === false ? remove(seen) : replace(seen, version))
-      this.#listener.ended(WORDS[intent.to].done)
+      await this.#send(isForced)
+      this.#listener.ended(WORDS[this.#intent.to].done)
     } catch (error) {
       this.#isWriting = false
-      this.#refusal = (error as Error).message
+      this.#refusal = error as Error
       this.#listener.changed()
     }
   }
 
+  async #send(isForced: boolean): Promise<void> {
+    const [intent, seen, { ttl }] = [this.#intent, this.#seen, this.#expiry]
+    const version =
+      intent.to === 'edit' ? this.#edited(intent.version) : intent.to === 'keep' && intent.version
+    const text = version && version.contentEncoding === undefined ? textIn(version.value) : undefined
+    if (intent.to !== 'delete' && hasDocument(seen) && text?.trimStart().startsWith('{') && isJson(text))
+      if (await writeDocument({ seen, version: intent.version, text, ttl, isForced })) return
+    const now = await read(seen.bucket, seen.key)
+    // No context stays current for a document that is in use.
+    if (!version && isForced && isStillDocument(seen, now))
+      return await remove({ ...now, context: undefined })
+    // The page may lag, and in a bucket that shows only the newest version the context protects nothing.
+    if (!isSame(now, seen) && (!isForced || (version && hasDocument(now)))) {
+      this.#listener.outdated()
+      throw new Error(
+        version && isStillDocument(seen, now)
+          ? NO_CHANGE
+          : 'Another client changed the key first. Nothing was written.',
+      )
+    }
+    await (version ? replace(seen, version, ttl) : remove(seen))
+  }
+
   /** The stored text with the user's edit. */
   #text(stored: string): string {
-    return this.#typed === undefined ? stored : editable(stored).toStored(this.#typed)
+    return this.#editor?.isEdited ? editable(stored).toStored(this.#editor.text) : stored
   }
 
   /** Throws if JSON has become something else. */
   #edited(version: Version): Version {
-    const stored = textIn(version.value)!
-    const text = this.#text(stored)
-    if (readable(version.value, version.contentType).kind === 'json' && !isJson(text))
+    const text = this.#text(textIn(version.value)!)
+    if (shownValue(version).kind === 'json' && !isJson(text))
       throw new Error('The value was JSON, and your text is not. Nothing was written.')
     return { ...version, value: new TextEncoder().encode(text) }
   }

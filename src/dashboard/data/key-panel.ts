@@ -12,8 +12,9 @@ import {
 import { button, type Child, columnHead, focus, html, timeText } from '../dom.js'
 import { KeyFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
-import { type Bucket, type Found, type Key, mayWrite, nameOf, type Version } from './keys.js'
-import { readable } from './value-text.js'
+import { type Bucket, type Found, type Key, mayWrite, type Version } from './keys.js'
+import { nameOf } from './names.js'
+import { shownValue } from './value-text.js'
 
 export class KeyPanel {
   readonly follower: KeyFollower
@@ -89,8 +90,9 @@ export class KeyPanel {
 
   #version(found: Found, version: Version, letter: string | undefined): Node {
     const { value, contentType, contentEncoding, meta } = version
-    const { kind, text, isCut } = readable(value, contentType, contentEncoding)
+    const { kind, text, isCut } = shownValue(version)
     const marks = [
+      version.document && 'document',
       contentType,
       contentEncoding,
       kind === 'bytes' && 'shown in hex',
@@ -142,7 +144,7 @@ export class KeyPanel {
     this.#action = action
     this.#done = undefined
     this.#draw()
-    focus('.action textarea, .action .quiet')
+    focus('.action textarea, #confirmation .quiet')
   }
 }
 

@@ -1,83 +1,175 @@
-/** A page of a bucket's keys with previews of their values, and the form that narrows it to a range or a query. */
+/** A page of a bucket's keys with their fields or previews of their values, and the form that narrows it to a range or a query. */
 
+import { escaped, INVISIBLE } from '../../common/encoding/json-scan.js'
 import type { IndexJson } from '../../common/status/cluster-json.js'
-import { bytesText, count } from '../../diagnostics/amounts.js'
+import { bytesText, count, longDuration } from '../../diagnostics/amounts.js'
 import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
+import { timeText } from '../../diagnostics/storage/replicas.js'
 import { addressOf, go, type Place } from '../address.js'
-import { type Child, checkbox, columnHead, html, submitted, textField } from '../dom.js'
+import { button, type Child, checkbox, columnHead, html, submitted, textField } from '../dom.js'
+import { columnsOf } from './columns.js'
 import type { ListFollower } from './followers.js'
-import { GROUPED, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
-import { textIn } from './value-text.js'
+import { GROUPED, type Key, type Keys, type Range, type Version } from './keys.js'
+import { nameOf, visible } from './names.js'
+import { cached, textIn } from './value-text.js'
 
-const PREVIEW_BYTES = 240
+const PREVIEW_LETTERS = 240
 
 export function rangeForm(place: Place, { range, indexes }: ListFollower): Node {
   const text = (name: keyof Range, words: string) => textField(words, { name, value: range[name] })
-  const { prefix, cursor: _, ...filters } = range
+  const { prefix, cursor: _, index: __, equals, ...filters } = range
   const inUse = Object.keys(filters).length
-  const query = [
-    indexChoice(indexes, range),
-    text('equals', 'Equals'),
-    text('from', 'From'),
-    text('below', 'Below'),
-    text('startsWith', 'Starts with'),
-    ...indexes.map((one) => !one.ready && html('small', {}, `${fieldLabel(one)}: ${indexStateText(one)}`)),
+  const terms = [
+    text('from', 'Field from'),
+    text('below', 'Field below'),
+    text('startsWith', 'Field starts with'),
   ]
   const reverse = checkbox('Reverse', { name: 'reverse', checked: range.reverse })
+  const onsubmit = submitted((typed) => {
+    // A value is meant for the only index.
+    if (typed.equals && indexes.length === 1) typed.index = indexName(indexes[0]!)
+    go({ ...place, range: typed })
+  })
   return html(
     'form',
-    { id: 'range', class: 'row fields', onsubmit: submitted((range) => go({ ...place, range })) },
-    textField('', { name: 'prefix', value: prefix, placeholder: 'Search by key prefix' }),
-    html('button', { class: 'quiet' }, 'Search'),
+    { id: 'range', class: 'row fields', onsubmit },
+    textField('', { name: 'prefix', value: prefix, placeholder: 'Key prefix' }),
+    indexes.length > 0 &&
+      html(
+        'div',
+        { id: 'query', class: 'row' },
+        indexChoice(indexes, range),
+        textField('', { name: 'equals', value: equals, placeholder: 'equals' }),
+      ),
+    html('button', { id: 'search', class: 'quiet' }, 'Search'),
     html(
       'details',
       {},
-      html(
-        'summary',
-        {},
-        indexes.length > 0 ? 'Range and query' : 'Range',
-        inUse > 0 && html('b', { class: 'tag' }, 'in use'),
-      ),
+      html('summary', {}, 'Range', inUse > 0 && html('b', { class: 'tag' }, 'in use')),
       html('div', { class: 'row' }, text('start', 'From key'), text('end', 'Below key'), reverse),
-      indexes.length > 0 && html('div', { id: 'query', class: 'row' }, query),
+      indexes.length > 0 && html('div', { class: 'row' }, terms),
     ),
+    indexes.map((one) => !one.ready && html('small', {}, `${fieldLabel(one)}: ${indexStateText(one)}`)),
   )
+}
+
+function indexName({ field, grouped }: IndexJson): string {
+  return grouped ? GROUPED + field : field
 }
 
 function indexChoice(indexes: readonly IndexJson[], chosen: Range): Node {
   const options = indexes.map((one) => {
-    const value = one.grouped ? GROUPED + one.field : one.field
+    const value = indexName(one)
     return html('option', { value, selected: value === chosen.index }, fieldLabel(one))
   })
-  const none = html('option', { value: '' }, 'None')
-  return html('label', {}, 'Index', html('select', { name: 'index' }, none, options))
+  const none = html('option', { value: '' }, 'Filter by …')
+  return html('label', {}, html('select', { name: 'index', 'aria-label': 'Filter by field' }, none, options))
 }
 
-export function keyTable(place: Place, { keys, values }: Keys): Node {
+/** The name as `rotunda list` prints it. If that is in base64, its text comes first. */
+export function shownName(name: Key): Child {
+  const listed = nameOf(name)
+  if (listed === name || typeof name !== 'string') return listed
+  return html('span', { class: 'odd' }, `${visible(name)} `, html('small', {}, listed))
+}
+
+const columnsIn = cached(({ values }: Keys) => columnsOf(values))
+
+/** The browser keeps the user's choice of columns for each bucket. */
+function chosenColumns({ bucket }: Place, page: Keys, changed: () => void): [readonly string[], Child] {
+  const { offered, usual } = columnsIn(page)
+  const item = `rotunda-columns ${addressOf({ bucket })}`
+  const own: string[] | null = JSON.parse(localStorage.getItem(item) ?? 'null')
+  const all = [...new Set([...offered, ...(own ?? [])])]
+  const chosen = all.filter((name) => (own ?? usual).includes(name))
+  const choose = (names: readonly string[] | null) => {
+    localStorage.setItem(item, JSON.stringify(names))
+    changed()
+  }
+  const toggles = all.map((name) => {
+    const isOn = chosen.includes(name)
+    const onclick = () => choose(isOn ? chosen.filter((one) => one !== name) : [...chosen, name])
+    return html('button', { class: 'quiet', 'aria-pressed': `${isOn}`, onclick }, visible(name))
+  })
+  const chooser = html(
+    'details',
+    { id: 'columns' },
+    html('summary', {}, `Columns: ${chosen.length} of ${count(all.length, 'field')}`),
+    html('div', { class: 'row' }, toggles, own !== null && button('Reset', () => choose(null), 'plain')),
+  )
+  return offered.length > 0 ? [chosen, chooser] : [[], undefined]
+}
+
+export function keyTable(place: Place, page: Keys, changed: () => void): Child[] {
+  const { keys, values } = page
+  const [columns, chooser] = chosenColumns(place, page, changed)
+  const hasExpiry = values.flat().some(({ expiresAt }) => expiresAt !== undefined)
   const row = (key: Key, at: number) => {
     const href = addressOf({ ...place, key, isNew: false })
-    const link = { href, title: nameOf(key), 'aria-current': href === addressOf(place) && 'true' }
+    const link = { href, 'aria-current': href === addressOf(place) && 'true' }
+    const [versions, fields] = [values[at]!, columnsIn(page).rows[at]]
     return html(
       'tr',
       {
         id: addressOf({ key }),
-        onclick: ({ target }: Event) => target instanceof HTMLAnchorElement || location.assign(href),
+        onclick: ({ target }: Event) => (target as Element).closest('a') || location.assign(href),
       },
-      html('th', { scope: 'row' }, html('a', link, nameOf(key))),
-      html('td', {}, preview(values[at]!)),
-      html('td', { class: 'size' }, bytesText(values[at]!.reduce((sum, { value }) => sum + value.length, 0))),
+      html('th', { scope: 'row' }, html('a', link, shownName(key))),
+      fields && columns.length > 0
+        ? columns.map((name) => html('td', {}, cell(fields.get(name))))
+        : html('td', { class: 'preview', colspan: columns.length || 1 }, preview(versions)),
+      hasExpiry && expiry(versions),
+      html('td', { class: 'size' }, bytesText(versions.reduce((sum, { value }) => sum + value.length, 0))),
     )
   }
-  const head = html('tr', {}, columnHead('Key'), columnHead('Value'), columnHead('Size', 'size'))
-  return html('table', { class: 'keys' }, html('thead', {}, head), html('tbody', {}, keys.map(row)))
+  const head = html(
+    'tr',
+    {},
+    columnHead('Key'),
+    columns.length > 0 ? columns.map((name) => columnHead(visible(name), 'field')) : columnHead('Value'),
+    hasExpiry && columnHead('Expires', 'expiry'),
+    columnHead('Size', 'size'),
+  )
+  const table = html('table', { class: 'keys' }, html('thead', {}, head), html('tbody', {}, keys.map(row)))
+  return [chooser, html('div', { id: 'records' }, table)]
 }
+
+function shortened(text: string): string {
+  return (
+    text.slice(0, PREVIEW_LETTERS).replace(INVISIBLE, escaped) + (text.length > PREVIEW_LETTERS ? '…' : '')
+  )
+}
+
+/** A string shows as its text, unless that would hide spaces. Other JSON shows as code. */
+function cell(json: string | undefined): Child {
+  if (json === undefined) return undefined
+  const string: string = json.startsWith('"') ? JSON.parse(json) : ''
+  const isText = /^\S(.*\S)?$/.test(string)
+  const text = shortened(isText ? string : json)
+  return html(isText ? 'span' : 'code', { title: text, class: /^[{[]/.test(json) && 'note' }, text)
+}
+
+const previewOf = cached(({ value, contentEncoding }: Version) => {
+  const text = contentEncoding === undefined ? textIn(value) : undefined
+  return text && shortened(text)
+})
 
 function preview(versions: readonly Version[]): Child {
   if (versions.length !== 1) return html('b', { class: 'tag is-soon' }, count(versions.length, 'sibling'))
-  const { value, contentType, contentEncoding } = versions[0]!
-  const text = contentEncoding === undefined ? textIn(value, PREVIEW_BYTES) : undefined
-  if (text === undefined) return html('b', { class: 'tag' }, contentEncoding ?? contentType)
-  return html('code', {}, text, value.length > PREVIEW_BYTES && '…')
+  const [text, { contentType, contentEncoding }] = [previewOf(versions[0]!), versions[0]!]
+  return text === undefined
+    ? html('b', { class: 'tag' }, contentEncoding ?? contentType)
+    : html('code', {}, text)
+}
+
+/** A key lasts as long as any of its versions. */
+function expiry(versions: readonly Version[]): Node {
+  const last = versions
+    .map(({ expiresAt }) => expiresAt)
+    .sort()
+    .at(-1)
+  const text = last ? `in ${longDuration((Date.parse(last) - Date.now()) / 1_000)}` : 'never'
+  return html('td', { class: 'expiry', title: last && timeText(last) }, text)
 }
 
 export function emptyText({ cursor, reverse: _, ...bounds }: Range, page: Keys): string {

@@ -1,8 +1,9 @@
 /** Reads, watches and writes keys with their content type, encoding and meta. */
 import { type Client, open } from '../../client/browser.js'
+import { amended, RotundaError } from '../../client/errors.js'
 import type { Fields, Reply } from '../../client/transport/target.js'
 import type { Explained } from '../../diagnostics/storage/replicas.js'
-import { ask, token } from '../api.js'
+import { ApiError, ask, token } from '../api.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -13,7 +14,12 @@ export interface Version {
   readonly writtenAt?: string
   readonly version?: number
   readonly expiresAt?: string
+  /** It is changed in place. */
+  readonly document?: true
 }
+
+/** A time to live in seconds. */
+export type Ttl = number | 'none'
 
 /** Bytes if the key is not valid text. */
 export type Key = string | Uint8Array
@@ -31,6 +37,8 @@ export interface Found {
   readonly versions: readonly Version[]
   /** Covers all versions. Undefined if the key is unknown. */
   readonly context: string | undefined
+  /** The changes of a document that a read has seen. A watch does not tell. */
+  readonly seen: string | undefined
 }
 
 export interface Keys {
@@ -83,14 +91,19 @@ export function mayWrite(to: Bucket | undefined): boolean {
   return scopes?.some(allows) ?? true
 }
 
-export function nameOf(key: Key): string {
-  if (typeof key === 'string') return key
-  return `bytes ${[...key].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')}`
-}
+const NO_SOCKET =
+  'The node answers over HTTP, but its WebSocket cannot be opened. A proxy must pass on WebSocket upgrades for /v1/ws, and the header Host.'
 
 /** A request that changes nothing. */
-export function callNode(fields: Fields): Promise<Reply> {
-  return database().call(fields, false, database().deadline({}))
+export async function callNode(fields: Fields): Promise<Reply> {
+  try {
+    return await database().call(fields, false, database().deadline({}))
+  } catch (error) {
+    if (!(error instanceof RotundaError && error.code === 'UNREACHABLE')) throw error
+    // A browser does not tell why a WebSocket has failed.
+    const answer = await ask('v1/ws').catch((refusal) => refusal)
+    throw answer instanceof ApiError && answer.code !== '' ? amended(error, { message: NO_SOCKET }) : error
+  }
 }
 
 export async function read(bucket: Bucket, key: Key): Promise<Found> {
@@ -99,8 +112,8 @@ export async function read(bucket: Bucket, key: Key): Promise<Found> {
 }
 
 function foundIn(reply: object, bucket: Bucket, key: Key): Found {
-  const { versions = [], context } = reply as { versions?: Version[]; context?: string }
-  return { bucket, key, versions: 'version' in reply ? [reply as Version] : versions, context }
+  const { versions = [], context, seen } = reply as Partial<Found>
+  return { bucket, key, versions: 'version' in reply ? [reply as Version] : versions, context, seen }
 }
 
 /** Undefined for keys that cannot be put into a URL path, which takes only text. */
@@ -169,30 +182,35 @@ export function isSame({ versions }: Found, { versions: others }: Found): boolea
   return versions.length === others.length && versions.every(isAmong)
 }
 
-function isSameVersion({ value, writtenAt, version, expiresAt }: Version, other: Version): boolean {
+export function isSameVersion({ value, writtenAt, version, expiresAt }: Version, other: Version): boolean {
   if (version !== other.version || writtenAt !== other.writtenAt || expiresAt !== other.expiresAt)
     return false
+  if (value === other.value) return true
   return value.length === other.value.length && value.every((byte, index) => byte === other.value[index])
 }
 
-/** Replaces exactly the versions that were read. A key that had none gets its bucket's default TTL. */
-export function replace(found: Found, by: Version): Promise<void> {
+/** Replaces exactly the versions that were read. Without `ttl`, a key that had none gets its bucket's default. */
+export function replace(found: Found, by: Version, ttl: Ttl | undefined): Promise<void> {
   const { value, contentType, contentEncoding, meta, expiresAt } = by
-  const fields = { value, contentType, contentEncoding, meta, expiresAt }
   const isNew = found.versions.length === 0
-  if (found.bucket.atomic) return write(found, { op: isNew ? 'atomic.create' : 'atomic.replace', ...fields })
   // An edit keeps the expiry, also "never" in a bucket with a default.
-  return write(found, { op: 'put', ...fields, ...(!isNew && expiresAt === undefined && { ttl: 'none' }) })
+  const kept = expiresAt === undefined && !found.bucket.atomic ? { ttl: 'none' } : { expiresAt }
+  const expiry = ttl === undefined && !isNew ? kept : { ttl }
+  const op = !found.bucket.atomic ? 'put' : isNew ? 'atomic.create' : 'atomic.replace'
+  return write(found, { op, value, contentType, contentEncoding, meta, ...expiry, ...conditionOf(found) })
 }
 
 export function remove(found: Found): Promise<void> {
-  return write(found, { op: found.bucket.atomic ? 'atomic.delete' : 'delete' })
+  return write(found, { op: found.bucket.atomic ? 'atomic.delete' : 'delete', ...conditionOf(found) })
 }
 
-async function write({ bucket, key, versions: [seen], context }: Found, fields: Fields): Promise<void> {
+function conditionOf({ bucket, versions: [seen], context }: Found): Fields | undefined {
+  return bucket.atomic ? seen && { version: seen.version } : { context }
+}
+
+export async function write({ bucket, key }: Found, fields: Fields): Promise<void> {
   const db = database()
-  const condition = bucket.atomic ? seen && { version: seen.version } : { context }
-  const request = { ...fields, bucket: bucket.bucket, key, ...condition, operation: db.operation() }
+  const request = { ...fields, bucket: bucket.bucket, key, operation: db.operation() }
   const { status } = await db.call(request, true, db.deadline({}))
   if (status !== 'written') throw new Error('Another client changed the key first. Nothing was written.')
 }

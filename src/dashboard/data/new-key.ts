@@ -1,14 +1,19 @@
 /** The form that creates a key, and with it a bucket. */
 import { isJson, withoutSpaces } from '../../common/encoding/json-scan.js'
-import { go } from '../address.js'
-import { checkbox, fieldsOf, html, submitted, textField } from '../dom.js'
-import { type Bucket, bucketNamed, read, replace } from './keys.js'
+import { go, type Place } from '../address.js'
+import { button, checkbox, fieldsOf, html, mayDiscard, submitted, textField } from '../dom.js'
+import { Editor } from './editor.js'
+import { ExpiryField } from './expiry-field.js'
+import { bucketNamed, read, replace } from './keys.js'
 
 const JSON_TYPE = 'application/json'
 const TEXT_TYPE = 'text/plain; charset=utf-8'
 
 export class NewKey {
+  #isEnded = false
   readonly #changed: () => void
+  readonly #editor: Editor
+  readonly #expiry: ExpiryField
   /** Restores the form after another view was shown. */
   #typed: Record<string, string> | undefined
   #refusal: string | undefined
@@ -16,15 +21,17 @@ export class NewKey {
 
   constructor(changed: () => void) {
     this.#changed = changed
+    this.#editor = new Editor('', false, changed)
+    this.#expiry = new ExpiryField(changed)
   }
 
   get hasUnsavedText(): boolean {
-    return Boolean(this.#typed?.text)
+    return !this.#isEnded && Boolean(this.#typed?.key || this.#editor.text)
   }
 
-  panel(chosen: Bucket | undefined): Node {
+  panel({ bucket: chosen, range }: Place): Node {
     const { bucket, atomic } = this.#typed ?? chosen ?? {}
-    const { key, type, text } = this.#typed ?? {}
+    const { key, type } = this.#typed ?? {}
     const oninput = ({ currentTarget }: Event) => {
       this.#typed = fieldsOf(currentTarget)
     }
@@ -40,20 +47,27 @@ export class NewKey {
       checkbox('Atomic', { name: 'atomic', checked: atomic }),
       textField('Key', { name: 'key', value: key, required: true }),
       html('label', {}, 'Type', html('select', { name: 'type' }, types)),
-      html('label', {}, 'Value', html('textarea', { name: 'text', rows: 8, spellcheck: 'false' }, text)),
-      html('div', {}, html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create')),
+      html('small', {}, 'Value'),
+      this.#editor.panel('Value', this.#isWriting),
+      this.#expiry.panel('As the bucket says'),
       this.#refusal && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
+      html(
+        'div',
+        { id: 'confirmation', class: 'row' },
+        html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create'),
+        button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#end({ bucket: chosen, range })),
+      ),
     )
   }
 
-  async #create({
-    bucket = '',
-    atomic,
-    key = '',
-    type = '',
-    text = '',
-  }: Record<string, string>): Promise<void> {
+  #end(next: Place): void {
+    this.#isEnded = true
+    go(next)
+  }
+
+  async #create({ bucket = '', atomic, key = '', type = '' }: Record<string, string>): Promise<void> {
     if (this.#isWriting) return
+    const { text } = this.#editor
     this.#isWriting = true
     this.#changed()
     try {
@@ -62,8 +76,8 @@ export class NewKey {
       const found = await read(bucketNamed(bucket, atomic !== undefined), key)
       if (found.versions.length > 0) throw new Error('This key exists already. Nothing was written.')
       const value = new TextEncoder().encode(type === JSON_TYPE ? withoutSpaces(text) : text)
-      await replace(found, { value, contentType: type, meta: {} })
-      go(found)
+      await replace(found, { value, contentType: type, meta: {} }, this.#expiry.ttl)
+      this.#end(found)
     } catch (error) {
       this.#refusal = (error as Error).message
       this.#isWriting = false

@@ -1,10 +1,11 @@
 /** Formats values for display without changing them: JSON numbers and names keep their spelling. */
-import { isJson, tokensOf } from '../../common/encoding/json-scan.js'
+import { escaped, INVISIBLE, isJson, tokensOf } from '../../common/encoding/json-scan.js'
 
 /** The amount of text that the browser lays out at once. */
 const TEXT_LETTERS = 4_000
 const HEX_BYTES = 512
 const HEX_A_LINE = 16
+const CONTROL = /[^\P{Cc}\n\r\t]/u
 
 export interface Readable {
   readonly kind: 'json' | 'text' | 'bytes'
@@ -16,8 +17,8 @@ export interface Readable {
 export function readable(value: Uint8Array, contentType: string, contentEncoding = ''): Readable {
   const text = contentEncoding === '' ? textIn(value) : undefined
   if (text === undefined) return { kind: 'bytes', text: hex(value), isCut: value.length > HEX_BYTES }
-  const isJson = /\bjson\b/i.test(contentType) || /^\s*[{[]/.test(text)
-  const laidOut = isJson ? reindented(text) : undefined
+  const mayBeJson = /\bjson\b/i.test(contentType) || /^\s*[{[]/.test(text) || CONTROL.test(text)
+  const laidOut = mayBeJson ? reindented(text)?.replace(INVISIBLE, escaped) : undefined
   const whole = laidOut ?? text
   const isCut = whole.length > TEXT_LETTERS
   return {
@@ -27,14 +28,27 @@ export function readable(value: Uint8Array, contentType: string, contentEncoding
   }
 }
 
-/** Undefined if the value is not text, or would not display faithfully. */
-export function textIn(value: Uint8Array, maxBytes = value.length): string | undefined {
+export const shownValue = cached(
+  (version: { value: Uint8Array; contentType: string; contentEncoding?: string }) =>
+    readable(version.value, version.contentType, version.contentEncoding),
+)
+
+/** Undefined if the value is not text. Of texts with control characters only JSON counts, where they can be escaped. */
+export function textIn(value: Uint8Array): string | undefined {
   try {
-    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-    const text = decoder.decode(value.subarray(0, maxBytes), { stream: maxBytes < value.length })
-    return /[^\P{Cc}\n\r\t]/u.test(text) ? undefined : text
+    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value)
+    return CONTROL.test(text) && !isJson(text) ? undefined : text
   } catch {
     return undefined
+  }
+}
+
+/** The dashboard is drawn anew every few seconds, and must not go through a large value each time. */
+export function cached<From extends object, Result>(compute: (from: From) => Result): (from: From) => Result {
+  const results = new WeakMap<From, Result>()
+  return (from) => {
+    if (!results.has(from)) results.set(from, compute(from))
+    return results.get(from)!
   }
 }
 

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { editable, rebased } from '../../../src/dashboard/data/draft.js'
+import { changedFields, editable, rebased, splitText } from '../../../src/dashboard/data/draft.js'
 
 const text = fc.string({
   unit: fc.constantFrom('a', ' ', '\t', '\n', '\r', '\r\n', '␍', '␎', '\ufeff', '$&', '😀'),
@@ -20,6 +20,38 @@ test('editable keeps every byte that was not typed', (t) => {
     return toStored(inTextArea.replace('twise', 'twice')) === stored.replace('twise', 'twice')
   })
   t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+})
+
+test('editable shows the invisible characters of JSON as escapes, and stores them as they were', (t) => {
+  const pieces = fc.array(fc.constantFrom('a', '\u0085', '\u200e', '\\u200e', '\\u200E', '\\\\', 'u0085'))
+  fc.assert(
+    fc.property(pieces, (all) => {
+      const stored = `{"a":"${all.join('')}"}`
+      const { shown, toStored } = editable(stored)
+      return toStored(shown) === stored && !shown.includes('\u0085')
+    }),
+  )
+  t.is(editable('["\u200e"]').shown, '[\n  "\\u200e"\n]')
+})
+
+test('splitText loses nothing, and splits no character', (t) => {
+  const property = fc.property(text, fc.integer({ min: 1, max: 6 }), (whole, letters) => {
+    const parts = splitText(whole, letters)
+    return (
+      parts.join('') === whole && parts.every((part) => part.isWellFormed() && [...part].length <= letters)
+    )
+  })
+  fc.assert(property, { numRuns: 1_000 })
+  t.deepEqual(splitText('ab\ncd\ne', 5), ['ab\n', 'cd\ne'])
+})
+
+test('changedFields leaves out what is equal, and keeps the digits of numbers', (t) => {
+  const base = '{"a":{"b":1,"c":[1]},"d":{"e":1},"id":10000000000000000001,"gone":{}}'
+  const mine = '{"id": 10000000000000000002, "a": {"c": [ 1 ], "b": 2}, "d": { "e": 1 }, "new": {}}'
+  t.deepEqual(changedFields(base, mine), [
+    '{"a":{"b":1},"id":10000000000000000001,"gone":{}}',
+    '{"id":10000000000000000002,"a":{"b":2},"new":{}}',
+  ])
 })
 
 test('editable ends a new line as the others end', (t) => {

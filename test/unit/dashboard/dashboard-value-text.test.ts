@@ -43,6 +43,14 @@ test('text is text, and whatever else there is is shown in hex', (t) => {
   t.is(readable(bytes('packed'), 'text/plain', 'gzip').kind, 'bytes')
 })
 
+test('JSON with invisible characters stays JSON, and shows them as escapes', (t) => {
+  t.like(readable(bytes('["\u0085\u200e"]'), 'application/json'), {
+    kind: 'json',
+    text: '[\n  "\\u0085\\u200e"\n]',
+  })
+  t.is(readable(bytes('a\u0085'), 'text/plain').kind, 'bytes')
+})
+
 test('of large values the beginning is shown', (t) => {
   const text = readable(bytes('x'.repeat(100_000)), 'text/plain')
   t.like(text, { text: 'x'.repeat(4_000), isCut: true })

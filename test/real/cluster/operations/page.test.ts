@@ -1,10 +1,15 @@
 /** The page for operators in a real browser: what it says while members go and come. Without Chromium it says so and does not run. */
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { Browser, browserName, type Page } from '../../../support/model/browser.js'
 import { onPosix } from '../../../support/on-posix.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
+import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
 const CHROMIUM = browserName()
@@ -184,13 +189,41 @@ inChromium(
 
     const body = JSON.stringify({ name: 'clerk', scopes: ['read', 'write=cart', 'write:shop-'] })
     const clerk = JSON.parse(`${(await node.request('POST', '/v1/tokens', { headers, body })).body}`).token
-    await node.request('POST', '/v1/tokens/revoke', { headers, body: '{"token":"root"}' })
-    await untilText(page, 'h1', /^Sign in/)
-    t.is(await page.run("document.querySelectorAll('section').length"), 0)
-
+    await outlastToken(t, page, node, headers)
     await signInAsClerk(t, page, clerk)
   },
 )
+
+/** Revokes the token `root` during an edit, and writes the edit with another. */
+async function outlastToken(
+  t: ExecutionContext,
+  page: Page,
+  node: TestNode,
+  headers: Record<string, string>,
+): Promise<void> {
+  const post = async (path: string, body: object, as = headers) =>
+    JSON.parse(
+      `${(await node.request('POST', `/v1/tokens${path}`, { headers: as, body: JSON.stringify(body) })).body}`,
+    )
+  const { token } = await post('', { name: 'editor', scopes: ['read', 'write'] })
+  const allow = [{ bucket: 'carts', key: 'alice' }]
+  const narrow = await post('/narrow', { allow }, { authorization: `Bearer ${token}` })
+  await press(page, 'Data')
+  await press(page, 'Edit')
+  await type(page, 'textarea', '"typed"', /""/)
+  await post('/revoke', { token: 'root' })
+  await untilText(page, 'h1', /^Sign in/)
+  t.is(await page.run("document.querySelectorAll('section').length"), 0)
+  await type(page, '#token', narrow.token)
+  await press(page, 'Show')
+  await untilText(page, 'body', /Forget the token.*What you have typed is kept.*A narrow token allows only/s)
+  await type(page, '#token', token)
+  await press(page, 'Show')
+  await press(page, 'Write')
+  await untilText(page, '#key', /Written at.*"note": "typed"/s)
+  await press(page, 'Forget the token')
+  await untilText(page, 'body', /^Rotunda\s+Sign in/)
+}
 
 /** The token may read all buckets, and write `cart` and those that begin with `shop-`. */
 async function signInAsClerk(t: ExecutionContext, page: Page, clerk: string): Promise<void> {
@@ -400,8 +433,16 @@ inChromium('a new key’s form outlasts another view, and a reload asks (needs C
   await press(page, 'Data')
   await untilText(page, '#key', /New key/)
   const fields = "[...new FormData(document.querySelector('#new-key')).values()]"
-  t.deepEqual(await page.run(fields), ['shop', ...Object.values(typed)])
+  t.deepEqual(await page.run(fields), ['shop', ...Object.values(typed), ''])
 })
+
+const TEXTS = [
+  'ring\r\ntwise\r\n',
+  '\n\ufeffa\r\ntwise\rb\n',
+  '{"a": 1.10, "b": "twise"}',
+  '["twise"]\r\n',
+  '["twise\u0085"]',
+]
 
 inChromium('an edit changes only what was typed, and a new key replaces none (needs Chromium)', async (t) => {
   const node = await singleNode(t)
@@ -444,8 +485,7 @@ inChromium('an edit changes only what was typed, and a new key replaces none (ne
   await press(page, 'Continue from')
   t.is(await written('order'), '{"note":"ring twice","status":"paid"}')
 
-  const texts = ['ring\r\ntwise\r\n', '\n\ufeffa\r\ntwise\rb\n', '{"a": 1.10, "b": "twise"}', '["twise"]\r\n']
-  for (const [key, body] of texts.entries()) {
+  for (const [key, body] of TEXTS.entries()) {
     await node.request('PUT', `/v1/kv/shop/${key}?ttl=none`, { body })
     await visit(page, `#/data/shop/${key}`)
     await edit()
@@ -549,8 +589,8 @@ inChromium(
     await until('the address is complete', () => page.run("location.hash === '#/data/data'"))
     await type(page, '#query select', 'status')
     for (const [term, shown] of Object.entries({
-      paid: /Value\s+x\s.*1 key/s,
-      7: /Value\s+z\s.*1 key/s,
+      paid: /status\s+x\s.*1 key/s,
+      7: /status\s+z\s.*1 key/s,
       '"7"': /No key matches/,
     })) {
       await type(page, '#query [name=equals]', term)
@@ -561,7 +601,7 @@ inChromium(
     await type(page, '#query [name=equals]', '')
     await type(page, '#range [name=prefix]', 'acme/')
     await press(page, 'Search')
-    await untilText(page, '.keys tbody', /^acme\/1\s+\{"status":"new"\}\s*$/)
+    await untilText(page, '.keys tbody', /^acme\/1\s+new\s*$/)
 
     await visit(page, '#/data/ballots')
     await untilText(page, '#keys', /Its keys are atomic/)
@@ -578,8 +618,8 @@ inChromium(
     await put(`odd/${encodeURIComponent(long)}`, 'y'.repeat(500))
     await node.request('PUT', '/v1/kv64/b2Rk/_wA', { body: 'y' })
     await visit(page, '#/data/odd')
-    for (const key of [long, 'bytes ff 00']) {
-      await untilText(page, '.keys tbody', /ff 00/)
+    for (const key of [long, '--key64 _wA']) {
+      await untilText(page, '.keys tbody', /_wA/)
       t.true(await fits())
       await press(page, key)
       await untilText(page, '#key', /has one value/)
@@ -594,3 +634,204 @@ inChromium(
     }
   },
 )
+
+/** Presses a button of the version that shows this text. */
+function pressIn(page: Page, text: string, words: string): Promise<void> {
+  return page.run(`[...document.querySelectorAll('article button')]
+    .find((one) => one.innerText.startsWith('${words}') && one.closest('article').innerText.includes('${text}')).click()`)
+}
+
+const AS_JSON = { 'content-type': 'application/json' }
+
+inChromium(
+  'a document that is in use is edited, merged and deleted, and every vote counts (needs Chromium)',
+  async (t) => {
+    const node = await singleNode(t)
+    const path = '/v1/kv/polls/lunch'
+    const change = (body: string, query = '') =>
+      node.request('PATCH', path + query, { headers: AS_JSON, body })
+    const stored = async () => `${(await node.request('GET', path)).body}`
+    await change('{"set":{"title":"Fryday","id":10000000000000000001,"open":true},"increment":{"votes":1}}')
+    let votes = 1
+    /** Votes come in before and during the last step, which presses these words. */
+    const whileVoting = async (words: string, outcome = /Written at/) => {
+      const shown = votes + 2
+      let isOpen = true
+      const crowd = (async () => {
+        for (; isOpen; await sleep(50))
+          if ((await change('{"increment":{"votes":1}}')).status === 204) votes++
+      })()
+      try {
+        await until('votes have come in', async () => votes >= shown)
+        await press(page, words)
+        await untilText(page, '#key', outcome)
+      } finally {
+        isOpen = false
+        await crowd
+      }
+    }
+    const edit = async (old: RegExp, text: string, words = 'Edit') => {
+      await untilText(page, '#versions', new RegExp(`"votes": ${votes}\\b`))
+      await press(page, words)
+      await type(page, 'textarea', text, old)
+    }
+    const page = await open(t, `${node.url}/#/data/polls/lunch`)
+
+    await edit(/01,\s+"open": true,\s+"title": "Fryday"/, '02, "title": "Friday"')
+    await type(page, '[name=expiry]', 'after')
+    await whileVoting('Write')
+    t.is(await stored(), `{"id":10000000000000000002,"title":"Friday","votes":${votes}}`)
+    t.truthy((await node.request('GET', path)).headers['rotunda-expires'])
+
+    await edit(/Friday/, 'Monday')
+    await change('{"set":{"title":"Sunday"}}')
+    await whileVoting('Write', /has changed a field that you have edited/)
+    t.regex(await stored(), /Sunday/)
+    await whileVoting('Write anyway')
+    t.like(JSON.parse(await stored()), { title: 'Monday', votes })
+
+    await edit(/Monday/, 'Tuesday')
+    await node.request('DELETE', path)
+    await change(`{"set":{"title":"Monday"},"increment":{"votes":${votes},"again":1}}`, '?ttl=3600')
+    await untilText(page, '#versions', /"again"/)
+    await whileVoting('Write', /was deleted or has expired since/)
+    await press(page, 'Continue from')
+    await whileVoting('Write')
+    t.like(JSON.parse(await stored()), { title: 'Tuesday', votes })
+
+    const addSibling = async () => {
+      await node.request('PUT', `${path}?ttl=600`, { headers: AS_JSON, body: '{"title":"Import","votes":0}' })
+      await untilText(page, '#key', new RegExp(`has 2 siblings.*"votes": ${votes}\\b`, 's'))
+    }
+    await addSibling()
+    await pressIn(page, 'document', 'Merge by hand')
+    await type(page, 'textarea', 'Merged', /Tuesday/)
+    await whileVoting('Write')
+    t.like(JSON.parse(await stored()), { title: 'Merged', votes })
+
+    await addSibling()
+    await pressIn(page, 'Import', 'Keep')
+    await whileVoting('Keep this one', /has changes that your value lacks/)
+    await press(page, 'Write anyway')
+    await untilText(page, '#key', /Written at.*has one value/s)
+    t.is(await stored(), '{"title":"Import","votes":0}')
+    t.truthy((await node.request('GET', path)).headers['rotunda-expires'])
+
+    await press(page, 'Delete the key')
+    await change('{"increment":{"votes":1}}')
+    await press(page, 'Delete it with its changes')
+    await untilText(page, '#key', /Deleted at/)
+    t.is((await node.request('GET', path)).status, 404)
+  },
+)
+
+inChromium(
+  'a double click confirms nothing, and typed text goes only after a question (needs Chromium)',
+  async (t) => {
+    const node = await singleNode(t)
+    for (const body of ['milk', 'eggs']) await node.request('PUT', '/v1/kv/carts/alice', { body })
+    const page = await open(t, `${node.url}/#/data/carts/alice`)
+    await page.send('Page.enable')
+    const answers = [false, true, true]
+    page.on('Page.javascriptDialogOpening', () =>
+      page.send('Page.handleJavaScriptDialog', { accept: answers.shift() }),
+    )
+
+    // Wherever the confirming button comes to lie, the second click is aimed at it.
+    for (const words of ['Keep this one …', 'Merge by hand', 'Delete the key']) {
+      await press(page, words)
+      const at = await page.run<object>(`{
+      const button = document.querySelector('#confirmation button')
+      button.scrollIntoView({ block: 'center' })
+      const { x, y } = button.getBoundingClientRect()
+      ;({ x: x + 9, y: y + 9 })
+    }`)
+      await page.run("addEventListener('submit', () => { window.isSent = true })")
+      for (const type of ['mousePressed', 'mouseReleased'])
+        await page.send('Input.dispatchMouseEvent', { type, ...at, button: 'left', clickCount: 2 })
+      t.falsy(await page.run('window.isSent'), words)
+      await press(page, 'Cancel')
+    }
+
+    await press(page, 'Merge by hand')
+    await type(page, 'textarea', 'tea')
+    await press(page, 'Cancel')
+    await press(page, 'New key')
+    await type(page, '#new-key textarea', '[1]')
+    await press(page, 'Close')
+    await press(page, 'carts/alice')
+    await untilText(page, '#key', /The new value/)
+    t.is(await page.run("document.querySelector('textarea').value"), 'tea')
+    await press(page, 'Cancel')
+    await press(page, 'a new key')
+    await untilText(page, '#key', /New key/)
+    t.is(await page.run("document.querySelector('textarea').value"), '[1]')
+    await press(page, 'Cancel')
+    await until('the form is closed', () => page.run("document.querySelector('#key') === null"))
+    t.deepEqual(answers, [])
+    t.is(await page.run("document.querySelector('#unsaved')"), null)
+  },
+)
+
+inChromium('records show as a table, with odd names, expiries and a count (needs Chromium)', async (t) => {
+  const node = await singleNode(t)
+  const put = (key: string, body: string) => node.request('PUT', `/v1/kv/people%20/${key}`, { body })
+  await put('alice', '{"<img>":"<img src=x>","plan":"a\u0085"}')
+  await put('alice%20?ttl=1800', '{"<img>":10000000000000000001,"plan":"b"}')
+  await put('bob', 'no object')
+  const page = await open(t, `${node.url}/#/data`)
+  await untilText(page, '#buckets nav', /^"people "\s+--key64 cGVvcGxlIA$/)
+  await untilText(
+    page,
+    '#keys',
+    /3 keys.*Key\s+<img>\s+plan\s+Expires\s+Size\s+alice\s+<img src=x>\s+a\\u0085\s+never/s,
+  )
+  await untilText(
+    page,
+    '.keys',
+    /"alice "\s+--key64 YWxpY2Ug\s+10000000000000000001\s+b\s+in \d+ min.*bob\s+no object/s,
+  )
+  t.is(await page.run('document.images.length'), 0)
+  await press(page, 'Columns')
+  await press(page, '<img>')
+  await untilText(page, '.keys', /^Key\s+plan\s+Expires/)
+
+  await press(page, '"alice "')
+  await press(page, 'Edit')
+  await type(page, '[name=expiry]', 'none')
+  await press(page, 'Write')
+  await untilText(page, '.keys', /^Key\s+plan\s+alice/)
+
+  // A large value is split over several text areas, and comes together again.
+  const large = JSON.stringify(Array.from({ length: 9_000 }, (_, at) => `😀${at}`))
+  await press(page, 'New key')
+  await type(page, '#new-key [name=key]', 'large')
+  await type(page, '#new-key textarea', large)
+  await type(page, '#new-key textarea:last-child', 'last', /8999/)
+  await type(page, '[name=expiry]', 'after')
+  await type(page, '[name=amount]', '5')
+  t.true(await page.run("document.querySelectorAll('textarea').length > 1"))
+  await press(page, 'Create')
+  await untilText(page, '.keys', /large.*in 5 h/s)
+  t.is(`${(await node.request('GET', '/v1/kv/people%20/large')).body}`, large.replace('8999', 'last'))
+
+  for (let key = 0; key < 26; key++) await put(`k${key}`, '{"<img>":1,"plan":2}')
+  const other = await open(t, `${node.url}/#/data`)
+  await untilText(other, '#keys', /about 30 keys.*Key\s+plan\s+Size/s)
+})
+
+inChromium('a proxy without WebSockets is named as the cause (needs Chromium)', async (t) => {
+  const node = await singleNode(t)
+  const proxy = createServer((asked, answer) => {
+    const { connection: _, upgrade: __, ...headers } = asked.headers
+    const passed = request(node.url + asked.url, { headers }, (got) =>
+      got.pipe(answer.writeHead(got.statusCode!, got.headers)),
+    )
+    passed.on('error', () => answer.destroy()).end()
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => proxy.close().closeAllConnections())
+  const page = await open(t, `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/#/data/shop`)
+  await untilText(page, '#keys', /A proxy must pass on WebSocket upgrades/)
+  t.regex(await page.run('buckets.innerText'), /its WebSocket cannot be opened/)
+})
