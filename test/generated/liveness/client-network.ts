@@ -21,12 +21,24 @@ export const CLIENTS = 'clients'
 const RETRANSMIT_MS = 200
 /** The server's promises and immediates run at least this often, in virtual time. */
 const STEP_MS = 10
+const PIECE_BYTES = 4_096
 const nothing = () => {}
 
 export const pathOf = (bucket: string, key: string) =>
   [bucket, key].map((name) => `/${Buffer.from(name).toString('base64url')}`).join('')
 
+/** A time in which a member stood still, or one message between it and a client was on its way. */
+export interface Delay {
+  readonly address: string
+  readonly fromMs: number
+  readonly toMs: number
+}
+
 export class ClientNetwork {
+  /** What each connection carries to its client. */
+  downBytesPerMs = Number.POSITIVE_INFINITY
+  /** The messages that took longer than a step. */
+  readonly transits: Delay[] = []
   readonly #cluster: ScriptedCluster
   readonly #prng: Prng
   readonly #servers = new WeakMap<object, ReturnType<typeof serverOf>>()
@@ -88,18 +100,25 @@ export class ClientNetwork {
   }
 
   /** One direction of a TCP connection: in order, and nothing is lost. */
-  #direction(from: string, to: string): (deliver: () => void) => void {
+  #direction(from: string, to: string): (deliver: () => void, bytes?: number) => void {
     const { fabric, timeline } = this.#cluster
     const link = fabric.link(from, to)
-    const underWay: { dueMs: number; deliver: () => void }[] = []
+    const address = from === CLIENTS ? to : from
+    const underWay: { fromMs: number; dueMs: number; deliver: () => void }[] = []
+    let freeMs = 0
     const next = (): void => {
-      while (!link.cut && underWay[0] && underWay[0].dueMs <= timeline.nowMs + 1e-6)
-        underWay.shift()!.deliver()
+      while (!link.cut && underWay[0] && underWay[0].dueMs <= timeline.nowMs + 1e-6) {
+        const { fromMs, deliver } = underWay.shift()!
+        if (timeline.nowMs - fromMs > STEP_MS) this.transits.push({ address, fromMs, toMs: timeline.nowMs })
+        deliver()
+      }
       if (underWay[0]) this.later(link.cut ? RETRANSMIT_MS : underWay[0].dueMs - timeline.nowMs, next)
     }
-    return (deliver) => {
-      const delayMs = link.delayMs(200) + link.retransmitMs()
-      if (underWay.push({ dueMs: timeline.nowMs + delayMs, deliver }) === 1) this.later(delayMs, next)
+    return (deliver, bytes = 0) => {
+      const fromMs = timeline.nowMs
+      freeMs = Math.max(freeMs, fromMs) + bytes / this.downBytesPerMs
+      const dueMs = freeMs + link.delayMs(200) + link.retransmitMs()
+      if (underWay.push({ fromMs, dueMs, deliver }) === 1) this.later(dueMs - fromMs, next)
     }
   }
 
@@ -122,7 +141,7 @@ export class ClientNetwork {
     return {
       server: listens ? this.#servers.get(node!) : undefined,
       toNode: (work: () => void) => up(() => listens && process!.enter('request', work)),
-      toClient: (work: () => void) => process?.alive && down(work),
+      toClient: (work: () => void, bytes = 0) => process?.alive && down(work, bytes),
     }
   }
 
@@ -150,7 +169,8 @@ export class ClientNetwork {
       pieces.push(piece)
       if (!fin) return
       const frame = Buffer.concat(pieces.splice(0))
-      toClient(() => near.received(frame))
+      for (const { length } of piecesOf(frame).slice(0, -1)) toClient(() => near.receiving?.(), length)
+      toClient(() => near.received(frame), piecesOf(frame).at(-1)!.length)
       taken()
     }
     toNode(() => {
@@ -189,12 +209,17 @@ export class ClientNetwork {
   }
 }
 
-function socketTo(carry: (work: () => void) => void, other: () => Duplex): Duplex {
+function piecesOf(bytes: Buffer): Buffer[] {
+  const count = Math.max(1, Math.ceil(bytes.length / PIECE_BYTES))
+  return Array.from({ length: count }, (_, at) => bytes.subarray(at * PIECE_BYTES, (at + 1) * PIECE_BYTES))
+}
+
+function socketTo(carry: (work: () => void, bytes?: number) => void, other: () => Duplex): Duplex {
   const socket = new Duplex({
     read: nothing,
     writev(chunks, done) {
       const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk))
-      carry(() => other().push(bytes))
+      for (const piece of piecesOf(bytes)) carry(() => other().push(piece), piece.length)
       done()
     },
   })

@@ -2,38 +2,74 @@
 import { type Call, ONSET_MS, type Played } from './play.js'
 
 const SLOW_MS = 300
+/** For each attempt that meets a sick member. */
 const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
 /** The share of drawn states that may have a longer call at the onset. About 1 % do, for the causes that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
+const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
 
 const told = ({ kind, way, atMs, ms, error = '' }: Call) =>
   `${kind} by ${way} at ${Math.round(atMs)} ms took ${Math.round(ms)} ms ${error}`.trim()
 
-export function judge({ calls, backMs }: Played) {
+export function judge(played: Played) {
+  const { state, calls, increments, rewritten, backMs } = played
+  const hasSick = state.faults.length > 0 && state.faults.length < state.zones.length
   const lasting = calls.filter(({ atMs }) => atMs >= ONSET_MS)
-  const timed = lasting.filter(({ mayWait, needsSickOwner }) => !mayWait && !needsSickOwner)
+  const timed = lasting.filter(({ mayWait, needsSickOwner }) => hasSick && !mayWait && !needsSickOwner)
   const atSickOwners = lasting.filter(({ mayWait, needsSickOwner }) => !mayWait && needsSickOwner)
   const first = calls.filter(
-    ({ atMs, kind, needsSickOwner }) => atMs < ONSET_MS && !needsSickOwner && /^(get|put|change)$/.test(kind),
+    ({ atMs, kind, needsSickOwner }) => atMs < ONSET_MS && !needsSickOwner && JUDGED_AT_ONSET.test(kind),
   )
   const isSlow = ({ ms }: Call) => ms > SLOW_MS
-  const long = first.filter(({ ms }) => ms > LONGEST_AT_ONSET_MS)
-  const isExcused = ({ ms, attempts, mayBeDelayed }: Call) =>
-    mayBeDelayed || ms <= attempts * LONGEST_AT_ONSET_MS
+  const long = first.filter(({ ms }) => hasSick && ms > LONGEST_AT_ONSET_MS)
+  const isExcused = ({ ms, attempts, delayedMs }: Call) => ms <= attempts * LONGEST_AT_ONSET_MS + delayedMs
+  // If all members are slow, calls may run out of time.
+  const mustWork = hasSick ? [...first, ...lasting] : state.habits ? calls : []
+  const lost = increments.filter(({ isLost }) => isLost)
+  const mayBeLost = ({ kind, key, atMs }: (typeof lost)[0]) =>
+    kind === 'rerun' && hasSick && (atMs < ONSET_MS || played.disputed.includes(key))
+  const wronglyLost = lost.filter((one) => !mayBeLost(one))
+  const marked = [...calls, ...increments].filter(({ isMarked }) => isMarked).length
+  const undone = rewritten.filter((one) => one === 'wrong').length
   return {
     broken: [
-      ...[...first, ...lasting].filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
+      ...mustWork.filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
       ...long.filter((call) => !isExcused(call)).map((call) => `long without a cause: ${told(call)}`),
+      ...wronglyLost.map(({ kind, atMs }) => `lost: an increment (${kind}) at ${atMs} ms`),
+      ...(undone > 0 ? [`${undone} late attempts have undone a later write`] : []),
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
+      ...(state.habits ? harmOf(played, marked) : []),
     ],
     longAtOnset: long.map((call) => `long at the onset: ${told(call)}, in ${call.attempts} attempts`),
     slow: timed.filter(isSlow).map((call) => `slow: ${told(call)}`),
     timed: timed.length,
     atSickOwners: atSickOwners.length,
     slowAtSickOwners: atSickOwners.filter(isSlow).length,
-    longestAtOnsetMs: Math.max(0, ...first.map(({ ms }) => ms)),
-    marked: calls.filter(({ isMarked }) => isMarked).length,
+    longestAtOnsetMs: Math.max(0, ...first.flatMap(({ kind, ms }) => (kind === 'update' ? [] : ms))),
+    failed: calls.filter(({ error }) => error).length,
+    increments: increments.length,
+    lost: lost.length,
+    wronglyLost: wronglyLost.length,
+    siblings: rewritten.filter((one) => one === 'siblings').length,
+    undone,
+    marked,
+    left: played.left.length,
+    hedgedAway: played.hedgedAway,
+    unready: played.unready.length,
+    requests: played.requests,
     backMs,
   }
+}
+
+/** What must not happen while no member is sick. */
+function harmOf({ state, left, unready, increments }: Played, marked: number): string[] {
+  // A slow link delays calls, so one of its ends may leave the service.
+  const mayBeUnready = state.habits!.includes('slow-link')
+  return [
+    ...(increments.some(({ kind }) => kind === 'rerun') ? [] : ['no increment was acknowledged']),
+    ...(marked > 0 ? [`${marked} results are marked sloppy or unordered`] : []),
+    ...left.map((request) => `left its site: ${request}`),
+    ...(mayBeUnready ? [] : [...new Set(unready)].map((why) => `not ready: ${why}`)),
+  ]
 }

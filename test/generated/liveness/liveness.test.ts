@@ -2,7 +2,8 @@
 import test from 'ava'
 import { inFullRun, sized } from '../../support/full-run.js'
 import { judge, LONG_ONSET_SHARE } from './judge.js'
-import { drawSickOwners, drawState, play, stateNamed } from './play.js'
+import { play } from './play.js'
+import { drawSickOwners, drawState, stateNamed } from './states.js'
 
 const NAMED = {
   'no call keeps failing or waiting beside a frozen member': stateNamed('aaa:long-pause'),

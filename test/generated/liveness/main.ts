@@ -1,15 +1,21 @@
 /**
- * Plays calls beside sick members, and prints each state in which one fails or is slow.
+ * Plays calls beside sick members, and prints each state in which one fails or is slow, or harm is done.
  *
  *   npm run liveness -- --states 500               fresh states; --from N names the first seed
  *   npm run liveness -- SEED…                      these states again
- *   npm run liveness -- --sick-owners …            either of these, with only keys that have two slow owners
+ *   npm run liveness -- --sick-owners …            either of these with only keys that have two slow owners
+ *   npm run liveness -- --healthy …                … with no sick member, but slow links, short timeouts and the like
+ *   npm run liveness -- --all-slow …               … with members that all turn slow at once
  *   npm run liveness -- aaaaa:hung-disk,pause+loss-5    members by zone, and the faults of each sick one
+ *
+ * `--figures FILE` appends a line of JSON for each state, to compare two builds.
  */
+import { appendFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
 import { judge, LONG_ONSET_SHARE, QUICK_SHARE } from './judge.js'
-import { drawSickOwners, drawState, play, stateNamed } from './play.js'
+import { play } from './play.js'
+import { drawAllSlow, drawHealthy, drawSickOwners, drawState, stateNamed } from './states.js'
 
 restartWithYoungFlags()
 
@@ -19,10 +25,14 @@ const { values, positionals } = parseArgs({
     states: { type: 'string', default: '50' },
     from: { type: 'string' },
     'sick-owners': { type: 'boolean' },
+    healthy: { type: 'boolean' },
+    'all-slow': { type: 'boolean' },
+    figures: { type: 'string' },
   },
 })
 const from = Number(values.from ?? Date.now())
-const draw = values['sick-owners'] ? drawSickOwners : drawState
+const DRAWS = { 'sick-owners': drawSickOwners, healthy: drawHealthy, 'all-slow': drawAllSlow }
+const draw = Object.entries(DRAWS).find(([flag]) => flag in values)?.[1] ?? drawState
 const states =
   positionals.length > 0
     ? positionals.map((name) => (/^\d+$/.test(name) ? draw(Number(name)) : stateNamed(name)))
@@ -37,6 +47,7 @@ for (const state of states) {
     const result = judge(played)
     const lines = [...result.broken, ...result.longAtOnset, ...result.slow]
     results.push(result)
+    if (values.figures) appendFileSync(values.figures, `${JSON.stringify({ state, ...result })}\n`)
     if (result.broken.length > 0) wrong++
     if (lines.length > 0)
       console.log(
@@ -54,8 +65,12 @@ const [slow, timed] = [sum((one) => one.slow.length), sum((one) => one.timed)]
 const longOnsets = sum((one) => Math.sign(one.longAtOnset.length))
 console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wrong, in ${Math.round(process.cpuUsage().user / 1e6)} s of processor time
   slow calls: ${slow} of ${timed}; with two sick owners ${sum((one) => one.slowAtSickOwners)} of ${sum((one) => one.atSickOwners)}
-  the longest get, put or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms; states with one over 2.5 s: ${longOnsets}
+  the longest get, put, set, delete or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms
+  states in which none took over 0.6 s: ${sum((one) => Number(one.longestAtOnsetMs <= 600))}; with a call of over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
-  results marked sloppy or unordered: ${sum((one) => one.marked)}`)
+  requests: ${sum((one) => one.requests)}; failed calls: ${sum((one) => one.failed)}; results marked sloppy or unordered: ${sum((one) => one.marked)}
+  lost increments: ${sum((one) => one.lost)} of ${sum((one) => one.increments)}, against the promise ${sum((one) => one.wronglyLost)}
+  keys with a leftover sibling: ${sum((one) => one.siblings)}; with a write undone: ${sum((one) => one.undone)}
+  requests that left their site: ${sum((one) => one.left)}, and hedged reads ${sum((one) => one.hedgedAway)}; failed readiness probes: ${sum((one) => one.unready)}`)
 const isQuick = timed - slow >= QUICK_SHARE * timed && longOnsets <= LONG_ONSET_SHARE * states.length
 process.exit(wrong === 0 && isQuick ? 0 : 1)

@@ -6,23 +6,23 @@ import { limits } from '../../../src/common/limits.js'
 import type { RotundaNode } from '../../../src/node/node.js'
 import { topologyOf } from '../../../src/server/websocket/operations.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
-import { DISASTERS, type Fault } from '../sim/faults.js'
 import type { SimHost } from '../sim/host.js'
 import { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES } from '../verdicts/states.js'
 import { type Caller, KINDS, type Kind, LISTED, OPERATOR_KINDS, WATCHED, watchUntilReady } from './calls.js'
-import { CLIENTS, ClientNetwork, pathOf } from './client-network.js'
-import { cureOf, PAUSING, SICKNESSES, SLOWING_CLIENTS } from './sicknesses.js'
-
-export interface State {
-  readonly seed: number
-  /** A letter for each member. The clients are in zone a. */
-  readonly zones: string
-  /** For each sick member. If all members have faults, all count as healthy. */
-  readonly faults: readonly (readonly string[])[]
-  /** All calls are for keys with two sick owners, which are otherwise rare. */
-  readonly isAtSickOwners?: true
-}
+import { CLIENTS, ClientNetwork, type Delay, pathOf } from './client-network.js'
+import { HABITS } from './habits.js'
+import {
+  COUNTED,
+  countTogether,
+  type Increment,
+  REWRITES,
+  REWRITTEN,
+  type Rewritten,
+  readRewritten,
+} from './shared-keys.js'
+import { cureOf, SICKNESSES } from './sicknesses.js'
+import type { State } from './states.js'
 
 export interface Call {
   readonly way: string
@@ -38,13 +38,26 @@ export interface Call {
   readonly needsSickOwner: boolean
   /** How often the client sent it to a sick member, or to one that may forward it to a sick owner. At least 1. */
   readonly attempts: number
-  /** A member that it needs may have paused, or the client's link to one was slow. */
-  readonly mayBeDelayed: boolean
+  /** For how long a member that it needs was paused, and what the client's own link has added. */
+  readonly delayedMs: number
 }
 
 export interface Played {
+  readonly state: State
   readonly story: string
   readonly calls: readonly Call[]
+  readonly increments: readonly Increment[]
+  /** The counters whose first owner some members reach, and others do not. */
+  readonly disputed: readonly string[]
+  readonly rewritten: readonly Rewritten[]
+  /** The requests of the calls, with all their attempts. */
+  readonly requests: number
+  /** The requests that went to another zone, but for hedged reads. */
+  readonly left: readonly string[]
+  /** The reads that went to another zone as well. */
+  readonly hedgedAway: number
+  /** The reasons of the readiness probes that failed, in a state with habits. */
+  readonly unready: readonly string[]
   /** From the end of the faults until the members had their share of calls. Infinity after a minute. */
   readonly backMs: number
 }
@@ -55,35 +68,9 @@ const CALL_EVERY_MS = 250
 const NO_END_MS = 8_000
 const SITES_APART_MS = 5
 const SHARE_KEYS = 20
-
-export function drawState(seed: number): State {
-  const prng = new Prng(`state ${seed}`)
-  const zones = prng.pick(['aaa', 'aaa', 'aaa', 'abc', 'aaaaa', 'aaaaa', 'aabbc'])
-  // The guarantees allow one disk to lose data.
-  const disaster = prng.pick(DISASTERS)
-  const names = Object.keys(SICKNESSES).filter((name) => !DISASTERS.includes(name as Fault))
-  const draw = (among: string[]) => prng.shuffled(among).slice(0, prng.pick([1, 1, 2, 2, 3]))
-  const first = draw([...names, disaster])
-  if (zones.length === 3 || prng.chance(0.4)) return { seed, zones, faults: [first] }
-  return { seed, zones, faults: [first, prng.chance(0.5) && !first.includes(disaster) ? first : draw(names)] }
-}
-
-/** Two of five members are slow enough to use up a call's time, yet too quick to count as down. */
-export function drawSickOwners(seed: number): State {
-  const prng = new Prng(`sick owners ${seed}`)
-  const slow = Object.keys(SICKNESSES).filter((name) => /delay|disk-|late|loss-|pauses|starved/.test(name))
-  const draw = () => prng.shuffled(slow).slice(0, prng.whole(1, 2))
-  return { seed, zones: 'aaaaa', faults: [draw(), draw()], isAtSickOwners: true }
-}
-
-/** Such as `aaaaa:hung-disk,pause+loss-5`. */
-export function stateNamed(name: string): State {
-  const [zones, members] = name.split(':')
-  const faults = members?.split(',').map((member) => member.split('+')) ?? []
-  const unknown = faults.flat().find((fault) => !(fault in SICKNESSES))
-  if (unknown !== undefined) throw new Error(`${unknown} is not among ${Object.keys(SICKNESSES).join(', ')}`)
-  return { seed: 1, zones: zones!, faults }
-}
+/** Keys are written twice in a row during this time after the onset. */
+const REWRITING_MS = 2_500
+const COUNTING_MEMBERS = 3
 
 export function play(state: State): Promise<Played> {
   const scene = new Scene(state)
@@ -94,8 +81,19 @@ interface Way {
   readonly name: string
   readonly db: Client
   /** Its requests since this was emptied. */
-  readonly sent: { readonly to: SimHost; readonly text: string }[]
+  readonly sent: { readonly to: SimHost; readonly text: string; readonly atMs: number }[]
 }
+
+interface Counter extends Pick<Increment, 'kind' | 'key'> {
+  /** Its first owner comes first. */
+  readonly hosts: readonly SimHost[]
+  /** One at each of `hosts`. */
+  readonly clients: readonly Client[]
+  readonly neighbour: readonly [bucket: string, key: string]
+}
+
+/** Pings and the like name no bucket. */
+const isOfCall = ({ text }: Way['sent'][0]) => !/ \/\/$|health/.test(text)
 
 class Scene {
   readonly network: ClientNetwork
@@ -108,6 +106,8 @@ class Scene {
   /** One for each healthy member, which talks only to that. */
   readonly #pinned: readonly Way[]
   readonly #shown = new Map<unknown, () => void>()
+  readonly #pauses: Delay[] = []
+  readonly #disputed = new Set<string>()
   #onsetMs = 0
   #keys = 0
   #cursor = ''
@@ -142,48 +142,159 @@ class Scene {
   }
 
   async play(): Promise<Played> {
+    const { zones, habits } = this.#state
     const all = [...this.#sick, ...this.#healthy]
+    const zone = habits && /b/.test(zones) && this.#prng.chance(0.5) ? { zone: 'a' } : {}
     // With one address, it has its topology from a sick member.
-    const socket = this.#open('websocket', this.#prng.chance(0.5) ? all : all.slice(0, 1), {})
-    const http = this.#open('http', all, { transport: 'http' })
+    const socket = this.#open('websocket', this.#prng.chance(0.5) ? all : all.slice(0, 1), zone)
+    const http = this.#open('http', all, { transport: 'http', ...zone })
     await this.#prepare([socket, http, ...this.#pinned])
     const usual = await this.#shares([socket, http])
+    const counters = this.#counters()
+    for (const { clients } of counters) for (const db of clients) await db.bucket(COUNTED).set('warm', 1)
+    const ways = [socket, http, ...this.#pinned]
+    for (const { sent } of ways) sent.length = 0
 
     this.#onsetMs = this.#nowMs
-    const [cluster, healthy, prng, untilMs] = [
-      this.#cluster,
-      this.#healthy,
-      this.#prng,
-      this.#nowMs + FAULT_MS,
-    ]
-    const patients = this.#sick.map((host) => ({
-      cluster,
-      host,
-      healthy,
-      prng,
-      untilMs: untilMs + NO_END_MS,
-    }))
+    const [cluster, network, untilMs] = [this.#cluster, this.network, this.#nowMs + FAULT_MS]
+    const { stories, cures } = this.#strike(counters[0]!, [socket.db, http.db], untilMs)
+    const rewrittenKeys: string[] = []
+    const [calls, increments, unready] = await Promise.all([
+      Promise.all([
+        this.#keepCalling([socket], KINDS, untilMs),
+        this.#keepCalling([http], KINDS, untilMs),
+        this.#keepCalling(this.#pinned, { ...KINDS, ...OPERATOR_KINDS }, untilMs),
+        ...[[socket], [http], this.#pinned].map((some) => this.#keepRewriting(some, rewrittenKeys)),
+      ]),
+      Promise.all(counters.map((counter) => countTogether(network, counter.clients, counter, FAULT_MS))),
+      this.#keepWatching(counters, untilMs),
+    ])
+    const requests = ways.flatMap(({ sent }) => sent.filter(isOfCall)).length
+    const away = [socket, http].flatMap((way) => this.#sentAway(way))
+    await network.sleep(untilMs + NO_END_MS - this.#nowMs)
+    for (const cure of cures) cure()
+    const backMs = await this.#untilBack([socket, http], usual)
+    const rewritten = await Promise.all(rewrittenKeys.map((key) => readRewritten(this.#pinned[0]!.db, key)))
+    const [bug] = cluster.linesOf('bug')
+    if (bug !== undefined) throw new Error(JSON.stringify(bug))
+    return {
+      ...{
+        state: this.#state,
+        story: `${zones}: ${stories.join('; ')}`,
+        backMs,
+        rewritten,
+        requests,
+        unready,
+      },
+      ...{ calls: calls.flat(), increments: increments.flat(), disputed: [...this.#disputed] },
+      left: away.flatMap(({ isHedge, told }) => (isHedge ? [] : told)),
+      hedgedAway: away.filter(({ isHedge }) => isHedge).length,
+    }
+  }
+
+  /** Begins the faults and the habits. */
+  #strike({ hosts: counting, clients, neighbour }: Counter, choosing: readonly Client[], untilMs: number) {
+    const [cluster, network, healthy, prng] = [this.#cluster, this.network, this.#healthy, this.#prng]
+    const ward = { cluster, healthy, prng, untilMs: untilMs + NO_END_MS, pauses: this.#pauses }
+    const patients = this.#sick.map((host) => ({ ...ward, host }))
     const cures = patients.map(cureOf)
     const stories = patients.map((patient, at) => {
       const told = this.#state.faults[at]!.map((name) => `${name} ${SICKNESSES[name]!(patient) ?? ''}`.trim())
       return `${patient.host.name} has ${told.join(', ')}`
     })
-    const calls = await Promise.all([
-      this.#keepCalling([socket], KINDS, untilMs),
-      this.#keepCalling([http], KINDS, untilMs),
-      this.#keepCalling(this.#pinned, { ...KINDS, ...OPERATOR_KINDS }, untilMs),
-    ])
-    await this.network.sleep(untilMs + NO_END_MS - this.#nowMs)
-    for (const cure of cures) cure()
-    const backMs = await this.#untilBack([socket, http], usual)
-    const [bug] = cluster.linesOf('bug')
-    if (bug !== undefined) throw new Error(JSON.stringify(bug))
-    return { story: `${this.#state.zones}: ${stories.join('; ')}`, calls: calls.flat(), backMs }
+    const setting = {
+      cluster,
+      network,
+      prng,
+      untilMs,
+      counting,
+      neighbour,
+      clients: [...choosing, ...clients],
+    }
+    for (const name of this.#state.habits ?? [])
+      stories.push(`${name} ${HABITS[name]!(setting) ?? ''}`.trim())
+    return { stories, cures }
+  }
+
+  /** A document and an atomic key whose first owner is sick, if any member is. That member counts too. */
+  #counters(): Counter[] {
+    const all = [...this.#sick, ...this.#healthy]
+    const ownersOf = (key: string, isAtomic = false) =>
+      this.#topology
+        .ownersOf(isAtomic ? `${COUNTED} atomic` : COUNTED, key, isAtomic)
+        .map(({ name }) => all.find((host) => host.name === name)!)
+    const keys = Array.from({ length: 200 }, (_, at) => `${at}`)
+    const ledBy = (host: SimHost, isAtomic = false) =>
+      keys.filter((key) => ownersOf(key, isAtomic)[0] === host)
+    const first = all.find((host) => ledBy(host).length > 1)!
+    const [key, neighbour] = ledBy(first) as [string, string]
+    const others = this.#prng.shuffled(this.#cluster.hosts.filter((host) => host !== first))
+    const hosts = [first, ...others].slice(0, COUNTING_MEMBERS)
+    const clients = hosts.map((host) => this.#open(host.name, [host], { direct: false }).db)
+    const shared = { hosts, clients, neighbour: [COUNTED, neighbour] } as const
+    return [
+      { kind: 'rerun', key, ...shared },
+      { kind: 'atomic', key: ledBy(first, true)[0] ?? key, ...shared },
+    ]
+  }
+
+  /** Notes the counters that are disputed, and probes the readiness of members that are well. */
+  async #keepWatching([counter]: readonly Counter[], untilMs: number): Promise<string[]> {
+    const { fabric, hosts } = this.#cluster
+    const {
+      key,
+      hosts: [first],
+    } = counter!
+    const isCut = (from: SimHost, to: SimHost) =>
+      fabric.link(from.identity.peerAddress, to.identity.peerAddress).cut
+    const unready: string[] = []
+    for (; this.#nowMs < untilMs; await this.network.sleep(100)) {
+      const others = hosts.filter((host) => host !== first && host.state === 'up')
+      if (new Set(others.map((host) => isCut(host, first!) || isCut(first!, host))).size > 1)
+        this.#disputed.add(key)
+      if (this.#state.habits === undefined) continue
+      for (const { name, node } of hosts)
+        unready.push(...(node as RotundaNode).unsettled(true).map((why) => `${name}: ${why}`))
+    }
+    return unready
+  }
+
+  #sentAway({ name, sent }: Way): { isHedge: boolean; told: string }[] {
+    const isHome = ({ to }: Way['sent'][0]) => this.#cluster.zones.get(to.name) === 'a'
+    return sent
+      .filter((one) => isOfCall(one) && !isHome(one))
+      .map(({ to, text, atMs }) => ({
+        isHedge:
+          /^(GET|LIST|ATOMIC.GET|INDEX.LIST) /.test(text) &&
+          sent.some((one) => one.text === text && isHome(one) && one.atMs <= atMs && atMs - one.atMs < 2_500),
+        told: `${text} by ${name} at ${Math.round(atMs - this.#onsetMs)} ms to ${to.name}`,
+      }))
+  }
+
+  /** Adds the keys whose second write was acknowledged to `keys`. */
+  async #keepRewriting(ways: readonly Way[], keys: string[]): Promise<Call[]> {
+    const rewrite = async (way: Way, { first, steps }: (typeof REWRITES)[0]) => {
+      let key = `${way.name}-${this.#keys++}`
+      while (this.#healthyOwners(REWRITTEN, key).length < 2) key += '+'
+      const calls: Call[] = []
+      for (const [at, step] of steps.entries()) {
+        const make = () => step(way.db, key, at + 1)
+        calls.push(await this.#call(way, at === 0 ? first : 'set', { make }, { bucket: REWRITTEN, key }))
+      }
+      if (calls.every(({ error }) => error === undefined)) keys.push(key)
+      return calls
+    }
+    const calls: Promise<Call[]>[] = []
+    while (this.#nowMs - this.#onsetMs < REWRITING_MS) {
+      calls.push(rewrite(this.#prng.pick(ways), this.#prng.pick(REWRITES)))
+      await this.network.sleep(this.#prng.between(0, 4 * CALL_EVERY_MS))
+    }
+    return (await Promise.all(calls)).flat()
   }
 
   #open(name: string, hosts: readonly SimHost[], options: ClientOptions): Way {
     const sent: Way['sent'] = []
-    const platform = this.network.platform((to, text) => sent.push({ to, text }))
+    const platform = this.network.platform((to, text) => sent.push({ to, text, atMs: this.#nowMs }))
     const urls = hosts.map(({ identity }) => identity.address)
     return { name, sent, db: openOn(platform, true, urls, options) }
   }
@@ -227,25 +338,43 @@ class Scene {
     return this.#pinned.filter((way) => owners.some(({ name }) => name === way.name))
   }
 
-  #has(host: SimHost, sickness: RegExp): boolean {
-    return this.#state.faults[this.#sick.indexOf(host)]?.some((name) => sickness.test(name)) === true
-  }
-
-  async #call(
-    { name: way, db, sent }: Way,
-    kind: string,
-    { needs, isFresh, mayWait, make }: Kind,
-  ): Promise<Call> {
+  #keyFor(way: string, kind: string, { needs, isFresh }: Kind): string {
     let key = `${way}-${isFresh || this.#prng.chance(0.5) ? this.#keys++ : 'cached'}`
     const lacksMajority = () => this.#healthyOwners(kind, key, needs === 'atomic key').length < 2
     while (needs !== undefined && lacksMajority()) key += '+'
     // The sick members may share no partition.
     while (this.#state.isAtSickOwners && kind in KINDS && !lacksMajority() && key.length < 60) key += '+'
+    return key
+  }
+
+  /** The pauses of these members since then, and for each attempt a round trip at the worst of the client's link. */
+  #delayedMs(asked: readonly SimHost[], owners: readonly SimHost[], sinceMs: number): number {
+    const lengthsAt = (hosts: readonly SimHost[], delays: readonly Delay[]) =>
+      delays
+        .filter(({ address }) => hosts.some(({ identity }) => identity.peerAddress === address))
+        .map(({ fromMs, toMs }) => Math.max(0, Math.min(toMs, this.#nowMs) - Math.max(fromMs, sinceMs)))
+    const roundTripsMs = asked.map((host) => 2 * Math.max(0, ...lengthsAt([host], this.network.transits)))
+    const needed = [...new Set([...asked, ...owners])]
+    const delaysMs = [
+      ...lengthsAt(needed, this.#pauses),
+      ...needed.map(({ clock }) => clock.lateMs),
+      ...roundTripsMs,
+    ]
+    return delaysMs.reduce((sum, ms) => sum + ms, 0)
+  }
+
+  async #call(
+    { name: way, db, sent }: Way,
+    kind: string,
+    how: Kind,
+    { bucket, key } = { bucket: kind, key: this.#keyFor(way, kind, how) },
+  ): Promise<Call> {
+    const { needs, mayWait, make } = how
     const atMs = this.#nowMs - this.#onsetMs
     let sinceMs = this.#nowMs
     const sentBefore = sent.length
     const caller: Caller = {
-      ...{ db, bucket: kind, key, cursor: this.#cursor },
+      ...{ db, bucket, key, cursor: this.#cursor },
       store: async (bucket, key) => {
         const documents = this.#healthyOwners(bucket, key)[0]!.db.documents(bucket)
         await documents.change(key, { set: { count: 1 } })
@@ -267,10 +396,10 @@ class Scene {
         this.network.sleep(NO_END_MS).then(() => ({ error: 'it has not ended' })),
       ]),
     )
-    const path = pathOf(kind, key)
+    const path = pathOf(bucket, key)
     const asked = sent.slice(sentBefore).flatMap(({ to, text }) => (text.endsWith(path) ? to : []))
     const isUnseen = kind === 'put' && asked.length === 0
-    const owners = this.#topology.ownersOf(kind, key, false).map(({ name }) => name)
+    const owners = this.#topology.ownersOf(bucket, key, false).map(({ name }) => name)
     const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
     const meetsSick = (host: SimHost) =>
       this.#sick.includes(host) || (sickOwners.length > 0 && !owners.includes(host.name))
@@ -278,11 +407,9 @@ class Scene {
       ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, mayWait: mayWait === true },
       error: error ?? (isUnseen ? 'the test has seen no attempt of it' : undefined),
       isMarked: sloppy === true || unordered === true,
-      needsSickOwner: kind in KINDS && lacksMajority(),
+      needsSickOwner: kind in KINDS && this.#healthyOwners(bucket, key, needs === 'atomic key').length < 2,
       attempts: Math.max(1, asked.filter(meetsSick).length),
-      mayBeDelayed:
-        [...asked, ...sickOwners].some((host) => this.#has(host, PAUSING)) ||
-        asked.some((host) => this.#has(host, SLOWING_CLIENTS)),
+      delayedMs: this.#delayedMs(asked, sickOwners, sinceMs),
     }
   }
 

@@ -4,7 +4,7 @@ import { FAULTS } from '../sim/faults.js'
 import type { SimHost } from '../sim/host.js'
 import type { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES, lasting } from '../verdicts/states.js'
-import { CLIENTS } from './client-network.js'
+import { CLIENTS, type Delay } from './client-network.js'
 
 export interface Patient {
   readonly cluster: ScriptedCluster
@@ -13,6 +13,8 @@ export interface Patient {
   readonly prng: Prng
   /** When the fault ends. */
   readonly untilMs: number
+  /** Gets the times in which its process stands still. */
+  readonly pauses: Delay[]
 }
 
 /** May return details for the report. */
@@ -63,8 +65,11 @@ function recurring(
   return (patient) => {
     const { cluster, prng, untilMs } = patient
     for (let ms = 0, isSick = true; cluster.timeline.nowMs + ms < untilMs; isSick = !isSick) {
+      const fromMs = cluster.timeline.nowMs + ms
       cluster.timeline.after(ms, 'sickness', () => set(patient, isSick))
       ms += (isSick ? sickMs : wellMs) * prng.between(0.8, 1.2)
+      if (isSick && set === pause)
+        patient.pauses.push({ address: addressOf(patient.host), fromMs, toMs: cluster.timeline.nowMs + ms })
     }
   }
 }
@@ -139,7 +144,3 @@ export function cureOf(patient: Patient): () => void {
     else host.resume()
   }
 }
-
-/** Those that make a member pause again and again, or slow down its links to the clients. */
-export const PAUSING = /^(pause|short-pauses|starved|crowd)$/
-export const SLOWING_CLIENTS = /^(loss|delay)-|^flapping$/
