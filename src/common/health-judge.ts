@@ -4,7 +4,7 @@
  * A call that fails or is late only raises a *doubt*, since its key, value or timeout may be the cause. Probes decide.
  * A probe that fails, or takes far longer than those of the other members, is a *strike*.
  *
- *     well ── a doubt or a strike ──▶ doubted ── a second strike ──▶ sick
+ *     well ── a doubt or a strike ──▶ doubted ── a second strike ──▶ probation
  *       ▲                                │                             │
  *       └──────── a good probe ──────────┴──── 10 to 30 s of them ─────┘
  *
@@ -24,7 +24,7 @@ const PROBE_TIMEOUT_MS = 5_000
 /** Probes go on this long after a strike, to catch a fault that comes and goes. */
 const EXAMINED_MS = 6_000
 /** Closer strikes are one pause. */
-const STRIKES_APART_MS = 1_000
+export const STRIKES_APART_MS = 1_000
 /** Each strike after the first adds this much. Strikes are forgotten after the longest probation. */
 export const PROBATION_MS = 10_000
 export const LONGEST_PROBATION_MS = 30_000
@@ -32,71 +32,138 @@ export const LONGEST_PROBATION_MS = 30_000
 const MORE_COMPARED = 3
 const NEVER = Number.NEGATIVE_INFINITY
 
-/** What a judge knows of one member. */
+/** What a judge knows of one member. Only its methods change it. */
 export class Standing {
-  /** Set while it is doubted or sick. The first good probe from then on ends that. */
-  avoidedUntilMs: number | undefined
-  examinedUntilMs = NEVER
-  /** Its own opinion, from its last answer. */
-  saysSick = false
-  /** Set if its last strike was for a missing answer, and none has come since. */
-  silentSinceMs: number | undefined
-  /** Set while a probe is unanswered. */
-  askedMs: number | undefined
-  distanceMs = FARTHEST_MS
-  /** What its last probe took beyond the distance. */
-  delayMs = 0
-  /** Below 1 for one of the processes of a machine, which counts only once. */
-  weight = 1
+  #trust: 'well' | 'doubted' | 'probation' = 'well'
+  #avoidedUntilMs = NEVER
+  #examinedUntilMs = NEVER
   #strikes = 0
   #struckMs = NEVER
+  #silentSinceMs: number | undefined
+  #askedMs: number | undefined
+  #distanceMs = FARTHEST_MS
+  #delayMs = 0
 
+  /** Its own opinion, from its last answer. */
+  get saysSick(): boolean {
+    return false
+  }
+
+  /** Below 1 for one of the processes of a machine, which counts only once. */
+  get weight(): number {
+    return 1
+  }
+
+  /** The part of its latest probe's delay that is no evidence against it. */
+  get excusedMs(): number {
+    return 0
+  }
+
+  /** Also while it is on probation. */
   get isDoubted(): boolean {
-    return this.avoidedUntilMs !== undefined
+    return this.#trust !== 'well'
   }
 
   get isOnProbation(): boolean {
-    return this.#strikes > 1
+    return this.#trust === 'probation'
+  }
+
+  /** Set while a probe is unanswered. */
+  get askedMs(): number | undefined {
+    return this.#askedMs
+  }
+
+  get distanceMs(): number {
+    return this.#distanceMs
+  }
+
+  /** What its last probe took beyond the distance. */
+  get delayMs(): number {
+    return this.#delayMs
+  }
+
+  /** Once this is 0, the next good probe makes it well. */
+  avoidedForMs(nowMs: number): number {
+    return Math.max(0, this.#avoidedUntilMs - nowMs)
+  }
+
+  /** 0 unless its last strike was for a missing answer, and none has come since. */
+  silentForMs(nowMs: number): number {
+    return nowMs - (this.#silentSinceMs ?? nowMs)
+  }
+
+  /** What its open probe has taken so far, beyond the distance. */
+  overdueMs(nowMs: number): number {
+    return nowMs - (this.#askedMs ?? nowMs) - this.#distanceMs
+  }
+
+  isExamined(nowMs: number): boolean {
+    return this.isDoubted || this.saysSick || this.#askedMs !== undefined || nowMs < this.#examinedUntilMs
   }
 
   /** Has it probed, but not avoided. */
   examine(nowMs: number, forMs = 2 * PROBE_EVERY_MS): void {
-    this.examinedUntilMs = Math.max(this.examinedUntilMs, nowMs + forMs)
+    this.#examinedUntilMs = Math.max(this.#examinedUntilMs, nowMs + forMs)
   }
 
   doubt(nowMs: number, forMs = 0): void {
-    this.avoidedUntilMs = Math.max(
-      this.avoidedUntilMs ?? NEVER,
-      nowMs + Math.min(forMs, LONGEST_PROBATION_MS),
-    )
+    if (this.#trust === 'well') this.#trust = 'doubted'
+    this.#avoidedUntilMs = Math.max(this.#avoidedUntilMs, nowMs + Math.min(forMs, LONGEST_PROBATION_MS))
   }
 
   strike(nowMs: number): void {
     if (!this.isOnProbation && nowMs - this.#struckMs > LONGEST_PROBATION_MS) this.#strikes = 0
     if (nowMs - this.#struckMs >= STRIKES_APART_MS) {
-      this.#strikes++
+      if (++this.#strikes > 1) this.#trust = 'probation'
       this.#struckMs = nowMs
     }
-    this.#beginProbation(nowMs)
+    this.#avoidForStrikes(nowMs)
   }
 
   /** However long a member is silent, that is one strike. So one restart or pause makes none sick. */
   fellSilent(nowMs: number): void {
-    if (this.silentSinceMs === undefined) this.strike(nowMs)
-    this.silentSinceMs ??= nowMs
+    if (this.#silentSinceMs === undefined) this.strike(nowMs)
+    this.#silentSinceMs ??= nowMs
   }
 
-  /** Takes the answer to its probe. */
+  /** Takes the time of any answer. */
+  took(ms: number): void {
+    this.#distanceMs = Math.min(this.#distanceMs, ms)
+  }
+
+  asked(nowMs: number): void {
+    this.#askedMs = nowMs
+  }
+
+  /** Ends the open probe, which got no answer. */
+  unanswered(delayMs = this.#delayMs): void {
+    this.#askedMs = undefined
+    this.#delayMs = delayMs
+  }
+
+  /** Ends the open probe with its answer. `workMs`: what the member says that its work takes. */
+  timed(nowMs: number, workMs: number): void {
+    const ms = nowMs - this.#askedMs!
+    this.#askedMs = undefined
+    this.#distanceMs = Math.min(this.#distanceMs + DRIFT_MS, FARTHEST_MS, ms)
+    this.#delayMs = ms - this.#distanceMs + workMs
+  }
+
+  /** Takes the verdict on an answer to its probe. */
   answered(nowMs: number, isGood: boolean): void {
-    if (this.silentSinceMs !== undefined) this.#beginProbation(nowMs)
+    if (this.#silentSinceMs !== undefined) this.#avoidForStrikes(nowMs)
     else if (!isGood) this.strike(nowMs)
-    this.silentSinceMs = undefined
-    if (!isGood || !(nowMs >= this.avoidedUntilMs!)) return
-    this.avoidedUntilMs = undefined
+    this.#silentSinceMs = undefined
+    if (isGood && nowMs >= this.#avoidedUntilMs) this.becomeWell()
+  }
+
+  protected becomeWell(): void {
+    this.#trust = 'well'
+    this.#avoidedUntilMs = NEVER
     this.#strikes = Math.min(1, this.#strikes)
   }
 
-  #beginProbation(nowMs: number): void {
+  #avoidForStrikes(nowMs: number): void {
     this.doubt(nowMs, PROBATION_MS * (this.#strikes - 1))
     this.examine(nowMs, EXAMINED_MS)
   }
@@ -126,7 +193,7 @@ export class HealthJudge<Member extends Standing> {
 
   /** Takes the time of any answer. */
   took(member: Member, ms: number, nowMs: number): void {
-    member.distanceMs = Math.min(member.distanceMs, ms)
+    member.took(ms)
     if (this.isSlow(ms - member.distanceMs, nowMs)) member.examine(nowMs)
   }
 
@@ -139,41 +206,35 @@ export class HealthJudge<Member extends Standing> {
   due(nowMs: number, reachable: readonly Member[]): Member[] {
     const everyMs = Math.max(PROBE_EVERY_MS, SLOW_TIMES * this.#usualDelayMs, 30 * this.#compared.length)
     if (nowMs - this.#roundMs < Math.min(everyMs, RAREST_PROBE_MS)) return []
-    const isExamined = (one: Member) =>
-      one.isDoubted || one.saysSick || one.askedMs !== undefined || nowMs < one.examinedUntilMs
-    const examined = reachable.filter(isExamined)
+    const examined = reachable.filter((one) => one.isExamined(nowMs))
     if (examined.length === 0) return []
-    const others = reachable.filter((one) => !isExamined(one)).slice(0, examined.length + MORE_COMPARED)
+    const others = reachable.filter((one) => !one.isExamined(nowMs)).slice(0, examined.length + MORE_COMPARED)
     this.#compared = [...examined, ...others]
     this.#roundMs = nowMs
     this.#compare(nowMs)
     return this.#compared.filter((one) => {
       if (one.askedMs !== undefined) {
-        const isSlow = this.isSlow(nowMs - one.askedMs - one.distanceMs, nowMs)
+        const isSlow = this.isSlow(one.overdueMs(nowMs) - one.excusedMs, nowMs)
         if (isSlow) one.fellSilent(nowMs)
         if (nowMs - one.askedMs < PROBE_TIMEOUT_MS) return false
-        one.delayMs = PROBE_TIMEOUT_MS
+        one.unanswered(PROBE_TIMEOUT_MS)
         if (isSlow) one.strike(nowMs)
       }
-      one.askedMs = nowMs
+      one.asked(nowMs)
       return true
     })
   }
 
   /** Takes the answer to the open probe. `workMs`: what the member says that its work takes. */
   probed(member: Member, nowMs: number, workMs = 0, refuses = false): void {
-    const ms = nowMs - member.askedMs!
-    member.askedMs = undefined
-    member.distanceMs = Math.min(member.distanceMs + DRIFT_MS, FARTHEST_MS, ms)
-    member.delayMs = ms - member.distanceMs + workMs
+    member.timed(nowMs, workMs)
     this.#compare(nowMs)
-    member.answered(nowMs, !refuses && !this.isSlow(member.delayMs, nowMs))
+    member.answered(nowMs, !refuses && !this.isSlow(member.delayMs - member.excusedMs, nowMs))
   }
 
   /** Open probes count with their age, so that a pause of this process delays all alike. */
   #compare(nowMs: number): void {
-    const delayOf = ({ delayMs, askedMs = nowMs, distanceMs }: Member) =>
-      Math.max(delayMs, nowMs - askedMs - distanceMs)
+    const delayOf = (one: Member) => Math.max(one.delayMs, one.overdueMs(nowMs))
     let below = this.#quantile * weightOf(this.#compared)
     for (const one of [...this.#compared].sort((a, b) => delayOf(a) - delayOf(b))) {
       this.#usualDelayMs = delayOf(one)

@@ -1,10 +1,12 @@
 /** Messages 230 to 232 (wire version 18): health probes and reports among members. */
-import { choice, counted, familyCodec, flag, repeated, text, u53 } from './layout.js'
+import { choice, counted, familyCodec, flag, record, repeated, text, trailing, u53 } from './layout.js'
 
 /** What the sender thinks of itself, and of the receiver. */
 export interface Opinions {
   readonly isSick: boolean
   readonly findsYouSick: boolean
+  /** From wire version 19, unless both are false: the same for failing, which moves the ordered writes. */
+  readonly failing?: { readonly self: boolean; readonly you: boolean } | undefined
 }
 
 export interface HealthAsk extends Opinions {
@@ -42,10 +44,11 @@ export interface FitnessReport {
 export type HealthMessage = HealthAsk | HealthAnswer | FitnessReport
 
 const OPINIONS = { isSick: flag, findsYouSick: flag }
+const FAILING = { failing: trailing(record({ self: flag, you: flag })) }
 
 export const HEALTH_CODEC = familyCodec<HealthMessage>({
-  healthAsk: OPINIONS,
-  healthAnswer: { ...OPINIONS, readMs: u53, writeMs: u53, refuses: flag },
+  healthAsk: { ...OPINIONS, ...FAILING },
+  healthAnswer: { ...OPINIONS, readMs: u53, writeMs: u53, refuses: flag, ...FAILING },
   fitnessReport: {
     fitness: choice(...FITNESS),
     symptoms: counted(choice(...SYMPTOMS), 1),

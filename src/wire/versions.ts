@@ -71,12 +71,15 @@ export interface SupportedVersions {
  *   An answer about the clock tells of the sender's pauses (message 191). Pairwise.
  *   Members tell when API tokens were last used (message 76). Pairwise.
  *   A report on disk space ends with the digest of the sender's ring, which earlier releases ignore.
+ * - 19: health probes tell which members order no writes (messages 230 and 231). Pairwise.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 18 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 19 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
 export const WIRE_OF_HEALTH_PROBES = 18
+
+export const WIRE_OF_FAILING_MEMBERS = 19
 
 export const WIRE_OF_TOKEN_USES = 18
 

@@ -254,7 +254,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   opened(connection: Connection): void {
     const endpoint = this.#endpointOf(connection)
     if (endpoint !== undefined) Object.assign(endpoint, { failures: 0, lastError: '' })
-    connection.standing.isDown = false
+    connection.standing.reached()
     this.#options.emit({ type: 'connected', address: connection.address, node: connection.hello!.name })
     for (const other of endpoint?.connections ?? []) if (other !== connection) other.retire()
     this.#homeDueMs ??= this.#platform.monotonicMs() + this.#options.timeoutMs * HOME_WAIT_SHARE

@@ -16,6 +16,10 @@ const SILENT_MS = 700
 const FAIR_TIMEOUT_MS = 1_000
 /** A node that is cut off tells its watches so within this time. */
 const CUT_OFF_MS = 2_500
+/** A ping may wait behind the client's own data for as long as a line of 256 kbit/s would carry that. */
+const NARROWEST_BYTES_PER_MS = 32
+/** It may do so until this long after the last of that data. */
+const BUSY_MS = 1_000
 /** One good node is enough, so each is compared with the quickest. */
 const QUICKEST = 0
 
@@ -25,10 +29,59 @@ export const LEAVES_SICK_NODE = { status: 'lost', reason: 'the node is sick', ma
 export class NodeStanding extends Standing {
   readonly reads = new LatencyTracker()
   readonly writes = new LatencyTracker()
+  #isDown = false
+  #saysSickSinceMs: number | undefined
+  /** Until then a ping may wait behind this client's own data. */
+  #busyUntilMs = Number.NEGATIVE_INFINITY
+  #probedMs = 0
+  #forgetProbe: (() => void) | undefined
+
   /** Its last probe was lost, or a proxy could not deliver it. */
-  isDown = false
-  saysSickSinceMs = 0
-  forgetProbe: (() => void) | undefined
+  get isDown(): boolean {
+    return this.#isDown
+  }
+
+  override get saysSick(): boolean {
+    return this.#saysSickSinceMs !== undefined
+  }
+
+  override get excusedMs(): number {
+    return Math.max(0, this.#busyUntilMs - this.#probedMs)
+  }
+
+  saysSickForMs(nowMs: number): number {
+    return nowMs - (this.#saysSickSinceMs ?? nowMs)
+  }
+
+  /** Takes the opinion in any answer. */
+  heard(isSick: boolean, nowMs: number): void {
+    this.#saysSickSinceMs = isSick ? (this.#saysSickSinceMs ?? nowMs) : undefined
+  }
+
+  /** The connection that carries its pings has carried these bytes too. */
+  carried(bytes: number, nowMs: number): void {
+    const sinceMs = Math.max(this.#busyUntilMs, this.askedMs ?? nowMs)
+    this.#busyUntilMs = Math.min(sinceMs + bytes / NARROWEST_BYTES_PER_MS, nowMs + BUSY_MS)
+  }
+
+  pinged(nowMs: number, forget: () => void): void {
+    this.#probedMs = nowMs
+    this.#forgetProbe = forget
+  }
+
+  forgetProbe(): void {
+    if (this.askedMs !== undefined) this.#forgetProbe?.()
+  }
+
+  reached(): void {
+    this.#isDown = false
+  }
+
+  unreached(nowMs: number): void {
+    this.#isDown = true
+    this.unanswered(Number.POSITIVE_INFINITY)
+    this.fellSilent(nowMs)
+  }
 }
 
 export interface Judged extends Target {
@@ -48,8 +101,7 @@ export class NodeHealth {
     if (reply.status === 'lost' && !standing.isDown) this.#judge.hurry()
     if (reply.status === 'lost') return standing.doubt(nowMs)
     const { status, code, sick, sloppy } = reply
-    if (!standing.saysSick) standing.saysSickSinceMs = nowMs
-    standing.saysSick = sick === true
+    standing.heard(sick === true, nowMs)
     this.#judge.took(standing, ms, nowMs)
     if (sloppy) standing.examine(nowMs)
     if (code === 'TIMEOUT' && ms >= FAIR_TIMEOUT_MS) standing.doubt(nowMs, PROBATION_MS)
@@ -64,15 +116,14 @@ export class NodeHealth {
     const standings = nodes.map(({ standing }) => standing)
     for (const standing of this.#judge.due(nowMs, standings)) {
       const node = nodes[standings.indexOf(standing)]!
-      standing.forgetProbe = node.ask({ op: 'ping' }, (reply) => {
+      const forget = node.ask({ op: 'ping' }, (reply) => {
         if (standing.askedMs !== nowMs) return
-        standing.forgetProbe = undefined
-        standing.isDown = reply.status === 'lost' || 'isUnreached' in reply
-        if (!standing.isDown) return this.#judge.probed(standing, this.#platform.monotonicMs())
-        standing.askedMs = undefined
-        standing.delayMs = Number.POSITIVE_INFINITY
-        standing.fellSilent(this.#platform.monotonicMs())
+        if (reply.status === 'lost' || 'isUnreached' in reply)
+          return standing.unreached(this.#platform.monotonicMs())
+        standing.reached()
+        this.#judge.probed(standing, this.#platform.monotonicMs())
       })
+      standing.pinged(nowMs, forget)
     }
   }
 
@@ -87,7 +138,7 @@ export class NodeHealth {
     // Disks tend to fill up together, and the last good node cannot do the work of all.
     const areEnoughWell = 3 * all.filter(({ standing }) => !standing.saysSick).length >= all.length
     const rankOf = ({ standing }: Node): number => {
-      if (standing.isDown || nowMs - standing.silentSinceMs! >= SILENT_MS) return 3
+      if (standing.isDown || standing.silentForMs(nowMs) >= SILENT_MS) return 3
       return standing.saysSick && areEnoughWell ? 2 : Number(struck.includes(standing))
     }
     const least = Math.min(...(staysHome ? home : all).map(rankOf))
@@ -99,7 +150,7 @@ export class NodeHealth {
   shouldLeave(node: Judged, all: readonly Judged[]): boolean {
     const [nowMs, { standing }] = [this.#platform.monotonicMs(), node]
     this.probe(all, nowMs)
-    if (!standing.isDoubted && nowMs - standing.saysSickSinceMs < CUT_OFF_MS) return false
+    if (!standing.isDoubted && standing.saysSickForMs(nowMs) < CUT_OFF_MS) return false
     return all.includes(node) && !this.withoutSick(all).includes(node)
   }
 

@@ -2,14 +2,14 @@
  * Sends and answers the probes of protocol/liveness/member-health.ts. A probe travels with the requests, and makes its
  * receiver read and write its disk. It also decides whether this node is sick.
  */
-import { isSlowBeside } from '../../common/health-judge.js'
+import { isSlowBeside, PROBATION_MS } from '../../common/health-judge.js'
 import type { Clock } from '../../ports/clock.js'
-import type { MemberStanding } from '../../protocol/liveness/member-health.js'
+import { type MemberStanding, NO_OPINIONS } from '../../protocol/liveness/member-standing.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { gone, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { HealthAnswer, HealthAsk, HealthMessage, Opinions } from '../../wire/health.js'
-import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { WIRE_OF_FAILING_MEMBERS, WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -20,7 +20,6 @@ import { isInMinority } from './quorum-reach.js'
 const DISK_PROBE_MS = 250
 /** Longer than the longest time between two probes. */
 const LAG_EXAMINED_MS = 3_000
-const NO_OPINIONS: Opinions = { isSick: false, findsYouSick: false }
 
 interface HealthProbesDeps {
   readonly clock: Clock
@@ -43,12 +42,21 @@ export class HealthProbes implements Service {
   #diskProbe = { sinceMs: Number.NEGATIVE_INFINITY, commits: 0 }
   /** How many answers in a row have shown that this node's disk is much slower than its only peer. */
   #lagCount = 0
-  /** True if this node's disk is bad, or if it has no good links to a majority. */
-  isSick = false
+  /** Until then this node orders no writes, because a peer has found it failing. */
+  #failingUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: HealthProbesDeps) {
     this.#deps = deps
     this.adopted()
+  }
+
+  /** What this node says of itself: its disk is bad, or it has no good links to a majority. */
+  get isSick(): boolean {
+    return this.#own.saysSick
+  }
+
+  get #own(): MemberStanding {
+    return this.#deps.peers.health.of(this.#deps.membership.self)
   }
 
   peerUp(peer: string): void {
@@ -60,16 +68,8 @@ export class HealthProbes implements Service {
     const { peers, clock } = this.#deps
     const standing = peers.health.of(to)
     const isPlanned = peers.absenceOf(to) === 'stopped' || peers.absenceOf(to) === undefined
-    if (kind === 'lost' && !standing.isOnProbation) standing.avoidedUntilMs = undefined
-    if (!isPlanned) standing.fellSilent(clock.monotonicMs())
-    standing.overdue = undefined
-    if (kind === 'suspected') return
-    // A link that always breaks before a probe returns would count as one long silence.
-    if (!isPlanned && standing.hasBrokenLink) standing.strike(clock.monotonicMs())
-    standing.hasBrokenLink = !isPlanned
-    standing.askedMs = undefined
-    // Otherwise its opinions last until its next answer, since a bad link may break again and again.
-    if (isPlanned) this.#heard(to, NO_OPINIONS)
+    if (kind === 'suspected') return standing.suspected(clock.monotonicMs(), isPlanned)
+    standing.disconnected(clock.monotonicMs(), isPlanned)
     this.#told.delete(to)
   }
 
@@ -81,7 +81,7 @@ export class HealthProbes implements Service {
       const host = hostOf(membership.state, id)
       processes.set(host, [...(processes.get(host) ?? []), id])
     }
-    for (const ids of processes.values()) for (const id of ids) peers.health.of(id).weight = 1 / ids.length
+    for (const ids of processes.values()) for (const id of ids) peers.health.of(id).sharesMachine(ids.length)
   }
 
   forgetAll(): void {
@@ -91,26 +91,21 @@ export class HealthProbes implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, membership, guard, wireWith, reply } = this.#deps
+    const { peers, guard, wireWith, reply } = this.#deps
     const { health } = peers
-    const own = health.of(membership.self)
+    const own = this.#own
     const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
     const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF_HEALTH_PROBES
     const probed = up.filter(isProbed)
-    // Earlier releases answer no probe, so they come back when their time is over.
-    for (const one of up) {
-      if (isProbed(one)) continue
-      this.#heard(one.id, NO_OPINIONS).answered(nowMs, true)
-      one.hasBrokenLink = false
-    }
+    for (const one of up) if (!isProbed(one)) one.presumeWell(nowMs)
     if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
     if (probed.length === 0) own.answered(nowMs, true)
     else for (const one of health.judge.due(nowMs, [own, ...probed])) this.#probe(one)
     this.#review(nowMs)
     for (const one of probed) {
-      if (one.findsUsSick) one.examine(nowMs)
-      const { isSick, findsYouSick } = this.#told.get(one.id) ?? NO_OPINIONS
-      if (isSick !== this.isSick || findsYouSick !== one.isOnProbation)
+      // Its answers also show when it has dropped an opinion, as after a restart.
+      if (one.findsUsSick || one.findsUsFailing || one.saysFailing) one.examine(nowMs)
+      if (!areSame(this.#told.get(one.id) ?? NO_OPINIONS, this.#opinionsFor(one.id)))
         reply(one.id, { type: 'healthAsk', id: 0, ...this.#tell(one.id) })
     }
   }
@@ -118,18 +113,31 @@ export class HealthProbes implements Service {
   /** A node with slow links finds all others equally slow. Only their opinions tell it that it is the sick one. */
   #review(nowMs: number): void {
     const { peers, membership } = this.#deps
-    const own = peers.health.of(membership.self)
+    const own = this.#own
+    const members = [own, ...peers.ids.map((id) => peers.health.of(id))]
     const isWithUs = (id: string) => id === own.id || (peers.isUp(id) && !peers.health.of(id).findsUsSick)
-    own.saysSick = this.isSick = this.#refuses || own.isOnProbation || isInMinority(membership, isWithUs)
-    peers.health.review(nowMs, [own, ...peers.ids.map((id) => peers.health.of(id))])
+    const isSick = this.#refuses || own.isOnProbation || isInMinority(membership, isWithUs)
+    // The verdict outlasts a link that breaks again and again, but not the member that gave it.
+    for (const { id, findsUsFailing } of members)
+      if (findsUsFailing && peers.isUp(id)) this.#failingUntilMs = nowMs + PROBATION_MS
+    const isFailing = own.state === 'failing' || nowMs < this.#failingUntilMs
+    own.heard({ isSick, findsYouSick: false, failing: isFailing ? { self: true, you: false } : undefined })
+    peers.health.review(nowMs, members)
   }
 
   get #refuses(): boolean {
     return (this.#deps.guard.refusal(false) ?? 'overloaded') !== 'overloaded'
   }
 
+  #opinionsFor(peer: string): Opinions {
+    const { isOnProbation, state } = this.#deps.peers.health.of(peer)
+    const [self, you] = [this.#own.saysFailing, state === 'failing']
+    const isTold = (self || you) && this.#deps.wireWith(peer) >= WIRE_OF_FAILING_MEMBERS
+    return { isSick: this.isSick, findsYouSick: isOnProbation, failing: isTold ? { self, you } : undefined }
+  }
+
   #tell(peer: string): Opinions {
-    const opinions = { isSick: this.isSick, findsYouSick: this.#deps.peers.health.of(peer).isOnProbation }
+    const opinions = this.#opinionsFor(peer)
     this.#told.set(peer, opinions)
     return opinions
   }
@@ -138,8 +146,11 @@ export class HealthProbes implements Service {
     this.#deps.reply(member.id, { type: 'healthAsk', id: idOf(member), ...this.#tell(member.id) })
   }
 
-  #heard(from: string, { isSick, findsYouSick }: Opinions): MemberStanding {
-    return Object.assign(this.#deps.peers.health.of(from), { saysSick: isSick, findsUsSick: findsYouSick })
+  /** This node's own probes bring back only what it knows. */
+  #heard(from: string, opinions: Opinions): MemberStanding {
+    const member = this.#deps.peers.health.of(from)
+    if (member !== this.#own) member.heard(opinions)
+    return member
   }
 
   #asked(from: string, ask: HealthAsk): void {
@@ -152,9 +163,10 @@ export class HealthProbes implements Service {
     const { peers, clock, membership } = this.#deps
     const member = this.#heard(from, answer)
     if (member.askedMs === undefined || answer.id !== idOf(member)) return
-    member.disk = answer
-    member.hasBrokenLink = false
-    peers.health.judge.probed(member, clock.monotonicMs(), answer.readMs + answer.writeMs, answer.refuses)
+    const { judge } = peers.health
+    const [nowMs, diskMs] = [clock.monotonicMs(), answer.readMs + answer.writeMs]
+    member.measured(nowMs, answer, judge.isSlow(diskMs, nowMs))
+    judge.probed(member, nowMs, diskMs, answer.refuses)
     if (from !== membership.self) this.#compareWithOnlyPeer(member)
   }
 
@@ -163,8 +175,8 @@ export class HealthProbes implements Service {
    * lag does not count: the two may have measured at different ends of a stall that they share.
    */
   #compareWithOnlyPeer({ delayMs }: MemberStanding): void {
-    const { peers, guard, clock, membership } = this.#deps
-    const [own, nowMs] = [peers.health.of(membership.self), clock.monotonicMs()]
+    const { peers, guard, clock } = this.#deps
+    const [own, nowMs] = [this.#own, clock.monotonicMs()]
     const hasOnePeer = peers.ids.filter((one) => peers.isUp(one)).length === 1
     const lags = hasOnePeer && isSlowBeside(guard.readMs + guard.batchMs, delayMs)
     this.#lagCount = lags ? this.#lagCount + 1 : 0
@@ -189,6 +201,15 @@ export class HealthProbes implements Service {
     }
     return { readMs, writeMs, refuses }
   }
+}
+
+function areSame(one: Opinions, other: Opinions): boolean {
+  return (
+    one.isSick === other.isSick &&
+    one.findsYouSick === other.findsYouSick &&
+    one.failing?.self === other.failing?.self &&
+    one.failing?.you === other.failing?.you
+  )
 }
 
 /** A probe is named by its time. */

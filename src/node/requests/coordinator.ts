@@ -71,6 +71,13 @@ export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
 
 const NOTHING = new Uint8Array(0)
 
+const PASSED_OVER: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The owner is too slow to order writes; nothing was written.',
+  begun: false,
+}
+
 export class Coordinator {
   readonly forwarder: Forwarder
   readonly #deps: CoordinatorDeps
@@ -359,6 +366,8 @@ export class Coordinator {
       if (write.forwarded) return this.#writes.run(write, w, placement, done)
       return this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
     }
+    if (write.isOrdered && write.forwarded && this.forwarder.isPassedOver(write, placement))
+      return done(PASSED_OVER)
     const unmet = this.#unmetAtOnce(write, placement)
     if (unmet !== undefined) return done(unmet)
     if (this.#cannotStoreHere(write))

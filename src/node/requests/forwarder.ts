@@ -43,10 +43,6 @@ type Fallback = (() => void) | undefined
 const NOTHING = new Uint8Array(0)
 /** An owner that has refused a forwarded write is avoided at least this long. */
 const REFUSED_MS = 1_000
-/** About what a client gives its first attempt by default. A first attempt with less time moves no key. */
-const FAIR_TIME_MS = 2_000
-/** An ordered write is forwarded, and its owner then reads and writes. */
-const ORDERED_TRIPS = 3
 const OPERATION_BYTES = 8
 /** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
 const UNNAMED = Uint8Array.of(0)
@@ -71,14 +67,22 @@ export class Forwarder {
     this.#forward(body, withinZone(placement, write.zone), write, done, fallback)
   }
 
-  /** For an ordered write at an owner. It runs here only if no owner before this one in the preference list begins it. */
+  /** For an ordered write at an owner. It runs here only if no owner that comes before this one begins it. */
   toEarlierOwner(write: CoordinatedWrite, placement: Placement, done: WriteDone, runHere: () => void): void {
-    const { peers, membership } = this.#deps
-    const all = withinZone(placement, write.zone).owners
-    const owners = all.slice(0, all.indexOf(membership.self))
-    if (!owners.some((owner) => peers.isUp(owner))) return runHere()
+    const orderers = this.#orderers(withinZone(placement, write.zone).owners)
+    const place = orderers.indexOf(this.#deps.membership.self)
+    const owners = place < 0 ? orderers : orderers.slice(0, place)
+    if (owners.length === 0) return runHere()
     const body = forwardBody(this.withOperationId(write), write.context)
     this.#forward(body, { owners }, write, done, runHere)
+  }
+
+  /** True if this node has told the others to pass it over, and a forwarded ordered write has another owner to go to. */
+  isPassedOver({ zone }: CoordinatedWrite, placement: Placement): boolean {
+    const { peers, membership } = this.#deps
+    if (!peers.health.of(membership.self).saysFailing) return false
+    const orderers = this.#orderers(withinZone(placement, zone).owners)
+    return orderers.length > 0 && !orderers.includes(membership.self)
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
@@ -115,23 +119,18 @@ export class Forwarder {
     return { ...write, operation, operationIsClients: true }
   }
 
-  /**
-   * Each change of the owner may merge updates. So a sick one keeps the ordered writes for as long as they work, and gets
-   * them back only when it is well. One that stops could close its connection on a write, and leave it in doubt.
-   * A repeat has failed already, perhaps through another node, and has no time to fail here too.
-   */
-  #mayOrder(owner: string, leftMs: number, isRepeat: boolean): boolean {
-    const { peers, clock } = this.#deps
-    const { health } = peers
-    const timeMs = isRepeat ? leftMs : Math.max(leftMs, FAIR_TIME_MS)
-    if (health.expectedMs(owner, ORDERED_TRIPS, true) > timeMs) health.failed(owner, clock.monotonicMs())
-    return !peers.isStopping(owner) && !health.isFailing(owner)
+  /** In the order of the preference list. An owner that stops could close its connection on a write, and leave it in doubt. */
+  #orderers(owners: readonly string[]): readonly string[] {
+    const { peers, membership } = this.#deps
+    const isThere = (owner: string) =>
+      !peers.isStopping(owner) && (owner === membership.self || peers.isUp(owner))
+    return peers.health.orderers(owners.filter(isThere))
   }
 
   #forward<Body extends ForwardBody>(
     body: Body,
     placement: Pick<Placement, 'owners'>,
-    { preferred = '', deadlineMs, order: change }: Partial<CoordinatedWrite> & { deadlineMs: number },
+    { preferred = '', deadlineMs }: Partial<CoordinatedWrite> & { deadlineMs: number },
     done: (outcome: ForwardAnswer<Body>) => void,
     fallback: Fallback,
   ): void {
@@ -145,8 +144,7 @@ export class Forwarder {
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]
     const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
-    const mayOrder = (owner: string) => this.#mayOrder(owner, deadlineMs - nowMs, change?.ageMs !== undefined)
-    const chosen = isOrdered(body) ? up.filter(mayOrder) : order
+    const chosen = isOrdered(body) ? this.#orderers(up) : order
     // Without a fallback, failing owners are the only chance.
     const owners = chosen.length > 0 || fallback ? chosen : up.filter((owner) => !peers.isStopping(owner))
     const targets = owners.map((owner) => ({
@@ -156,12 +154,10 @@ export class Forwarder {
     }))
     const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
     conversations.begin(machine, nowMs, (outcome) => {
-      if (
-        outcome.status === 'error' &&
-        isOrdered(body) &&
-        /^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(outcome.code)
-      )
-        for (const owner of machine.awaited) peers.health.failed(owner, clock.monotonicMs())
+      const code = outcome.status === 'error' && isOrdered(body) ? outcome.code : ''
+      if (/^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(code))
+        for (const owner of machine.awaited)
+          peers.health.failed(owner, clock.monotonicMs(), code === 'TIMEOUT' ? deadlineMs - nowMs : undefined)
       if (outcome.status !== 'unreached') done(outcome)
       else if (fallback === undefined) done(outcome.failure)
       else {

@@ -173,7 +173,7 @@ class Scene {
     const away = [socket, http].flatMap((way) => this.#sentAway(way))
     await network.sleep(untilMs + NO_END_MS - this.#nowMs)
     for (const cure of cures) cure()
-    const backMs = await this.#untilBack([socket, http], usual)
+    const backMs = habits ? 0 : await this.#untilBack([socket, http], usual)
     const rewritten = await Promise.all(rewrittenKeys.map((key) => readRewritten(this.#pinned[0]!.db, key)))
     const [bug] = cluster.linesOf('bug')
     if (bug !== undefined) throw new Error(JSON.stringify(bug))

@@ -129,6 +129,8 @@ const timesAndLeaves: { leftMs: typeof leftMs; leaves: fc.Arbitrary<Buffer | und
 ]
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
 
+const failing = fc.option(fc.record({ self: fc.boolean(), you: fc.boolean() }, { noNullPrototype: true }), { nil: undefined })
+
 export const message = fc.oneof(
   of('replicaWrite', {
     leftMs: u32,
@@ -490,13 +492,14 @@ export const message = fc.oneof(
     symptoms: fc.subarray([...SYMPTOMS]),
     unfit: fc.array(fc.stringMatching(/^[0-9a-f]{32}$/)),
   }),
-  of('healthAsk', { isSick: fc.boolean(), findsYouSick: fc.boolean() }),
+  of('healthAsk', { isSick: fc.boolean(), findsYouSick: fc.boolean(), failing }),
   of('healthAnswer', {
     isSick: fc.boolean(),
     findsYouSick: fc.boolean(),
     readMs: fc.nat(),
     writeMs: fc.nat(),
     refuses: fc.boolean(),
+    failing,
   }),
   of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { HealthJudge, onProbation, Standing } from '../../../src/common/health-judge.js'
+import { MemberStanding } from '../../../src/protocol/liveness/member-standing.js'
 
 /** Members at these distances. */
 function membersAt(...distancesMs: number[]) {
@@ -80,11 +81,11 @@ test('one long absence makes no member sick, but a second one soon after does', 
 })
 
 test('a judge that finds most members sick avoids none', (t) => {
-  const { members } = membersAt(1, 1, 1)
+  const members = [...'abc'].map((id) => new MemberStanding(id))
   for (const ms of [0, 1_000]) members[0]!.strike(ms)
   t.is(onProbation(members).length, 1)
   for (const ms of [0, 1_000]) members[1]!.strike(ms)
   t.is(onProbation(members).length, 0)
-  for (const one of members.slice(0, 2)) one.weight = 1 / 2
+  for (const one of members.slice(0, 2)) one.sharesMachine(2)
   t.is(onProbation(members).length, 2, 'two processes of one machine')
 })

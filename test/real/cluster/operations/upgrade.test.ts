@@ -715,7 +715,7 @@ test.serial(
     const cluster = await TestCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const sentence =
-      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 2 to 18: n4 is too new for n1/
+      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 2 to 19: n4 is too new for n1/
     const n4 = as(
       new TestNode({
         ...{ name: 'n4', port: n3.setup.port, peerPort: n3.setup.peerPort },
@@ -731,7 +731,7 @@ test.serial(
     t.deepEqual(await n4.ended(), { code: 1, signal: null })
     t.true(n4.lines.some((line) => line.startsWith('rotunda: ') && sentence.test(line)))
     const backwards =
-      /n1 \(Rotunda [^ ]+\) speaks wire version 2 to 18 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
+      /n1 \(Rotunda [^ ]+\) speaks wire version 2 to 19 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
     t.true(n1.lines.some((line) => line.includes('"peer-refused"') && backwards.test(line)))
     t.like((await n1.json<Cluster>('/v1/cluster')).refused, [{ name: 'n4', why: 'no-common-version' }])
     t.regex(

@@ -1,6 +1,9 @@
 import test from 'ava'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 
+const SICK = { isSick: true, findsYouSick: false }
+const WELL = { ...SICK, isSick: false }
+
 function ofThree() {
   const health = new MemberHealth()
   health.review(
@@ -50,7 +53,7 @@ test('a short delay of one member does not count while another is far worse', (t
 
 test('a well member is chosen before a doubted one, and that before a sick one', (t) => {
   const { health } = ofThree()
-  health.of('c').saysSick = true
+  health.of('c').heard(SICK)
   health.doubt('b', 0)
   t.deepEqual(
     ['abc', 'bc', 'c'].flatMap((ids) => health.best([...ids])),
@@ -58,29 +61,75 @@ test('a well member is chosen before a doubted one, and that before a sick one',
   )
 })
 
-test('a member is failing from a failed call while it is sick, until it is well', (t) => {
+/** `pass` probes for this long. The members' round trips and disk writes take the given times, in the order a, b, c. */
+function probing() {
   const { health } = ofThree()
-  const isFailingIf = (saysSick: boolean) => {
-    health.of('b').saysSick = saysSick
-    health.review(0)
-    return health.isFailing('b')
+  const members = [...'abc'].map((id) => health.of(id))
+  const clock = { nowMs: 0 }
+  for (const one of members) one.took(1)
+  const pass = (forMs: number, { trips = [1, 1, 1], disks = [0, 0, 0] } = {}) => {
+    for (const endMs = clock.nowMs + forMs; clock.nowMs < endMs; clock.nowMs += 10) {
+      const { nowMs } = clock
+      health.of('b').examine(nowMs)
+      health.judge.due(nowMs, members)
+      for (const [at, one] of members.entries()) {
+        if (!(nowMs - one.askedMs! >= trips[at]!)) continue
+        const writeMs = disks[at]!
+        const answer = { type: 'healthAnswer', id: 1, ...WELL, readMs: 0, writeMs, refuses: false } as const
+        one.measured(nowMs, answer, health.judge.isSlow(writeMs, nowMs))
+        health.judge.probed(one, nowMs, writeMs)
+      }
+      health.review(nowMs)
+    }
+    return health.of('b').state
   }
-  health.failed('b', 0)
-  t.false(isFailingIf(true))
-  health.failed('b', 0)
-  t.deepEqual([true, true, false, true].map(isFailingIf), [true, true, false, false])
+  return { health, clock, pass }
+}
+
+test('a member is failing from probes that leave no time for an ordered write, until it is well', (t) => {
+  const { pass } = probing()
+  t.is(pass(5_000, { disks: [0, 900, 0] }), 'sick')
+  t.is(pass(1_000, { disks: [0, 2_100, 0] }), 'failing')
+  t.deepEqual([pass(20_000), pass(20_000)], ['failing', 'well'])
+})
+
+test('one slow link counts once, and those of a member that says it is sick three times', (t) => {
+  const { health, pass } = probing()
+  t.is(pass(10_000, { trips: [1, 800, 1] }), 'sick')
+  health.of('b').heard(SICK)
+  t.is(pass(10, { trips: [1, 800, 1] }), 'failing')
+})
+
+test('a timeout makes a member failing only if the write had a fair time, and probes explain it', (t) => {
+  const stateAfter = (writeMs: number, timeMs: number) => {
+    const { health, clock, pass } = probing()
+    pass(5_000, { disks: [0, writeMs, 0] })
+    health.failed('b', clock.nowMs, timeMs)
+    return health.of('b').state
+  }
+  t.deepEqual([stateAfter(1_800, 500), stateAfter(300, 2_250), stateAfter(1_800, 1_700)], ['sick', 'sick', 'failing'])
 })
 
 test('no member is failing while the others are slow too, nor shortly after', (t) => {
+  const { health, pass } = probing()
+  health.of('b').heard(SICK)
+  pass(2_000, { disks: [400, 400, 400] })
+  t.is(pass(3_000, { disks: [400, 2_500, 400] }), 'sick')
+  t.deepEqual([1_000, 6_000].map((ms) => pass(ms, { disks: [0, 2_500, 0] })), ['sick', 'failing'])
+})
+
+test('short stalls of a disk make its member avoided, and only a lasting delay makes it sick', (t) => {
+  const { pass } = probing()
+  for (let stall = 0; stall < 10; stall++)
+    t.deepEqual([pass(600, { disks: [0, 500, 0] }), pass(2_000)], ['avoided', 'well'])
+  t.is(pass(2_000, { disks: [0, 500, 0] }), 'sick')
+})
+
+test('an owner that says it is failing orders writes only if no other can', (t) => {
   const { health } = ofThree()
-  const members = [...'abc'].map((id) => health.of(id))
-  health.of('b').saysSick = true
-  const isFailingAt = (nowMs: number, othersMs: number) => {
-    for (const one of health.judge.due(nowMs, members))
-      health.judge.probed(one, nowMs, one.id === 'b' ? 1_000 : othersMs)
-    health.review(nowMs)
-    health.failed('b', nowMs)
-    return health.isFailing('b')
-  }
-  t.deepEqual([isFailingAt(0, 150), isFailingAt(1_000, 2), isFailingAt(6_000, 2)], [false, false, true])
+  const orderers = () => health.orderers([...'abc']).join('')
+  for (const id of 'ab') health.of(id).heard({ ...WELL, failing: { self: true, you: false } })
+  t.is(orderers(), 'c')
+  health.of('c').become('failing')
+  t.is(orderers(), 'ab')
 })
