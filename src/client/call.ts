@@ -8,6 +8,8 @@
  * A write goes to a second node only after the first attempt has failed or been abandoned. It keeps its operation id,
  * value and context, so the cluster treats all attempts as one write. An increment or an unconditional write of an
  * atomic key has no id, so it ends with the first attempt that may have begun.
+ *
+ * A retry leaves the client's zone only if the zone has failed, or has had a fair time.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
 import { sayingWritten } from '../common/written.js'
@@ -15,7 +17,10 @@ import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 import { type Failure, isRepeatable, meaningOf, RETRYABLE } from './reply-meaning.js'
+import { MAX_SILENT_MS } from './transport/connection.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
+import { FAIR_TIMEOUT_MS } from './transport/node-health.js'
+import { SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
 import {
   asUpgradeError,
   type ErrorReply,
@@ -41,6 +46,7 @@ interface CallRequest {
   readonly token: TokenSource | undefined
   readonly callWindow: CallWindow | undefined
   readonly hedges: HedgeBudget
+  readonly shortAttempts: ShortAttempts
 }
 
 /** An error lists only the latest attempts. */
@@ -78,6 +84,8 @@ interface Try {
   arrivingMs?: number
   /** The request itself has not been sent yet. */
   isPing?: true
+  /** The time that the node was given. */
+  readonly timeout?: number
   forget: () => void
 }
 
@@ -114,6 +122,10 @@ export class Call {
   /** What the `token` function has thrown to say that the user has signed out. */
   #signOut: TokenSource['failure']
   #stopListeningToToken: (() => void) | undefined
+  /** The target of its short first attempt, until that has ended. */
+  #shortAt: Target | undefined
+  /** Its last attempt has used up its time, before the call has waited for a fair time. */
+  #wasHasty = false
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -174,9 +186,13 @@ export class Call {
 
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
-    // A hedge may go to another zone, unless that could lack the write that a `local` read must see.
+    // A hedge may go to another zone, unless that could lack the write that a `local` read must see, or the read only
+    // waits behind the client's own data.
     const isExtra = this.#tries.length > 0 || this.#sloppyMiss
-    const areBusy = isExtra ? fields.r === 'local' : this.#error?.code === 'OVERLOADED'
+    const areBusy = isExtra
+      ? fields.r === 'local' ||
+        this.#tries.some(({ target }) => target.standing?.isBusy(this.#platform.monotonicMs()))
+      : this.#error?.code === 'OVERLOADED' || this.#wasHasty
     return this.#targets.choose({ fields, isWrite, tried: this.#tried, areBusy })
   }
 
@@ -220,25 +236,43 @@ export class Call {
 
   #sendNow(target: Target): void {
     const leftMs = this.#leftMs
-    const timeout = Math.max(
+    const shareMs = Math.max(
       Math.min(leftMs * SHARE_OF_TIME, LONGEST_TRY_MS),
       this.#request.fields.wait ? WAIT_PROBE_MS : Math.min(leftMs, SHORTEST_TRY_MS),
     )
-    const one: Try = { target, sinceMs: this.#platform.monotonicMs(), forget: () => {} }
+    const isShort = this.#beginsShort(target, shareMs)
+    const timeout = isShort ? SHORT_ATTEMPT_MS : Math.max(1, Math.floor(shareMs))
+    const one: Try = { target, sinceMs: this.#platform.monotonicMs(), timeout, forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
     const fields = this.#fieldsAt(one.sinceMs)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
-    const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
+    const timed = fields.op === 'ping' ? fields : { timeout, ...fields }
     const answered = (reply: Reply | Lost): void => this.#answered(one, asUpgradeError(fields, reply))
     const arriving = (): void => {
       one.arrivingMs = this.#platform.monotonicMs()
     }
+    // A node that has paused for less than this may still begin the write, so a retry must not come sooner.
+    const patienceMs = isShort ? MAX_SILENT_MS : undefined
     // Over HTTP this calls the program's `token` function, and a `fetch` that may be traced.
-    one.forget = this.#request.deadline.inContext(() => target.ask(timed, answered, arriving))
+    one.forget = this.#request.deadline.inContext(() => target.ask(timed, answered, arriving, patienceMs))
     // Waiters must not fill the window, or the renewals of the client's locks would wait too.
     if (fields.wait) this.#request.callWindow?.leave(this)
     this.#wakeIn(Math.min(leftMs, this.#probeMs))
+  }
+
+  #beginsShort(target: Target, shareMs: number): boolean {
+    const { fields, shortAttempts } = this.#request
+    if (this.attempts.length > 0 || shareMs < MAX_SILENT_MS) return false
+    if (shortAttempts.begin(fields, target, () => this.#targets.isOwner?.(target, fields)))
+      this.#shortAt = target
+    return this.#shortAt !== undefined
+  }
+
+  #endShort(hasTimedOut: boolean): void {
+    if (this.#shortAt)
+      this.#request.shortAttempts.ended(this.#shortAt, hasTimedOut, this.#platform.monotonicMs())
+    this.#shortAt = undefined
   }
 
   /** A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice. */
@@ -315,6 +349,11 @@ export class Call {
     const { fields, isWrite, token, deadline, hedges } = this.#request
     const nowMs = this.#platform.monotonicMs()
     const ms = Math.round(nowMs - one.sinceMs)
+    const hasTimedOut =
+      reply.status === 'lost' ? ms >= one.timeout! : (reply as ErrorReply).code === 'TIMEOUT'
+    this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
+    this.#endShort(hasTimedOut)
+    this.#request.shortAttempts.took(fields, one.target, ms)
     // The token was accepted at first, and has ended during a long wait.
     if (ms >= ACCEPTED_MS) this.#renewed = []
     const meaning = meaningOf(reply, {
@@ -438,6 +477,7 @@ export class Call {
   #end(outcome: Outcome): void {
     if (this.#isDone) return
     this.#isDone = true
+    this.#endShort(false)
     this.#timer?.cancel()
     this.#stopWaiting?.()
     for (const { forget } of this.#tries) forget()

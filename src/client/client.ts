@@ -19,6 +19,7 @@ import { KeyQueue } from './queue/key-queue.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
+import { ShortAttempts } from './transport/short-attempts.js'
 import type { CallReply, Fields, Targets } from './transport/target.js'
 import { TokenSource } from './transport/token-source.js'
 import type { ValueOptions } from './value-coder.js'
@@ -145,6 +146,7 @@ export class Client implements Caller {
   #pending = 0
   #pendingBytes = 0
   readonly #hedges = new HedgeBudget()
+  readonly #shortAttempts = new ShortAttempts()
   readonly #window: CallWindow | undefined
   #name: string | undefined
   #operations = 0
@@ -352,6 +354,7 @@ export class Client implements Caller {
         token: this.#token,
         callWindow: this.#window,
         hedges: this.#hedges,
+        shortAttempts: this.#shortAttempts,
       }
       const call = new Call(this.#platform, this.#transport, request, (outcome) => {
         resolve(outcome)

@@ -219,6 +219,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#leastBusy(fresh.length > 0 ? this.#choice.amongOthers(query, fresh) : allowed)
   }
 
+  isOwner(target: Target, fields: Fields): boolean {
+    return this.#ownersAmong([target as Connection], fields).length > 0
+  }
+
   wait(again: () => void): () => void {
     this.#waiting.add(again)
     this.#keepDialing()

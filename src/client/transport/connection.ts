@@ -63,6 +63,8 @@ const PROTOCOL = 'rotunda.v1'
 const UNSENT_BYTES = 4 * 1024 * 1024
 /** The estimated size of a request without its value. */
 const REQUEST_OVERHEAD_BYTES = 2_048
+/** The estimated size of a part of a long frame. */
+const PART_BYTES = 8_192
 const GOING_AWAY = 1001
 /** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
 const NODE_STOPS = 'this node is stopping'
@@ -80,7 +82,7 @@ const LONGEST_OPENING_MS = 5_000
  * drops its queued writes (src/node/peers/peers.ts), which could otherwise overwrite newer ones.
  */
 const SILENT_SHARE = 0.4
-const MAX_SILENT_MS = 1_100
+export const MAX_SILENT_MS = 1_100
 const PROBE_CHECKS = 4
 
 export class Connection implements Target {
@@ -336,6 +338,7 @@ export class Connection implements Target {
       }
       bytes += size
       request.isSent = true
+      this.standing.carried(size - REQUEST_OVERHEAD_BYTES, this.#platform.monotonicMs())
       const message: Record<string, unknown> = { id: request.id, ...request.fields }
       // Builds without expiry refuse the field, and keep every value for ever anyway.
       if (message.ttl === 'none' && this.hello!.features === undefined) message.ttl = undefined
@@ -346,10 +349,11 @@ export class Connection implements Target {
   }
 
   /** Input gives a probe more time, since its answer may be behind it. What is read after a freeze proves nothing. */
-  #heard(): void {
+  #heard(bytes: number): void {
     const [nowMs, wasSuspected] = [this.#platform.monotonicMs(), this.isSuspected]
     const wasFrozen = this.isStale(nowMs) && nowMs - this.#probedMs >= KEEP_ALIVE_MS
     this.lastHeardMs = nowMs
+    this.standing.carried(bytes, nowMs)
     this.#clearSuspicion()
     if (wasFrozen && this.state === 'open') this.probe()
     else if (wasSuspected) this.#awaitProbeReply(PROBE_CHECKS)
@@ -358,7 +362,7 @@ export class Connection implements Target {
   /** Call when part of a long frame arrives. */
   #receiving(): void {
     if (this.state === 'closed') return
-    this.#heard()
+    this.#heard(PART_BYTES)
     this.#onlyRequest()?.arriving?.()
   }
 
@@ -387,7 +391,7 @@ export class Connection implements Target {
 
   #received(message: Uint8Array): void {
     if (this.state === 'closed') return
-    this.#heard()
+    this.#heard(message.length)
     try {
       this.#readFrame(message)
     } catch (error) {

@@ -96,10 +96,15 @@ class HttpTarget implements Target {
     this.#token = token
   }
 
-  ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
+  ask(
+    fields: Fields,
+    done: (reply: Reply | Lost) => void,
+    arriving?: () => void,
+    patienceMs?: number,
+  ): () => void {
     return Number(fields.wait) > REPEAT_WAIT_MS
       ? this.#waitLong(fields, done)
-      : this.#askOnce(fields, done, arriving)
+      : this.#askOnce(fields, done, arriving, patienceMs)
   }
 
   /**
@@ -131,7 +136,12 @@ class HttpTarget implements Target {
   }
 
   /** The time limit begins again with each piece of a long answer. `fetch` does not show how far a request has got. */
-  #askOnce(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
+  #askOnce(
+    fields: Fields,
+    done: (reply: Reply | Lost) => void,
+    arriving?: () => void,
+    patienceMs = Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR,
+  ): () => void {
     const aborter = new AbortController()
     const giveUp = () => aborter.abort(new Error('no answer in time'))
     // A wait for a lock goes on while the node answers pings.
@@ -143,7 +153,7 @@ class HttpTarget implements Target {
     const startTimer = () =>
       fields.wait
         ? answerTimer(this.#platform, PING_MS, ping)
-        : answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, giveUp)
+        : answerTimer(this.#platform, patienceMs, giveUp)
     const sinceMs = this.#platform.monotonicMs()
     let isOver = false
     let late = startTimer()
@@ -335,7 +345,7 @@ export class HttpTargets implements Targets {
 
   async close(): Promise<void> {
     if (this.#platform.isolatesRequests) return
-    for (const { standing } of this.#targets) standing.forgetProbe?.()
+    for (const { standing } of this.#targets) standing.forgetProbe()
   }
 
   wait(): () => void {

@@ -13,7 +13,7 @@ const NODE_ERRORS = /^(TIMEOUT|QUORUM_UNMET|NOT_READY|STORAGE_FULL)$/
 /** A node that has been silent this long is avoided like a sick one. */
 const SILENT_MS = 700
 /** A shorter timeout says more about the caller than about the node. */
-const FAIR_TIMEOUT_MS = 1_000
+export const FAIR_TIMEOUT_MS = 1_000
 /** A node that is cut off tells its watches so within this time. */
 const CUT_OFF_MS = 2_500
 /** A ping may wait behind the client's own data for as long as a line of 256 kbit/s would carry that. */
@@ -47,6 +47,11 @@ export class NodeStanding extends Standing {
 
   override get excusedMs(): number {
     return Math.max(0, this.#busyUntilMs - this.#probedMs)
+  }
+
+  /** True while an answer may wait behind this client's own data. */
+  isBusy(nowMs: number): boolean {
+    return this.#busyUntilMs - nowMs > BUSY_MS / 10
   }
 
   saysSickForMs(nowMs: number): number {

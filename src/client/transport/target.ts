@@ -4,6 +4,7 @@ import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RERUN } from '../../common/needs-upgrade.js'
 import { lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
+import type { NodeStanding } from './node-health.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
@@ -166,14 +167,19 @@ export interface Target {
   /** True while a probe is unanswered. */
   readonly isSuspected?: boolean
   /** The client's judgement of its node. */
-  readonly standing?: { readonly isDoubted: boolean }
+  readonly standing?: Pick<NodeStanding, 'isDoubted' | 'doubt' | 'isBusy'>
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
   /**
    * Calls `done` once, asynchronously. Returns a function that cancels that call. It may call `arriving` for the pieces
-   * of a long answer.
+   * of a long answer. A silent node gets `patienceMs`, or else the request's timeout, unless probes decide that.
    */
-  ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void
+  ask(
+    fields: Fields,
+    done: (reply: Reply | Lost) => void,
+    arriving?: () => void,
+    patienceMs?: number,
+  ): () => void
   /**
    * Calls `send` with each answer of a watch, perhaps at once. The last one is an error or a loss, also if the node
    * falls silent. An open stream keeps the process alive.
@@ -189,7 +195,7 @@ export interface TargetQuery {
   readonly isWrite: boolean
   /** The targets that this call has already tried. */
   readonly tried: readonly Target[]
-  /** True if the tried targets are only overloaded, or slow with a `local` read. The call then stays in their zone. */
+  /** True if the tried targets are only overloaded, or the call itself may be why they are late. It then stays in their zone. */
   readonly areBusy?: boolean
 }
 
@@ -198,6 +204,8 @@ export interface Targets {
   choose(asked: TargetQuery): Target | undefined
   /** Calls `again` once, when a target may be available. Returns a function that cancels the wait. */
   wait(again: () => void): () => void
+  /** True if the target's node is known to own the request's key. */
+  isOwner?(target: Target, fields: Fields): boolean
   /** The target's node cannot serve a watch. Tries in the background whether its address also leads to another node. */
   lookBehind?(target: Target): void
   /**

@@ -301,7 +301,7 @@ export class AtomicKeys implements Service {
       const lateMs = clock.monotonicMs()
       if (lateMs >= deadlineMs) return
       const { awaited, mayBeApplied } = machine
-      for (const owner of awaited) peers.health.choked(owner, lateMs)
+      for (const owner of awaited) peers.health.choked(owner, lateMs, lateMs - nowMs)
       // A lock's step may be made twice, so its first answer is not needed.
       if (!mayBeApplied || (issued !== undefined && operation.kind === 'lock'))
         for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)

@@ -83,8 +83,8 @@ export class MemberHealth {
     this.review(nowMs)
   }
 
-  choked(member: string, nowMs: number): void {
-    this.of(member).choke(nowMs)
+  choked(member: string, nowMs: number, waitedMs: number): void {
+    this.of(member).choke(nowMs, waitedMs)
     this.review(nowMs)
   }
 

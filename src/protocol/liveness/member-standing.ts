@@ -173,7 +173,8 @@ export class MemberStanding extends Standing {
     if (this.#overdue?.conversation === conversation) this.#overdue = undefined
   }
 
-  choke(nowMs: number): void {
+  choke(nowMs: number, waitedMs: number): void {
+    if (waitedMs < FAIR_TIME_MS / 2) return this.examine(nowMs)
     this.#isChoked = true
     this.doubt(nowMs, PROBATION_MS)
   }

@@ -9,6 +9,10 @@ export const QUICK_SHARE = 0.999
 export const LONG_ONSET_SHARE = 0.03
 const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
 
+/** The first attempt of a write without a context is short only at a known owner. */
+const mayBeCutShort = ({ kind, way }: Call) =>
+  kind !== 'update' && (way === 'websocket' || !/^(set|delete)$/.test(kind))
+
 const told = ({ kind, way, atMs, ms, error = '' }: Call) =>
   `${kind} by ${way} at ${Math.round(atMs)} ms took ${Math.round(ms)} ms ${error}`.trim()
 
@@ -47,6 +51,7 @@ export function judge(played: Played) {
     atSickOwners: atSickOwners.length,
     slowAtSickOwners: atSickOwners.filter(isSlow).length,
     longestAtOnsetMs: Math.max(0, ...first.flatMap(({ kind, ms }) => (kind === 'update' ? [] : ms))),
+    longestCutShortMs: Math.max(0, ...first.filter(mayBeCutShort).map(({ ms }) => ms)),
     failed: calls.filter(({ error }) => error).length,
     increments: increments.length,
     lost: lost.length,

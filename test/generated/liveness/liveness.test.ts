@@ -1,6 +1,6 @@
 /** Calls beside sick members, in a few simulated states. `npm run liveness` draws fresh ones. */
 import test from 'ava'
-import { inFullRun, sized } from '../../support/full-run.js'
+import { inFullRun, isFullRun, sized } from '../../support/full-run.js'
 import { judge, LONG_ONSET_SHARE } from './judge.js'
 import { play } from './play.js'
 import { drawSickOwners, drawState, stateNamed } from './states.js'
@@ -28,10 +28,30 @@ const NAMED = {
   'no call keeps failing or waiting beside two owners that are slow to read': drawSickOwners(7),
 }
 
+/** In virtual time, by the faults of a named state. */
+const LONGEST_AT_ONSET_MS: Record<string, number> = { 'long-pause': 1_500, 'peer-delay-400': 600, 'peer-delay-1500': 600 }
+
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
-    const { broken, longAtOnset, slow } = judge(await play(state))
+    const { broken, longAtOnset, slow, longestCutShortMs } = judge(await play(state))
     t.deepEqual([...broken, ...longAtOnset, ...slow], [])
+    const mostMs = LONGEST_AT_ONSET_MS[`${state.faults}`] ?? Number.POSITIVE_INFINITY
+    t.true(longestCutShortMs <= mostMs, `a call at the onset took ${longestCutShortMs} ms`)
+  })
+
+const HEALTHY = {
+  'a slow link and short timeouts': 'aaa:slow-link+short-timeouts',
+  'downloads over a narrow line': 'abc:downloads',
+  ...(isFullRun && {
+    'a slow link and a hot key': 'aaa:slow-link+hot-key',
+    'short stalls of all disks': 'abc:stalls',
+    'short timeouts in a site': 'aab:short-timeouts+local',
+  }),
+}
+
+for (const [habits, name] of Object.entries(HEALTHY))
+  test.serial(`no update is lost and no call leaves its site with ${habits}`, async (t) => {
+    t.deepEqual(judge(await play(stateNamed(name))).broken, [])
   })
 
 const FOUND = [
@@ -41,7 +61,7 @@ const FOUND = [
   4490,
 ]
 
-const SEEDS = [...FOUND, ...Array.from({ length: sized(3, 30) }, (_, at) => at + 1)]
+const SEEDS = [...FOUND, ...Array.from({ length: sized(1, 30) }, (_, at) => at + 1)]
 const longOnsets: string[] = []
 
 for (const seed of SEEDS)

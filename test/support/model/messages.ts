@@ -129,7 +129,9 @@ const timesAndLeaves: { leftMs: typeof leftMs; leaves: fc.Arbitrary<Buffer | und
 ]
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
 
-const failing = fc.option(fc.record({ self: fc.boolean(), you: fc.boolean() }, { noNullPrototype: true }), { nil: undefined })
+const failing = fc.option(fc.record({ self: fc.boolean(), you: fc.boolean() }, { noNullPrototype: true }), {
+  nil: undefined,
+})
 
 export const message = fc.oneof(
   of('replicaWrite', {

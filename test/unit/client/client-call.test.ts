@@ -3,6 +3,8 @@ import test from 'ava'
 import { Call, type Outcome } from '../../../src/client/call.js'
 import { Client } from '../../../src/client/client.js'
 import { HedgeBudget } from '../../../src/client/transport/hedge-budget.js'
+import { NodeStanding } from '../../../src/client/transport/node-health.js'
+import { ShortAttempts } from '../../../src/client/transport/short-attempts.js'
 import type { Fields, Lost, Reply, Target } from '../../../src/client/transport/target.js'
 import { playedPlatform } from './played-sockets.js'
 
@@ -52,6 +54,7 @@ function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}) {
     token: undefined,
     callWindow: undefined,
     hedges: new HedgeBudget(),
+    shortAttempts: new ShortAttempts(),
   }
   new Call(platform, targets, request, (outcome) => outcomes.push(outcome)).start()
   const answer = (reply: Reply | Lost) => tries.at(-1)!.answer(reply)
@@ -123,11 +126,13 @@ test('a sloppy miss stands if the next node is late', (t) => {
 })
 
 test('a sloppy miss stands at once if it shows a delete, answers a write, or no other node is well', (t) => {
+  const standing = new NodeStanding()
+  standing.doubt(0)
   for (const [{ outcomes, answer, asked }, reply] of [
     [started({ op: 'get' }), { ...SLOPPY_MISS, context: 'deleted' }],
     [started({ op: 'touch' }), SLOPPY_MISS],
     [started({ op: 'get' }, 'a'), SLOPPY_MISS],
-    [started({ op: 'get' }, 'ab', { standing: { isDoubted: true } }), SLOPPY_MISS],
+    [started({ op: 'get' }, 'ab', { standing }), SLOPPY_MISS],
   ] as const) {
     answer(reply)
     t.deepEqual([asked(), outcomes], ['a', [{ reply }]])

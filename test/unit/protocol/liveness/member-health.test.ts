@@ -107,7 +107,10 @@ test('a timeout makes a member failing only if the write had a fair time, and pr
     health.failed('b', clock.nowMs, timeMs)
     return health.of('b').state
   }
-  t.deepEqual([stateAfter(1_800, 500), stateAfter(300, 2_250), stateAfter(1_800, 1_700)], ['sick', 'sick', 'failing'])
+  t.deepEqual(
+    [stateAfter(1_800, 500), stateAfter(300, 2_250), stateAfter(1_800, 1_700)],
+    ['sick', 'sick', 'failing'],
+  )
 })
 
 test('no member is failing while the others are slow too, nor shortly after', (t) => {
@@ -115,7 +118,10 @@ test('no member is failing while the others are slow too, nor shortly after', (t
   health.of('b').heard(SICK)
   pass(2_000, { disks: [400, 400, 400] })
   t.is(pass(3_000, { disks: [400, 2_500, 400] }), 'sick')
-  t.deepEqual([1_000, 6_000].map((ms) => pass(ms, { disks: [0, 2_500, 0] })), ['sick', 'failing'])
+  t.deepEqual(
+    [1_000, 6_000].map((ms) => pass(ms, { disks: [0, 2_500, 0] })),
+    ['sick', 'failing'],
+  )
 })
 
 test('short stalls of a disk make its member avoided, and only a lasting delay makes it sick', (t) => {

@@ -1,0 +1,57 @@
+/**
+ * Decides which writes get a short first attempt. A node that has just fallen sick then holds a write for 400 ms, not
+ * for its share of the timeout, and the retry goes to another. If all nodes have turned slow, retries only add to their
+ * load. So a node gets short attempts only while its writes are quick, and those that time out are a small share of all.
+ */
+import type { Fields, Target } from './target.js'
+
+export const SHORT_ATTEMPT_MS = 400
+/** A node's last write must have taken less. */
+const QUICK_MS = 40
+const SMALL_BYTES = 16_384
+/** Each write earns this part of a short attempt that times out, and at most this many are saved. */
+const SHARE = 0.05
+const MOST_SAVED = 10
+/** A node that has let one time out is avoided this long, in which its probes can show that it is sick. */
+const AVOIDED_MS = 2_000
+
+export class ShortAttempts {
+  readonly #quick = new WeakSet<Target>()
+  #saved = MOST_SAVED
+  #open = 0
+
+  /**
+   * True if the first attempt of this request is short; call `ended` for it. A write without a context replaces what
+   * its coordinator reads. Only if the target `isOwner` does a timeout prove that no other node will begin it later,
+   * and undo the client's next write.
+   */
+  begin(fields: Fields, target: Target, isOwner: () => boolean | undefined): boolean {
+    const { op, replace, context, value } = fields
+    const isSmall = ((value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
+    if (!isPlainWrite(fields) || !isSmall || !this.#quick.has(target) || this.#open + 1 > this.#saved)
+      return false
+    if ((replace || (op === 'delete' && !context)) && !isOwner()) return false
+    this.#open++
+    return true
+  }
+
+  ended(target: Target, hasTimedOut: boolean, nowMs: number): void {
+    this.#open--
+    if (!hasTimedOut) return
+    this.#saved--
+    target.standing?.doubt(nowMs, AVOIDED_MS)
+  }
+
+  /** Takes the end of any attempt. */
+  took(fields: Fields, target: Target, ms: number): void {
+    if (!isPlainWrite(fields)) return
+    this.#saved = Math.min(MOST_SAVED, this.#saved + SHARE)
+    if (ms < QUICK_MS) this.#quick.add(target)
+    else this.#quick.delete(target)
+  }
+}
+
+/** An ordered write waits for the same owner through any node. */
+function isPlainWrite({ op, ordered }: Fields): boolean {
+  return !ordered && (op === 'put' || op === 'change' || op === 'delete')
+}

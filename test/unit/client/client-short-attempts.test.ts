@@ -1,0 +1,51 @@
+import test from 'ava'
+import { NodeStanding } from '../../../src/client/transport/node-health.js'
+import { ShortAttempts } from '../../../src/client/transport/short-attempts.js'
+import type { Fields, Target } from '../../../src/client/transport/target.js'
+
+const PUT = { op: 'put', context: 'seen' }
+
+function afterQuickWrite() {
+  const [attempts, target] = [new ShortAttempts(), { standing: new NodeStanding() } as unknown as Target]
+  attempts.took(PUT, target, 5)
+  const begins = (fields: Fields = PUT, isOwner = false) => attempts.begin(fields, target, () => isOwner)
+  return { attempts, target, begins }
+}
+
+test('only a small, unordered write of a plain key or document gets a short attempt', (t) => {
+  const short = [PUT, { op: 'change' }, { op: 'delete', context: 'seen' }]
+  const large = { ...PUT, value: new Uint8Array(100_000) }
+  const others = [large, { op: 'change', ordered: true }, { op: 'get' }, { op: 'atomic.put' }]
+  t.deepEqual(
+    [...short, ...others].filter((fields) => afterQuickWrite().begins(fields)),
+    short,
+  )
+})
+
+test('a write without a context gets a short attempt only at an owner', (t) => {
+  for (const fields of [{ op: 'put', replace: true }, { op: 'delete' }]) {
+    const { begins } = afterQuickWrite()
+    t.deepEqual([begins(fields, false), begins(fields, true)], [false, true])
+  }
+})
+
+test('a node gets short attempts only after a quick write', (t) => {
+  const { attempts, target, begins } = afterQuickWrite()
+  t.false(attempts.begin(PUT, {} as Target, () => true))
+  attempts.took(PUT, target, 100)
+  t.false(begins())
+})
+
+test('ten short attempts may be open or time out, and then one for twenty writes', (t) => {
+  const { attempts, target, begins } = afterQuickWrite()
+  const open = Array.from({ length: 100 }, () => begins()).filter(Boolean)
+  t.is(open.length, 10)
+  for (const _ of open) attempts.ended(target, true, 0)
+  t.true(target.standing!.isDoubted)
+  let timedOut = 0
+  for (let write = 0; write < 1_010; write++) {
+    attempts.took(PUT, target, 5)
+    if (begins() && ++timedOut) attempts.ended(target, true, 0)
+  }
+  t.is(timedOut, 50)
+})
