@@ -121,12 +121,9 @@ export function wireSettling(
     wireWith,
     send,
   })
-  const hasQuickLink = (id: string) => {
-    const { delayMs, disk, askedMs, distanceMs } = peers.health.of(id)
-    const overdueMs = askedMs === undefined ? 0 : ports.clock.monotonicMs() - askedMs - distanceMs
-    const linkMs = Math.max(delayMs - disk.readMs - disk.writeMs, overdueMs)
-    return id === membership.self || (peers.isUp(id) && !isSlowBeside(linkMs, 0))
-  }
+  const hasQuickLink = (id: string) =>
+    id === membership.self ||
+    (peers.isUp(id) && !isSlowBeside(peers.health.of(id).linkDelayMs(ports.clock.monotonicMs()), 0))
   const hasSlowDisk = () => peers.health.judge.isSlow(guard.readMs + guard.batchMs, ports.clock.monotonicMs())
   const readiness = new Readiness(ports.clock.monotonicMs(), {
     membership,

@@ -86,6 +86,11 @@ export class MemberStanding extends Standing {
     return this.askedMs === undefined && this.#slowDiskMs < STALL_MS ? readMs + writeMs : 0
   }
 
+  /** The delay of its last or open probe, without its disk. */
+  linkDelayMs(nowMs: number): number {
+    return Math.max(this.delayMs - this.#probe.readMs - this.#probe.writeMs, this.overdueMs(nowMs))
+  }
+
   /** How long it takes for so many round trips and a read, and perhaps a write. */
   expectedMs(trips: number, writes: boolean): number {
     const { readMs, writeMs } = this.#probe

@@ -1,6 +1,6 @@
 /** Calls beside sick members, in a few simulated states. `npm run liveness` draws fresh ones. */
 import test from 'ava'
-import { inFullRun, isFullRun, sized } from '../../support/full-run.js'
+import { IS_FULL, inFullRun, sized } from '../../support/full-run.js'
 import { judge, LONG_ONSET_SHARE } from './judge.js'
 import { play } from './play.js'
 import { drawSickOwners, drawState, stateNamed } from './states.js'
@@ -29,7 +29,11 @@ const NAMED = {
 }
 
 /** In virtual time, by the faults of a named state. */
-const LONGEST_AT_ONSET_MS: Record<string, number> = { 'long-pause': 1_500, 'peer-delay-400': 600, 'peer-delay-1500': 600 }
+const LONGEST_AT_ONSET_MS: Record<string, number> = {
+  'long-pause': 1_500,
+  'peer-delay-400': 600,
+  'peer-delay-1500': 600,
+}
 
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
@@ -40,17 +44,18 @@ for (const [title, state] of Object.entries(NAMED))
   })
 
 const HEALTHY = {
-  'a slow link and short timeouts': 'aaa:slow-link+short-timeouts',
-  'downloads over a narrow line': 'abc:downloads',
-  ...(isFullRun && {
-    'a slow link and a hot key': 'aaa:slow-link+hot-key',
-    'short stalls of all disks': 'abc:stalls',
-    'short timeouts in a site': 'aab:short-timeouts+local',
+  'no update is lost and no call leaves its site with a slow link and short timeouts':
+    'aaa:slow-link+short-timeouts',
+  'no update is lost and no call leaves its site with downloads over a narrow line': 'abc:downloads',
+  ...(IS_FULL && {
+    'no update is lost and no call leaves its site with a slow link and a hot key': 'aaa:slow-link+hot-key',
+    'no update is lost and no call leaves its site with short stalls of all disks': 'abc:stalls',
+    'no update is lost and no call leaves its site with short timeouts in a site': 'aab:short-timeouts+local',
   }),
 }
 
-for (const [habits, name] of Object.entries(HEALTHY))
-  test.serial(`no update is lost and no call leaves its site with ${habits}`, async (t) => {
+for (const [title, name] of Object.entries(HEALTHY))
+  test.serial(title, async (t) => {
     t.deepEqual(judge(await play(stateNamed(name))).broken, [])
   })
 

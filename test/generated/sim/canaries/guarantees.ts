@@ -32,6 +32,13 @@ function besideSick(name: string, description: string, state: string, patch: Pat
   return { name, description, test: { file: 'generated/liveness/liveness', title }, patches: [patch] }
 }
 
+function besideHealthy(name: string, description: string, habits: string, patch: Patch): Canary {
+  const title = `no update is lost and no call leaves its site with ${habits}`
+  return { name, description, test: { file: 'generated/liveness/liveness', title }, patches: [patch] }
+}
+
+const SHORT_ATTEMPTS = 'src/client/transport/short-attempts.js'
+
 /** By the first cell of the row. */
 export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
   '`get`': unavailable('gets-are-strict', 'No fallback counts for a get.', 'gets work as the table says', {
@@ -135,7 +142,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'links of 400 ms',
       {
         file: 'src/client/transport/node-health.js',
-        find: 'standing.saysSick = sick === true;',
+        find: 'standing.heard(sick === true, nowMs);',
         replace: '',
       },
     ),
@@ -144,6 +151,40 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'A node that reaches one peer takes its own slow disk for usual.',
       'a slow disk and a cut link',
       { file: 'src/node/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
+    ),
+  ],
+  "a key's first owner is sick": [
+    besideSick(
+      'failing-is-not-told',
+      'A failing owner goes on ordering the updates of its own clients.',
+      'links of 400 ms',
+      {
+        file: 'src/node/health/health-probes.js',
+        find: 'const isTold = (self || you) &&',
+        replace: 'const isTold = false &&',
+      },
+    ),
+  ],
+  'no member is sick': [
+    besideHealthy(
+      'short-timeout-moves-the-order',
+      'Any timeout makes a slow owner failing.',
+      'a slow link and short timeouts',
+      {
+        file: 'src/protocol/liveness/member-health.js',
+        find: 'standing.explains(timeMs)',
+        replace: 'true',
+      },
+    ),
+    besideHealthy(
+      'downloads-count-against-a-node',
+      "A ping behind the client's own download is a strike.",
+      'downloads over a narrow line',
+      {
+        file: 'src/client/transport/connection.js',
+        find: 'this.standing.carried(bytes, nowMs);',
+        replace: '',
+      },
     ),
   ],
   'two owners of a key are sick': [
@@ -159,21 +200,56 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     ),
     besideSick(
       'late-reruns-stay-with-sick-owners',
-      'An update whose read was slow is ordered by an owner that cannot answer in time.',
+      'An update is ordered by an owner that cannot answer in time.',
       'two owners that are slow to read',
       {
-        file: 'src/node/requests/forwarder.js',
-        find: 'isRepeat ? leftMs : Math.max(leftMs, FAIR_TIME_MS)',
-        replace: 'leftMs < FAIR_TIME_MS ? Infinity : leftMs',
+        file: 'src/protocol/liveness/member-health.js',
+        find: "owners.filter((owner) => this.of(owner).state !== 'failing')",
+        replace: 'owners; return owners',
       },
     ),
   ],
   'the fault has ended': [
     besideSick('probation-never-ends', 'A member that was sick is avoided for ever.', 'slow links', {
       file: 'src/common/health-judge.js',
-      find: 'this.avoidedUntilMs = undefined;',
-      replace: 'if (this.isOnProbation) return; this.avoidedUntilMs = undefined;',
+      find: 'isGood && nowMs >=',
+      replace: 'isGood && !this.isOnProbation && nowMs >=',
     }),
+  ],
+  'a read': [
+    besideSick(
+      'late-reads-are-not-hedged',
+      'A read waits for the node that it went to first.',
+      'links of 400 ms',
+      {
+        file: 'src/client/call.js',
+        find: 'const [first, second] = this.#tries;',
+        replace: 'return; const [first, second] = this.#tries;',
+      },
+    ),
+  ],
+  'a small write': [
+    besideSick(
+      'first-attempts-are-long',
+      'A write waits two seconds for a node that has just fallen sick.',
+      'slow links',
+      {
+        file: SHORT_ATTEMPTS,
+        find: 'this.#quick.add(target);',
+        replace: ';',
+      },
+    ),
+  ],
+  'a `set`, or a `delete` without a context, that may be forwarded': [
+    {
+      name: 'forwarded-set-is-cut-short',
+      description: 'A set is retried while its forward is on its way, which then undoes the next write.',
+      test: {
+        file: 'unit/client/client-short-attempts',
+        title: 'a write without a context gets a short attempt only at an owner',
+      },
+      patches: [{ file: SHORT_ATTEMPTS, find: '!isOwner()', replace: 'false' }],
+    },
   ],
   '`fsync` (default)': [
     {
