@@ -18,7 +18,7 @@ import { type Case, FAULTS, Stage } from './stage.js'
 
 const given = options({
   systems: option.someOf(Object.keys(CONTENDERS), Object.keys(CONTENDERS), 'systems, side by side'),
-  faults: option.someOf(FAULTS, FAULTS, 'faults, one after the other'),
+  faults: option.someOf(FAULTS, FAULTS, 'faults, one after the other; with none, each system runs alone'),
   variants: option.someOf(VARIANTS, VARIANTS, "Rotunda's kind of keys, and the others' sick node"),
   seconds: option.whole(30, 'how long each fault lasts', 5),
   rate: option.whole(100, 'calls a second on each system, half of them writes'),
@@ -33,6 +33,8 @@ if (given.faults.includes('hung-disk') && process.getuid?.() !== 0)
 
 /** Steady load that is not measured. */
 const CALM_MS = 2_000
+/** The same without a fault, where the tail would otherwise show the compiler and the rest of the fill. */
+const WARM_MS = 20_000
 /** The leader is looked up this long before the fault, so that no election is likely to come between. */
 const CHOICE_MS = 500
 const SHORT_ATTEMPT_MS = 1_000
@@ -67,7 +69,7 @@ async function prepare(played: Case): Promise<{ stage: Stage; load: Worker } | u
 async function measure(stage: Stage, load: Worker): Promise<Outcome> {
   const { played } = stage
   const name = `${played.fault}: ${columnOf(played)}`
-  const beforeMs = CALM_MS + 1_000 * HEALTHY_SECONDS
+  const beforeMs = (played.fault === 'none' ? WARM_MS : CALM_MS) + 1_000 * HEALTHY_SECONDS
   load.postMessage(beforeMs + 1_000 * given.seconds)
   const chosen = sleep(beforeMs - CHOICE_MS).then(() => stage.chooseVictim())
   const [[{ calls, pauseMs }]] = await Promise.all([
@@ -113,8 +115,11 @@ const contenders = given.systems.map((name) => CONTENDERS[name]!)
 for (const fault of given.faults)
   for (const turn of [0, 1] as const) {
     const cases = contenders.map((contender) => ({ fault, contender, variant: contender.variants[turn] }))
-    await withCleanup(() => playSideBySide(cases.filter(({ variant }) => given.variants.includes(variant))))
-    if (isInterrupted) throw new Error('interrupted')
+    const chosen = cases.filter(({ variant }) => given.variants.includes(variant))
+    for (const together of fault === 'none' ? chosen.map((one) => [one]) : [chosen]) {
+      await withCleanup(() => playSideBySide(together))
+      if (isInterrupted) throw new Error('interrupted')
+    }
   }
 if (outcomes.length === 0) throw new option.UsageError('No case was measured.')
 outcomes.sort((one, other) => contenders.indexOf(one.contender) - contenders.indexOf(other.contender))

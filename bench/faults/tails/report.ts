@@ -6,8 +6,6 @@ import type { Call } from './load.js'
 import { type Case, FAULTS, type Fault } from './stage.js'
 
 export const HEALTHY_SECONDS = 3
-/** A call that begins just before the fault may still meet it. */
-const MARGIN_SECONDS = 0.5
 const ONSET_SECONDS = 10
 /** Fewer calls have no p99.9. A window of a thousand may lose a few at its edges. */
 const FEWEST_CALLS = 990
@@ -29,7 +27,7 @@ const distinct = <Item>(items: readonly Item[]) => [...new Set(items)]
 const faultsOf = (cases: readonly Case[]) =>
   FAULTS.filter((fault) => cases.some((one) => one.fault === fault))
 const grouped = (count: number) => Math.round(count).toLocaleString('en-US')
-const faultText = (fault: Fault) => (fault.includes('-') ? fault.replace('-', ' ') : `${fault} node`)
+const faultText = (fault: Fault) => (/-|none/.test(fault) ? fault.replace('-', ' ') : `${fault} node`)
 export const columnOf = ({ contender, variant }: Case) => `${contender.title}, ${variant}`
 
 function between({ calls }: Outcome, fromSecond: number, toSecond: number): Call[] {
@@ -55,7 +53,7 @@ export function printTables(outcomes: readonly Outcome[], rate: number, seconds:
       cellOf(some.filter((one) => columnOf(one) === column).flatMap((one) => between(one, from, to))),
     ),
   ]
-  const print = (title: string, from: number, to: number, first: string[][] = []) => {
+  const print = (title: string, from: number, to: number) => {
     const rows = faultsOf(outcomes).map((fault) =>
       rowOf(
         faultText(fault),
@@ -67,13 +65,11 @@ export function printTables(outcomes: readonly Outcome[], rate: number, seconds:
     printTable(
       `${title} ${to - from} s, with ${grouped(rate * (to - from))} calls:`,
       ['fault', ...columns],
-      [...first, ...rows],
+      rows,
     )
   }
   console.log('\nEach cell has the number of failed calls, and p99.9. A dash means that over 0.1 % failed.')
-  print('The first', 0, Math.min(seconds, ONSET_SECONDS), [
-    rowOf('none', outcomes, -HEALTHY_SECONDS, -MARGIN_SECONDS),
-  ])
+  print('The first', 0, Math.min(seconds, ONSET_SECONDS))
   if (seconds > ONSET_SECONDS) print('The next', ONSET_SECONDS, seconds)
 }
 
@@ -103,7 +99,7 @@ export function pictureOf(outcomes: readonly Outcome[], seconds: number): string
   })
   const columns = distinct(outcomes.map(({ contender }) => contender)).map((contender) => ({
     name: contender.title,
-    panels: faultsOf(outcomes).map((fault) => ({
+    panels: faultsOf(outcomes.filter(({ fault }) => fault !== 'none')).map((fault) => ({
       x,
       y: { ...y, label: faultText(fault) },
       curves: outcomes.filter((one) => one.fault === fault && one.contender === contender).map(curveOf),

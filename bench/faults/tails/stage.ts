@@ -12,7 +12,7 @@ import { threadStates } from '../../support/measure/cpu.js'
 import type { Contender, Variant } from './contenders.js'
 import { DelayProxy } from './delay-proxy.js'
 
-export const FAULTS = ['killed', 'frozen', 'hung-disk', 'slow-links', 'cut-link'] as const
+export const FAULTS = ['none', 'killed', 'frozen', 'hung-disk', 'slow-links', 'cut-link'] as const
 export type Fault = (typeof FAULTS)[number]
 
 export interface Case {
@@ -80,6 +80,8 @@ export class Stage {
     const endOf = (node: number) => ({ node, pids: this.#peer.pidsOf(node) })
     const victim = endOf(this.#victim)
     switch (this.played.fault) {
+      case 'none':
+        return
       case 'killed':
         return signal(victim.pids, 'SIGKILL')
       case 'frozen':
@@ -99,6 +101,7 @@ export class Stage {
     const states = threadStates(this.#peer.pidsOf(this.#victim))
     const { there, back, dropped } = await this.#proxy.crossed()
     return {
+      none: true,
       killed: states.length === 0,
       frozen: states.includes('T'),
       'hung-disk': states.includes('D'),
