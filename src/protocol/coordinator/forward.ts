@@ -12,6 +12,9 @@
  * An unusually slow owner is hedged before it is suspected. A read also goes to the next owner, and the first answer
  * wins. An offer moves on to the next owner.
  *
+ * An owner that misses a key in a sloppy read may be cut off from the other owners. So the next one is asked, until it
+ * is late.
+ *
  * An *ordered* write stays with an owner that is only slow or busy: a second coordinator would merge with the first.
  *
  * If no owner can be reached or can start the request, the outcome is `unreached`. This node may then coordinate as a
@@ -79,6 +82,8 @@ export class ForwardMachine<Body extends ForwardBody>
   /** The request itself was sent, not just an offer. */
   #sent = false
   #closed = false
+  /** The outcome, unless another owner gives a better one. */
+  #sloppyMiss: ForwardAnswer<Body> | undefined
 
   constructor(id: number, body: Body, targets: readonly ForwardTarget[], n: number, deadlineMs: number) {
     this.id = id
@@ -94,7 +99,7 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   get lateMs(): number {
-    return this.#mayHedge ? this.#lateMs : Number.POSITIVE_INFINITY
+    return this.#mayHedge || this.#sloppyMiss ? this.#lateMs : Number.POSITIVE_INFINITY
   }
 
   overdue(nowMs: number): readonly string[] {
@@ -128,7 +133,8 @@ export class ForwardMachine<Body extends ForwardBody>
         return
       case 'late':
         this.#lateMs = Number.POSITIVE_INFINITY
-        if (this.#mayHedge) this.#next(nowMs, out)
+        if (this.#sloppyMiss) this.#finish(out, this.#sloppyMiss)
+        else if (this.#mayHedge) this.#next(nowMs, out)
         return
       default:
     }
@@ -207,7 +213,10 @@ export class ForwardMachine<Body extends ForwardBody>
     } else if (isAnswer(message)) {
       const outcome = message.outcome
       if (outcome.status === 'error') this.#failed(from, outcome, nowMs, out)
-      else this.#finish(out, found(message) as ForwardAnswer<Body>)
+      else if (this.#targets.length > 0 && isSloppyMiss(message)) {
+        this.#sloppyMiss = found(message) as ForwardAnswer<Body>
+        this.#tryNext(from, nowMs, out)
+      } else this.#finish(out, found(message) as ForwardAnswer<Body>)
     }
   }
 
@@ -229,7 +238,8 @@ export class ForwardMachine<Body extends ForwardBody>
     else this.#finish(out, localFailure(failure))
   }
 
-  #finish(out: Effects<Body>, outcome: ForwardAnswer<Body> | Unreached): void {
+  #finish(out: Effects<Body>, last: ForwardAnswer<Body> | Unreached): void {
+    const outcome = last.status === 'ok' ? last : (this.#sloppyMiss ?? last)
     this.#closed = true
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }
@@ -265,6 +275,11 @@ function isRecognizable(body: ForwardBody): boolean {
 function isAnswer(message: Message): message is Message & { type: `forward${string}Done` } {
   const { type } = message
   return type === 'forwardReadDone' || type === 'forwardWriteDone' || type === 'forwardAtomicDone'
+}
+
+function isSloppyMiss(message: Message): boolean {
+  if (message.type !== 'forwardReadDone' || message.outcome.status !== 'ok') return false
+  return message.outcome.sloppy === true && !message.outcome.known
 }
 
 function found(message: Message): Found | Written | AtomicAnswer {

@@ -45,7 +45,10 @@ export function judge(played: Played) {
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
       ...(state.habits ? harmOf(played, marked) : []),
     ],
-    longAtOnset: long.map((call) => `long at the onset: ${told(call)}, in ${call.attempts} attempts`),
+    // An update is a read and a write.
+    longAtOnset: long
+      .filter(({ kind, ms }) => kind !== 'update' || ms > 2 * LONGEST_AT_ONSET_MS)
+      .map((call) => `long at the onset: ${told(call)}, in ${call.attempts} attempts`),
     slow: timed.filter(isSlow).map((call) => `slow: ${told(call)}`),
     timed: timed.length,
     atSickOwners: atSickOwners.length,

@@ -147,3 +147,17 @@ test('forward: an atomic request that its owner sheds goes to no second owner', 
   t.like(outcome(shed), { code: 'OVERLOADED', begun: false })
   t.deepEqual(sent(after('NOT_READY')), ['c:forwardAtomic'])
 })
+
+test('forward: a sloppy miss is checked at the next owner, and stands if that is lost or late', (t) => {
+  const missed = { status: 'ok', known: false, object: NOTHING, fastest: 'b', sloppy: true } as const
+  const after = (input: Parameters<typeof step>[1]) => {
+    const machine = new ForwardMachine(1, READ, TWO, 3, 100)
+    begin(machine)
+    const message = { type: 'forwardReadDone', id: 1, outcome: missed } as const
+    t.deepEqual(sent(step(machine, { kind: 'answer', from: 'b', message })), ['c:forwardRead'])
+    return outcome(step(machine, input))
+  }
+  t.like(after(shown(1, 'c', 'value')), { status: 'ok', sloppy: undefined })
+  t.like(after({ kind: 'lost', to: 'c' }), { status: 'ok', sloppy: true })
+  t.like(after({ kind: 'late' }), { status: 'ok', sloppy: true })
+})
