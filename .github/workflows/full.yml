@@ -39,6 +39,7 @@ jobs:
           - slow-generated
           - slow-rest
           - compatibility
+          - life
           - sim-seeds
           - sim-small sim-chains
           - accidents
