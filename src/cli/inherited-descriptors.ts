@@ -35,11 +35,13 @@ function openDescriptors(): Descriptor[] {
   }
 }
 
-/** Undefined if it is closed, or has no type, as those of an event loop. */
+/** Undefined if it is closed, or is that of an event loop, which a child cannot inherit. */
 function describe(number: number): Descriptor | undefined {
   try {
     const stats = fstatSync(number, { bigint: true })
-    if ((Number(stats.mode) & constants.S_IFMT) === 0) return undefined
+    // An epoll of Linux has no type. A kqueue of macOS looks like a pipe without an inode.
+    if ((Number(stats.mode) & constants.S_IFMT) === 0 || (stats.isFIFO() && stats.ino === 0n))
+      return undefined
     const tellsEnds = stats.isFIFO() && process.platform === 'linux'
     const mode = tellsEnds ? lstatSync(`/dev/fd/${number}`).mode : 0
     return {

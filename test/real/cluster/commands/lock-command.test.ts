@@ -54,6 +54,20 @@ onLinux("the command gets the open descriptors, and no pipe of Node's own", asyn
   t.notRegex(read('open'), /anon_inode| ([5-8]|1[1-9]|2\d) -> pipe/)
 })
 
+/** Gives the event loops of Linux the two properties that a kqueue has. */
+const LIKE_MACOS = `const fs = require('fs'), { prototype } = require('child_process').ChildProcess
+const { fstatSync } = fs, { spawn } = prototype
+const isLoop = (fd) => typeof fd === 'number' && fs.readlinkSync('/dev/fd/' + fd).includes('eventpoll')
+Object.defineProperty(process, 'platform', { value: 'darwin' })
+fs.fstatSync = (fd, how) => Object.assign(fstatSync(fd, how), how?.bigint && isLoop(fd) && { mode: 0o10000n, ino: 0n })
+prototype.spawn = function (how) { if (how.stdio.some(isLoop)) throw new Error('EBADF'); return spawn.call(this, how) }`
+
+onLinux('the command runs where an event loop looks like a pipe, as on macOS', async (t) => {
+  const script = `cat > mac.cjs <<'END'\n${LIKE_MACOS}\nEND
+    NODE_OPTIONS='--require ./mac.cjs' $LOCK sh -c 'echo ran >&3' 3>&1 | cat`
+  t.like(await shell(t, script), { stdout: 'ran\n', stderr: '' })
+})
+
 const JOB = `sh -c 'touch began; ${untilFile('go')}; echo finished'`
 const HANG_UP = `${untilFile('began')}; kill -HUP $!; sleep 0.5; touch go; wait $!; echo $? >> out`
 
