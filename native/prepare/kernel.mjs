@@ -18,6 +18,10 @@ const SOURCES = [
   '.cargo/config.toml',
 ]
 
+// Rust before 1.98 can misalign a library when it strips it, and macOS 27 refuses to load that (rust-lang/rust#157750).
+// Macros are such libraries too. Cargo strips every release build unless it is told not to.
+if (process.platform === 'darwin') process.env.CARGO_PROFILE_RELEASE_STRIP = 'none'
+
 /** Beside each binary: the digest of the sources that it was made from. */
 export const STAMP = 'built-from'
 

@@ -195,6 +195,8 @@ if (isListing) {
 process.env.TEST_DEADLINE_SECONDS ??= String(60 * (isFull ? 60 : 20))
 // Link-time optimisation of each test program takes minutes, and saves seconds.
 process.env.CARGO_PROFILE_RELEASE_LTO ??= 'false'
+// As in native/prepare/kernel.mjs.
+if (process.platform === 'darwin') process.env.CARGO_PROFILE_RELEASE_STRIP = 'none'
 
 const rust =
   !isSlow ||
