@@ -4,9 +4,14 @@ import { once } from 'node:events'
 
 const FOR_EVER_MS = 600_000
 
+/** Attaches to a sibling. Ubuntu lets an ordinary user trace only the tracer's own children. */
+const ATTACH =
+  'sleep 60 & pid=$!; strace -o /dev/null -p $pid 2>&1 | { read -r said; kill $pid; echo "$said"; }'
+
 export function canTrace(): boolean {
   return (
-    process.platform === 'linux' && spawnSync('strace', ['-f', '-qq', '-o', '/dev/null', 'true']).status === 0
+    process.platform === 'linux' &&
+    / attached$/m.test(spawnSync('sh', ['-c', ATTACH], { encoding: 'utf8' }).stdout)
   )
 }
 
