@@ -54,6 +54,7 @@ complete -o default -F _rotunda rotunda
 function zsh(): string {
   return `#compdef rotunda
 # source <(rotunda completion zsh)
+(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i; }
 autoload -U +X bashcompinit && bashcompinit
 ${bash().split('\n').slice(1).join('\n')}`
 }

@@ -1,7 +1,11 @@
-/** Shell completion, tested with a real bash if there is one. */
+/** Shell completion, tested with the real shells that are there. */
 import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import test from 'ava'
 import { completion } from '../../../src/cli/commands/completion.js'
+import { needing } from '../../support/needing.js'
 import { rotunda } from '../../support/processes/run.js'
 
 const hasBash = spawnSync('bash', ['--version']).status === 0
@@ -19,6 +23,16 @@ inBash('commands, their second words and their flags (needs bash)', async (t) =>
   t.deepEqual(completed('rotunda', 'ring', 's'), ['split'])
   t.deepEqual(completed('rotunda', 'ring', 'split', '--par'), ['--partitions'])
   t.deepEqual(completed('rotunda', 'get', 'b', 'k', '--vers'), ['--versions'])
+})
+
+needing('zsh', spawnSync('zsh', ['--version']).status === 0)('zsh needs no compinit before it', async (t) => {
+  const { stdout } = await rotunda(['completion', 'zsh'])
+  const folder = mkdtempSync(join(tmpdir(), 'rotunda-zsh-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const env = { ...process.env, ZDOTDIR: folder }
+  const ended = spawnSync('zsh', ['-f', '-c', `${stdout}\necho $_comps[rotunda]`], { encoding: 'utf8', env })
+  t.is(ended.stderr, '')
+  t.regex(ended.stdout, /_rotunda/)
 })
 
 test('an unknown shell is refused', async (t) => {
