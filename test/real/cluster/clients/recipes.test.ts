@@ -185,7 +185,7 @@ onPosix('nightly.sh repeats a job that has failed, and none that has finished', 
   const cwd = mkdtempSync(join(tmpdir(), 'rotunda-recipes-'))
   t.teardown(() => rmSync(cwd, { recursive: true }))
   const scripts = {
-    'nightly.sh': blocks('sh')[0]!,
+    'nightly.sh': blocks('sh').find((code) => code.startsWith('#!'))!,
     'report.sh': '#!/bin/sh\necho run >> runs\n[ "$(wc -l < runs)" -gt 1 ]\n',
     rotunda: `#!/bin/sh\n[ "$1" = lock ] || set -- "$@" --timeout 60s\nexec "${process.execPath}" "${LAUNCHER}" "$@"\n`,
   }
