@@ -12,7 +12,7 @@ secretName: rotunda
 requireAuth: true
 
 # A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS.
-# The certificate names RELEASE-clients and each pod, as RELEASE-0.RELEASE (docs/operate/kubernetes.md#tls).
+# The certificate names localhost, RELEASE-clients and each pod, as RELEASE-0.RELEASE (docs/operate/kubernetes.md#tls).
 tlsSecretName:
 
 storage:

@@ -22,7 +22,7 @@ const MAKE_CA = `${NEW_KEY} -subj /CN=ca -keyout ca.key -out ca.crt\n`
 
 /** Writes a certificate with the names that the manual asks for. */
 function certificateScript(serial) {
-  const names = ['rotunda-clients', ...[...PODS, 'rotunda-3'].map((pod) => `${pod}.rotunda`)]
+  const names = ['localhost', 'rotunda-clients', ...[...PODS, 'rotunda-3'].map((pod) => `${pod}.rotunda`)]
   return `${NEW_KEY} -subj /CN=rotunda -CA ca.crt -CAkey ca.key -set_serial ${serial} -keyout tls.key -out tls.crt \\
     -addext basicConstraints=CA:FALSE -addext subjectAltName=${names.map((name) => `DNS:${name}`)}`
 }
