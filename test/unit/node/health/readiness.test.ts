@@ -131,7 +131,10 @@ for (const seed of new Set([...FOUND, FLAPPING, ...Array.from({ length: sized(1,
 
 /** In these, a pod left the service. The pattern shows that the seed still draws that state. */
 const LEFT = [
-  [7, /late reads/],
+  [1, /power cuts/],
+  [22, /fill up in turn; all restart at once/],
+  [31, /backlogs of hints/],
+  [35, /disk hiccups/],
   [58, /slow links 700/],
 ] as const
 
