@@ -122,6 +122,32 @@ async function operate(cluster, manual, paste, order) {
     say(`  ${calls} calls so far: none failed, and no write is lost`)
   }
 
+  await step('all disks fill up, all pods restart at once, and the volumes are enlarged', async () => {
+    for (const pod of PODS) {
+      await fillVolume(run, pod)
+      await eventually(() => run(`kubectl logs ${pod} | grep storage-full`))
+      // The application's writes leave hints for it.
+      await run('sleep 5')
+    }
+    await order('stop')
+    await paste('kubectl delete pods --selector app=rotunda', ALL_READY)
+    assert.match(await askSettled(run, 'rotunda-0'), /waits for writes that it has missed/)
+    const uids = () =>
+      run("kubectl get pods --selector app=rotunda --output 'jsonpath={.items[*].metadata.uid}'")
+    const before = await uids()
+    await paste(manual.enlargeClaims)
+    // As the storage driver would.
+    for (const pod of PODS) {
+      const size = await claimOf(run, pod, 'resources.requests.storage')
+      assert.equal(size, '50Gi')
+      await run(`mount -o remount,size=50g ${await volumeOf(run, pod)}`)
+    }
+    await paste(manual.enlargeTemplate, ALL_READY, 'rotunda ok-to-stop rotunda-1 --wait')
+    assert.equal(await uids(), before)
+    // Writes have failed on the full disks.
+    assert.deepEqual((await order('report')).lost, [])
+    await order('start')
+  })
   await step('an upgrade', () => paste(manual.upgrade))
   await step('a second rollout at once, after which pods stop sooner', () =>
     paste('upgrade --set drainSeconds=5'),
@@ -141,30 +167,6 @@ async function operate(cluster, manual, paste, order) {
       'kubectl get podmonitor rotunda; kubectl wait pod/rotunda-3 --for condition=Ready',
     )
     await paste(manual.shrink)
-  })
-  await step('all disks fill up, all pods restart at once, and the volumes are enlarged', async () => {
-    for (const pod of PODS) {
-      await fillVolume(run, pod)
-      await eventually(() => run(`kubectl logs ${pod} | grep storage-full`))
-    }
-    await order('stop')
-    await paste('kubectl delete pods --selector app=rotunda', ALL_READY)
-    await assert.rejects(paste('rotunda ok-to-stop rotunda-0'), /waits for writes that it has missed/)
-    const uids = () =>
-      run("kubectl get pods --selector app=rotunda --output 'jsonpath={.items[*].metadata.uid}'")
-    const before = await uids()
-    await paste(manual.enlargeClaims)
-    // As the storage driver would.
-    for (const pod of PODS) {
-      const size = await claimOf(run, pod, 'resources.requests.storage')
-      assert.equal(size, '50Gi')
-      await run(`mount -o remount,size=50g ${await volumeOf(run, pod)}`)
-    }
-    await paste(manual.enlargeTemplate, ALL_READY, 'rotunda ok-to-stop rotunda-1 --wait')
-    assert.equal(await uids(), before)
-    // Writes have failed on the full disks.
-    assert.deepEqual((await order('report')).lost, [])
-    await order('start')
   })
   await step('a backup', async () => {
     await paste(manual.enableBackups)
@@ -201,6 +203,12 @@ async function renewCertificate(run) {
       run(`openssl s_client -connect $(kubectl get pod ${pod} --output jsonpath={.status.podIP}):7400 < /dev/null |
         openssl x509 -noout -serial | grep serial=02`),
     )
+}
+
+function askSettled(run, pod) {
+  return run(`curl -sS --cacert ca.crt -H "Authorization: Bearer $(cat admin.token)" \\
+    --resolve ${pod}.rotunda:7400:$(kubectl get pod ${pod} --output jsonpath={.status.podIP}) \\
+    https://${pod}.rotunda:7400/health/settled`)
 }
 
 const claimOf = (run, pod, field) => run(`kubectl get pvc data-${pod} --output jsonpath={.spec.${field}}`)
