@@ -14,7 +14,9 @@ tests:
         alertname: RotundaMostRequestsFail
         exp_alerts:
           - exp_labels: { severity: page, instance: a, kind: write, outcome: STORAGE_FULL }
-            exp_annotations: { summary: 'most writes at a fail: STORAGE_FULL' }
+            exp_annotations:
+              summary: 'most writes at a fail: STORAGE_FULL'
+              runbook_url: docs/reference/alerts.md#rotundamostrequestsfail
   - name: two causes that are above 1 % only together, in two processes
     interval: 15s
     input_series:
@@ -27,9 +29,13 @@ tests:
         alertname: RotundaRequestsFail
         exp_alerts:
           - exp_labels: { severity: page, instance: a, kind: read, outcome: TIMEOUT }
-            exp_annotations: { summary: 'more than 1 % of the reads at a fail: TIMEOUT' }
+            exp_annotations:
+              summary: 'more than 1 % of the reads at a fail: TIMEOUT'
+              runbook_url: docs/reference/alerts.md#rotundarequestsfail
           - exp_labels: { severity: page, instance: a, kind: read, outcome: NOT_READY }
-            exp_annotations: { summary: 'more than 1 % of the reads at a fail: NOT_READY' }
+            exp_annotations:
+              summary: 'more than 1 % of the reads at a fail: NOT_READY'
+              runbook_url: docs/reference/alerts.md#rotundarequestsfail
   - name: writes are told to slow down, and no read is served at all
     interval: 15s
     input_series:
@@ -43,12 +49,16 @@ tests:
         alertname: RotundaMostRequestsFail
         exp_alerts:
           - exp_labels: { severity: page, instance: a, kind: read, outcome: OVERLOADED }
-            exp_annotations: { summary: 'most reads at a fail: OVERLOADED' }
+            exp_annotations:
+              summary: 'most reads at a fail: OVERLOADED'
+              runbook_url: docs/reference/alerts.md#rotundamostrequestsfail
       - eval_time: 12m
         alertname: RotundaOverloaded
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: a is asked for more than it can do in time }
+            exp_annotations:
+              summary: a is asked for more than it can do in time
+              runbook_url: docs/reference/alerts.md#rotundaoverloaded
   - name: three rolling restarts, and a moment of errors
     interval: 15s
     input_series:
@@ -77,34 +87,44 @@ tests:
         alertname: RotundaAtomicKeysUnavailable
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: the atomic keys of 77 partitions cannot be served }
+            exp_annotations:
+              summary: the atomic keys of 77 partitions cannot be served
+              runbook_url: docs/reference/alerts.md#rotundaatomickeysunavailable
       - eval_time: 1m
         alertname: RotundaMemberKeepsStarting
         exp_alerts:
           - exp_labels: { severity: page, member: n2 }
-            exp_annotations: { summary: n2 has started 4 times or more within an hour }
+            exp_annotations:
+              summary: n2 has started 4 times or more within an hour
+              runbook_url: docs/reference/alerts.md#rotundamemberkeepsstarting
       - eval_time: 4m
         alertname: RotundaMemberUnresponsive
         exp_alerts:
           - exp_labels: { severity: page, member: n3 }
-            exp_annotations: { summary: 'n3 answers probes, but not requests' }
+            exp_annotations:
+              summary: 'n3 answers probes, but not requests'
+              runbook_url: docs/reference/alerts.md#rotundamemberunresponsive
       - eval_time: 1m
         alertname: RotundaDataLost
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: 'a removal or empty disks left 26 partitions without any copy: restore a backup'
+              runbook_url: docs/reference/alerts.md#rotundadatalost
       - eval_time: 1m
         alertname: RotundaDataMayBeLost
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: 'every copy of 3 partitions had lost rows: restore a backup' }
+            exp_annotations:
+              summary: 'every copy of 3 partitions had lost rows: restore a backup'
+              runbook_url: docs/reference/alerts.md#rotundadatamaybelost
       - eval_time: 1m
         alertname: RotundaRepairedWithoutQuorum
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
+              runbook_url: docs/reference/alerts.md#rotundarepairedwithoutquorum
       - { eval_time: 70m, alertname: RotundaRepairedWithoutQuorum }
   - name: a backup is overdue by the newest record of any node
     interval: 1m
@@ -119,7 +139,9 @@ tests:
         alertname: RotundaBackupOverdue
         exp_alerts:
           - exp_labels: { severity: ticket }
-            exp_annotations: { summary: 'backups have stopped: the next one is overdue by 1h 0m 0s' }
+            exp_annotations:
+              summary: 'backups have stopped: the next one is overdue by 1h 0m 0s'
+              runbook_url: docs/reference/alerts.md#rotundabackupoverdue
   - name: a cluster that has never had a backup
     interval: 1m
     input_series:
@@ -140,14 +162,20 @@ tests:
         alertname: RotundaClockWrong
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
-            exp_annotations: { summary: 'the clock of a is far off, or it cannot tell the time' }
+            exp_annotations:
+              summary: 'the clock of a is far off, or it cannot tell the time'
+              runbook_url: docs/reference/alerts.md#rotundaclockwrong
           - exp_labels: { severity: page, instance: d }
-            exp_annotations: { summary: 'the clock of d is far off, or it cannot tell the time' }
+            exp_annotations:
+              summary: 'the clock of d is far off, or it cannot tell the time'
+              runbook_url: docs/reference/alerts.md#rotundaclockwrong
       - eval_time: 11m
         alertname: RotundaClockOff
         exp_alerts:
           - exp_labels: { severity: ticket, instance: b }
-            exp_annotations: { summary: the clock of b is 5 s off }
+            exp_annotations:
+              summary: the clock of b is 5 s off
+              runbook_url: docs/reference/alerts.md#rotundaclockoff
   - name: the backup of one cluster does not hide that of another
     interval: 1m
     input_series:
@@ -160,7 +188,9 @@ tests:
         alertname: RotundaBackupOverdue
         exp_alerts:
           - exp_labels: { severity: ticket, namespace: shop }
-            exp_annotations: { summary: 'backups have stopped: the next one is overdue by 1h 0m 0s' }
+            exp_annotations:
+              summary: 'backups have stopped: the next one is overdue by 1h 0m 0s'
+              runbook_url: docs/reference/alerts.md#rotundabackupoverdue
   - name: one node vanishes from discovery, and then the other
     interval: 1m
     input_series:
@@ -176,13 +206,17 @@ tests:
         alertname: RotundaNodeMissing
         exp_alerts:
           - exp_labels: { severity: page, job: rotunda, cluster: x }
-            exp_annotations: { summary: 'a member is not among the targets of Prometheus' }
+            exp_annotations:
+              summary: 'a member is not among the targets of Prometheus'
+              runbook_url: docs/reference/alerts.md#rotundanodemissing
       - { eval_time: 19m, alertname: RotundaClusterMissing }
       - eval_time: 29m
         alertname: RotundaClusterMissing
         exp_alerts:
           - exp_labels: { severity: page, job: rotunda, cluster: x }
-            exp_annotations: { summary: 'no node of a cluster is among the targets of Prometheus' }
+            exp_annotations:
+              summary: 'no node of a cluster is among the targets of Prometheus'
+              runbook_url: docs/reference/alerts.md#rotundaclustermissing
   - name: a certificate for one day, and one of a release that states no warning time
     interval: 1m
     input_series:
@@ -195,9 +229,13 @@ tests:
         alertname: RotundaCertificateEnds
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: 'the certificate of a expires in 0.2 days' }
+            exp_annotations:
+              summary: 'the certificate of a expires in 0.2 days'
+              runbook_url: docs/reference/alerts.md#rotundacertificateends
           - exp_labels: { severity: ticket, instance: old }
-            exp_annotations: { summary: 'the certificate of old expires in 13 days' }
+            exp_annotations:
+              summary: 'the certificate of old expires in 13 days'
+              runbook_url: docs/reference/alerts.md#rotundacertificateends
   - name: a token in use expires, and one stray call with it pages nobody
     interval: 1m
     input_series:
@@ -210,14 +248,18 @@ tests:
         alertname: RotundaTokenEnds
         exp_alerts:
           - exp_labels: { severity: ticket }
-            exp_annotations: { summary: 'an API token in use expires soon, or just has; "rotunda doctor" names it' }
+            exp_annotations:
+              summary: 'an API token in use expires soon, or just has; "rotunda doctor" names it'
+              runbook_url: docs/reference/alerts.md#rotundatokenends
       - { eval_time: 1m, alertname: RotundaTokenExpired }
       - { eval_time: 4m, alertname: RotundaTokenExpired }
       - eval_time: 16m
         alertname: RotundaTokenExpired
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: 'calls keep failing because their API token has expired; "rotunda doctor" names it' }
+            exp_annotations:
+              summary: 'calls keep failing because their API token has expired; "rotunda doctor" names it'
+              runbook_url: docs/reference/alerts.md#rotundatokenexpired
   - name: watches are refused
     interval: 1m
     input_series:
@@ -228,7 +270,9 @@ tests:
         alertname: RotundaWatchesRefused
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, of: watches }
-            exp_annotations: { summary: 'a has no room for more watches' }
+            exp_annotations:
+              summary: 'a has no room for more watches'
+              runbook_url: docs/reference/alerts.md#rotundawatchesrefused
   - name: memory above the budget
     interval: 1m
     input_series:
@@ -240,7 +284,9 @@ tests:
         alertname: RotundaMemoryFull
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
-            exp_annotations: { summary: 'a uses 95% of its memory, and may be killed' }
+            exp_annotations:
+              summary: 'a uses 95% of its memory, and may be killed'
+              runbook_url: docs/reference/alerts.md#rotundamemoryfull
   - name: the build of an index waits
     interval: 1m
     input_series:
@@ -251,7 +297,9 @@ tests:
         alertname: RotundaIndexWaits
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: 'the build of an index waits on a; "rotunda doctor" says why' }
+            exp_annotations:
+              summary: 'the build of an index waits on a; "rotunda doctor" says why'
+              runbook_url: docs/reference/alerts.md#rotundaindexwaits
   - name: a new member is open, and restarts once
     interval: 1m
     input_series:
@@ -263,7 +311,9 @@ tests:
         alertname: RotundaMemberOpen
         exp_alerts:
           - exp_labels: { severity: page, member: n4 }
-            exp_annotations: { summary: 'anyone can read and write through n4, although other members require tokens' }
+            exp_annotations:
+              summary: 'anyone can read and write through n4, although other members require tokens'
+              runbook_url: docs/reference/alerts.md#rotundamemberopen
   - name: tokens are turned on in one cluster and off in another, with a quarter of an hour for each of five members
     interval: 1m
     input_series:

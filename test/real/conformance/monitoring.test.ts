@@ -48,24 +48,24 @@ test('they name metrics that are there', async (t) => {
   for (const [name] of named) t.true(there.has(name.replace(/_bucket$/, '')), `no metric is called ${name}`)
 })
 
+const SECTIONS = read('docs/reference/alerts.md').split(/^### /m).slice(1)
+
 test('docs/reference/alerts.md explains each alert, and no other', (t) => {
-  const explained = [...read('docs/reference/alerts.md').matchAll(/^\*\*(\w+)\*\*: /gm)].map(
-    ([, name]) => name!,
-  )
   t.true(alerts.length > 10)
-  t.deepEqual(explained.toSorted(), alerts.toSorted())
+  t.deepEqual(SECTIONS.map((text) => text.split('\n')[0]).toSorted(), alerts.toSorted())
 })
 
-test('each alert has the severity under which docs/reference/alerts.md lists it', (t) => {
-  const sections = read('docs/reference/alerts.md').split(/^#+ /m)
-  const severities = [...rules.matchAll(/alert: (\w+).*?severity: (\w+)/gs)]
-  t.is(severities.length, alerts.length)
-  for (const [, name, severity] of severities)
+test('each rule links to a section with its severity, its meaning and a first action', (t) => {
+  for (const rule of rules.split('- alert: ').slice(1)) {
+    const [name, severity] = [rule.split('\n')[0]!, /severity: (\w+)/.exec(rule)?.[1]]
     t.is(
-      sections.find((text) => text.includes(`**${name}**: `))?.match(/severity: (\w+)/)?.[1],
-      severity,
+      /^ {10}runbook_url: (.*)$/m.exec(rule)?.[1],
+      ['docs/reference/alerts.md', name.toLowerCase()].join('#'),
       name,
     )
+    const section = SECTIONS.find((text) => text.startsWith(`${name}\n`)) ?? ''
+    t.regex(section, new RegExp(`^${name}\n\n\`${severity}\`: .{20,}\n\n\\*\\*First action:\\*\\* .{20,}\n`))
+  }
 })
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
