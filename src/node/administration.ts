@@ -324,6 +324,8 @@ export interface TokenObserver {
     readonly unheard: readonly string[]
   }
   refused(hash: string): void
+  /** The expired token with this id that is not revoked, even if the book no longer has it. */
+  expiredWithId(id: string): TokenRecord | undefined
   servedWithoutToken(mistake: TokenMistake | undefined, from: string): void
 }
 

@@ -19,12 +19,12 @@ export class TokenMonitor implements TokenObserver {
   /** Requests since the start. */
   readonly counts = { expired: 0, missing: 0, malformed: 0 }
   readonly #clock: Clock
-  readonly #tokens: Pick<TokenService, 'book' | 'expired'>
+  readonly #tokens: Pick<TokenService, 'book' | 'stored' | 'expired'>
   /** The latest refusal of each expired token, in monotonic time. */
   readonly #refusals = new Map<TokenRecord, number>()
   readonly #mistakes = new Map<TokenMistake, { readonly from: string; readonly atMs: number }>()
 
-  constructor(clock: Clock, tokens: Pick<TokenService, 'book' | 'expired'>, lastUses: LastUses) {
+  constructor(clock: Clock, tokens: Pick<TokenService, 'book' | 'stored' | 'expired'>, lastUses: LastUses) {
     this.#clock = clock
     this.#tokens = tokens
     this.lastUses = lastUses
@@ -37,6 +37,10 @@ export class TokenMonitor implements TokenObserver {
     this.counts.expired++
     if (this.#refusals.size < MAX_NAMED || this.#refusals.has(token))
       this.#refusals.set(token, this.#clock.monotonicMs())
+  }
+
+  expiredWithId(id: string): TokenRecord | undefined {
+    return this.#tokens.stored.find((token) => idOf(token) === id && this.#tokens.expired(token.hash))
   }
 
   /** For a request that --require-auth would refuse. */

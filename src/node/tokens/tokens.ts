@@ -121,6 +121,11 @@ export class TokenService implements Service {
     return this.#book
   }
 
+  /** With the retired records, which the book leaves out. */
+  get stored(): readonly TokenRecord[] {
+    return this.#stored
+  }
+
   /** The record with this hash if it has expired and is not revoked, even a retired one. */
   expired(hash: string): TokenRecord | undefined {
     this.#storedByHash ??= new Map(this.#stored.map((record) => [record.hash, record]))

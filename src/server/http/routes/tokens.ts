@@ -284,9 +284,11 @@ function tokenNamed({ server }: Exchange, named: string): TokenRecord {
   const found = live.filter((record) => [idOf(record), `${record.name}~${idOf(record)}`].includes(named))
   if (found.length === 0) found.push(...live.filter(({ name }) => name === named))
   if (found.length > 1) throw badBody(`${found.length} tokens have this name; use an id`)
-  if (found[0] === undefined)
+  // The doctor reports a token for as long as clients send it, and only its revocation ends that.
+  const token = found[0] ?? server.database.tokenMonitor?.expiredWithId(named)
+  if (token === undefined)
     throw new RotundaError('NOT_FOUND', 'No token has this name or id.', {}, 'no-such-token')
-  return found[0]
+  return token
 }
 
 /** `narrowRequestOf` checks the values, for both transports. */
