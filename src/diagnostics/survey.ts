@@ -22,6 +22,8 @@ export interface Report {
   readonly isIncomplete?: boolean
   /** No other member holds its keys. */
   readonly isOnlyCopy?: boolean
+  /** N is so low that a majority needs every owner. */
+  readonly needsAllOwners?: boolean
   readonly pendingHints: number
   readonly tombstones: number
   readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
@@ -84,6 +86,7 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
     misses: members.filter(isAway),
     isIncomplete: members.some(({ id, incomplete }) => id === cluster.self && incomplete),
     isOnlyCopy: cluster.n === 1,
+    needsAllOwners: cluster.n <= 2,
     ...{ pendingHints, tombstones, reapingStoppedBy, refused, condition },
     clock: condition && {
       aheadMs: condition.wallMs - (askedMs + answeredMs) / 2,

@@ -86,6 +86,10 @@ export const network: Check = (survey) => {
 
 export const away: Check = (survey) => {
   const isSplit = mayBeSplit(survey)
+  const needsForce = survey.members.some(({ report }) => report?.needsAllOwners && report.condition?.atomic)
+  const [force, cost] = needsForce
+    ? [' --force', '. Atomic keys may then lack their latest writes']
+    : ['', '']
   return survey.members
     .filter((member) => !isRefused(survey, member))
     .filter((member) => member.address !== '' && !isReached(survey, member) && !isHostDown(survey, member))
@@ -114,7 +118,7 @@ export const away: Check = (survey) => {
         return {
           ...found,
           problem: `${name} is a member twice, and as one of them it has been unreachable ${since}`,
-          remedy: `Are both the same machine, or is the other one gone for good? Only then: rotunda remove ${member.id}`,
+          remedy: `Are both the same machine, or is the other one gone for good? Only then: rotunda remove ${member.id}${force}${cost}`,
         }
       if (isCoreName(name)) return { ...found, problem, remedy: startedBy(name) }
       const first =
@@ -124,7 +128,7 @@ export const away: Check = (survey) => {
       return {
         ...found,
         problem,
-        remedy: `${first}. Is its machine gone for good? Only then: rotunda replace ${name} NEW, or rotunda remove ${name}`,
+        remedy: `${first}. Is its machine gone for good? Only then: rotunda replace ${name} NEW${force}, or rotunda remove ${name}${force}${cost}`,
       }
     })
 }
@@ -196,7 +200,7 @@ export const pendingJoins: Check = ({ members }) =>
       return {
         ...found,
         problem: `${name} is to replace a dead member, and has not joined yet`,
-        remedy: `If it does not run yet, start it on an empty directory: rotunda start --name ${name} --join HOST:PORT`,
+        remedy: `If it does not run yet, start it on an empty directory, with the other members' settings in FILE, such as requireAuth: rotunda start --name ${name} --join HOST:PORT --config FILE`,
       }
     })
 

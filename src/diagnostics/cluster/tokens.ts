@@ -36,7 +36,7 @@ export const expiringTokens: Check = (survey) =>
       urgency: refusing.length > 0 ? 'now' : 'soon',
       members: refusing,
       problem: `The API token ${name} is in use, and ${when}${effect}`,
-      remedy: `Give its clients a new one from "rotunda token create", then revoke this one: rotunda token revoke ${id}`,
+      remedy: `Give its clients a new one from "rotunda token create NAME --scope SCOPES", then revoke this one: rotunda token revoke ${id}`,
     }
   })
 

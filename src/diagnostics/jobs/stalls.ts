@@ -12,7 +12,7 @@ const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
   'no-room': 'Free disk space there, delete keys, or add a node (docs/operate/disk-space.md)',
   unreachable: 'Start the member, or repair the network between the peer ports',
   disk: 'Look at the disk, and in the log for storage-fenced',
-  refilling: 'Wait for that refill; "rotunda pace" can hurry it',
+  refilling: 'Wait for that refill; "rotunda pace urgent --for 2h" hurries it',
   unreadable: 'After a crash, wait for the trees. Otherwise look at the disk (docs/operate/engines.md)',
   silent: 'Look at the load, the disk and the network of the member, and at its --transfer-rate',
 }
@@ -68,9 +68,7 @@ export const deadJoiners: Check = (survey) => {
 function wayWithout(survey: Survey): string[] {
   if (missingMembers(survey).length < 2) return []
   const joiners = missingJoiners(survey)
-  const way =
-    joiners.length > 0
-      ? `rotunda remove ${joiners.join()} --force`
-      : 'docs/operate/data-loss.md#losing-two-machines-at-once'
-  return [`If their machines are gone for good: ${way}`]
+  return joiners.length > 0
+    ? [`If their machines are gone for good: rotunda remove ${joiners.join()} --force`]
+    : ['If their machines are gone for good: docs/operate/recovery.md#losing-two-machines-at-once']
 }

@@ -213,7 +213,7 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
       urgency: 'soon',
       problem: `${name} lost rows, and is being refilled from the others${refill ? `: ${refillText(refill)}` : ''}`,
       remedy:
-        'Stop no other member while "rotunda status" says rebuilding; "rotunda pace" shows what limits the refill, and can hurry it',
+        'Stop no other member while "rotunda status" says rebuilding; "rotunda pace" shows what limits the refill, and "rotunda pace urgent --for 2h" hurries it',
     }
   return (
     rowsDamaged + fences > 0 && {

@@ -55,6 +55,6 @@ export const unbuiltIndexes: Check = ({ members }) =>
       problem: unbuiltText(builds),
       remedy: waits
         ? 'Remove the cause, and the build goes on by itself: docs/develop/indexes.md#building'
-        : 'Wait: "rotunda pace" can hurry the build, and "rotunda usage" names its bucket',
+        : 'Wait: "rotunda pace urgent --for 2h" hurries the build, and "rotunda usage" names its bucket',
     }
   })

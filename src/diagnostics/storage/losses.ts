@@ -52,11 +52,11 @@ export function lossText({ name, cause = 'removal', members = [name], partitions
 
 /** Backups that were taken after the loss, at `atMs`, lack the lost keys. */
 export function wayBackText(name: string, atMs?: number): string {
-  const command =
+  const [at, hint] =
     atMs === undefined
-      ? 'rotunda restore DIR --at TIME --allow-reaped, with the time that rotunda doctor gives'
-      : `rotunda restore DIR --at ${new Date(atMs).toISOString()} --allow-reaped`
-  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/operate/data-loss.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+      ? ['TIME', ', with the time that rotunda doctor gives']
+      : [new Date(atMs).toISOString(), '']
+  return `Restore the last backup from before the loss: rotunda restore DIR --at ${at} --allow-reaped${hint}. If an old disk has survived, run "rotunda backup --data OLD OUT" and "rotunda restore OUT --allow-reaped" (docs/operate/recovery.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
 /** Equal for the reports of one loss. */

@@ -329,7 +329,7 @@ export class ForeignClusterCheck {
     if (isStray(membership.state, this.#clock.wallMs()))
       return `${known}, but this node has started or joined another one on an empty disk`
     const isNew = this.warning === undefined
-    this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`
+    this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup OUT". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`
     this.#heardMs = this.#clock.monotonicMs()
     if (isNew) this.#log.error('known-elsewhere', { reason: this.#warning })
     return undefined
