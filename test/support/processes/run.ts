@@ -26,6 +26,8 @@ export interface RunWish {
   readonly input?: string | Uint8Array
   /** Called with all standard output so far. Returns a signal to send, once. */
   readonly signalWhen?: (stdout: string) => NodeJS.Signals | false
+  /** Stops it with SIGTERM. */
+  readonly signal?: AbortSignal
   /** Killed after this. Default 60 s. */
   readonly timeoutMs?: number
 }
@@ -56,6 +58,7 @@ export function rotunda(args: readonly string[], wish: RunWish = {}): Promise<En
     child.kill(signal)
   })
   child.stderr.on('data', (part: Buffer) => stderr.push(part))
+  wish.signal?.addEventListener('abort', () => child.kill())
   child.stdin.on('error', () => {})
   child.stdin.end(wish.input)
   return new Promise((resolve) => {

@@ -43,6 +43,8 @@ export class ScriptedCluster {
   readonly ended: StartFailure[] = []
   /** By host name. Read at each start. */
   readonly zones = new Map<string, string>()
+  /** Options of single hosts, by their name. Read at each start. */
+  readonly optionsOf = new Map<string, Partial<NodeOptions>>()
   readonly #lines: LogLine[] = []
   readonly #timeline: Timeline
   readonly #fabric: Fabric
@@ -77,7 +79,7 @@ export class ScriptedCluster {
       const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
       return new SimHost(identity, this.#fabric, prng.split(machine), watcher, (ports, current, join) => {
         const zone = this.zones.get(name) ?? ''
-        return new RotundaNode(ports, { ...current, ...DEFAULTS, zone, join, ...this.options })
+        return new RotundaNode(ports, { ...current, ...DEFAULTS, zone, join, ...this.options, ...this.optionsOf.get(name) })
       })
     }
     this.hosts = Array.from({ length: size }, (_, at) => this.#makeHost(`n${at + 1}`))
