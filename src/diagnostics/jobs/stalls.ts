@@ -70,5 +70,5 @@ function wayWithout(survey: Survey): string[] {
   const joiners = missingJoiners(survey)
   return joiners.length > 0
     ? [`If their machines are gone for good: rotunda remove ${joiners.join()} --force`]
-    : ['If their machines are gone for good: docs/operate/recovery.md#losing-two-machines-at-once']
+    : ['If their machines are gone for good: docs/operate/data-loss.md#losing-two-machines-at-once']
 }

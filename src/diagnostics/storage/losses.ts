@@ -56,7 +56,7 @@ export function wayBackText(name: string, atMs?: number): string {
     atMs === undefined
       ? ['TIME', ', with the time that rotunda doctor gives']
       : [new Date(atMs).toISOString(), '']
-  return `Restore the last backup from before the loss: rotunda restore DIR --at ${at} --allow-reaped${hint}. If an old disk has survived, run "rotunda backup --data OLD OUT" and "rotunda restore OUT --allow-reaped" (docs/operate/recovery.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+  return `Restore the last backup from before the loss: rotunda restore DIR --at ${at} --allow-reaped${hint}. If an old disk has survived, run "rotunda backup --data OLD OUT" and "rotunda restore OUT --allow-reaped" (docs/operate/data-loss.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
 /** Equal for the reports of one loss. */

@@ -139,7 +139,7 @@ test('the removal of dead new nodes comes before its effects, and only while the
   t.notRegex(JSON.stringify(found('member')), /--force/)
   t.regex(
     found('member').at(-1)!.remedy,
-    /ports\. If their machines are gone for good: docs\/operate\/recovery/,
+    /ports\. If their machines are gone for good: docs\/operate\/data-loss/,
   )
 })
 
