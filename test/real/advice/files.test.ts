@@ -14,7 +14,6 @@ import test, { type ExecutionContext } from 'ava'
 import { setAside } from '../../../src/assembly/storage.js'
 import type { NodeConfig } from '../../../src/config/node-config.js'
 import type { Finding } from '../../../src/diagnostics/finding.js'
-import { IS_FULL } from '../../support/full-run.js'
 import { Certificates } from '../../support/model/certificates.js'
 import { TestCluster } from '../../support/processes/cluster.js'
 import { rotunda } from '../../support/processes/run.js'
@@ -23,11 +22,34 @@ import { until } from '../../support/processes/until.js'
 import { Advice, type Operator } from './advice.js'
 
 const KEYS = Array.from({ length: 60 }, (_, at) => `k${at}`)
-const inFullRun = (title: string, run: (t: ExecutionContext) => Promise<void>) =>
-  IS_FULL && test.serial(title, run)
+
+function operatorOf(t: ExecutionContext, env: Record<string, string>): Operator {
+  return {
+    t,
+    rotunda: (words, more) => rotunda(words, { env: { ...env, ...more }, timeoutMs: 180_000 }),
+    async untilFindings(what, holds) {
+      let findings: Finding[] = []
+      const look = async () => {
+        const { stdout } = await rotunda(['doctor', '--json'], { env })
+        if (stdout.length > 0) findings = JSON.parse(`${stdout}`).findings
+        return stdout.length > 0 && holds(findings)
+      }
+      await until(what, look, 120_000).catch((error) => {
+        t.log(findings)
+        throw error
+      })
+      return findings
+    },
+  }
+}
 
 /** Members of two processes, with TLS and required tokens. Only the first `running` are started. */
-async function stageOf(t: ExecutionContext, { nodes = 1, running = nodes, flags = [] as string[] } = {}) {
+async function stageOf(
+  t: ExecutionContext,
+  wish: { nodes?: number; running?: number; flags?: string[] } = {},
+) {
+  const { nodes = 1, flags = [] } = wish
+  const running = wish.running ?? nodes
   const made = new Certificates((remove) => t.teardown(remove))
   const { certificate: tlsCert, key: tlsKey } = made.make('node')
   const cluster = await TestCluster.prepare(t, {
@@ -59,23 +81,6 @@ async function stageOf(t: ExecutionContext, { nodes = 1, running = nodes, flags 
       headers: { authorization: `Bearer ${env.ROTUNDA_TOKEN}` },
       ...(body && { body }),
     })
-  const operator: Operator = {
-    t,
-    rotunda: (words, more) => rotunda(words, { env: { ...env, ...more }, timeoutMs: 180_000 }),
-    async untilFindings(what, holds) {
-      let findings: Finding[] = []
-      const look = async () => {
-        const { stdout } = await rotunda(['doctor', '--json'], { env })
-        if (stdout.length > 0) findings = JSON.parse(`${stdout}`).findings
-        return stdout.length > 0 && holds(findings)
-      }
-      await until(what, look, 120_000).catch((error) => {
-        t.log(findings)
-        throw error
-      })
-      return findings
-    },
-  }
   const untilWhole = (members: number) =>
     until(
       'all processes have their partitions',
@@ -108,10 +113,10 @@ async function stageOf(t: ExecutionContext, { nodes = 1, running = nodes, flags 
     return lacking
   }
   const settings = { tlsCert, tlsKey, secretFile, requireAuth: true, cores: 2 }
-  return { ...operator, cluster, n1, settings, must, put, missing, untilWhole, addToken }
+  return { ...operatorOf(t, env), cluster, n1, settings, must, put, missing, untilWhole, addToken }
 }
 
-inFullRun('the start of an announced replacement ends its finding, and opens nothing', async (t) => {
+test.serial('the start of an announced replacement ends its finding, and opens nothing', async (t) => {
   const stage = await stageOf(t, { nodes: 4, running: 3 })
   const [n1, , n3, n4] = stage.cluster.nodes as TestNode[] as [TestNode, TestNode, TestNode, TestNode]
   await n3.kill()
@@ -144,7 +149,7 @@ inFullRun('the start of an announced replacement ends its finding, and opens not
   t.is((await n4.request('GET', '/v1/kv/b/k0')).status, 401)
 })
 
-inFullRun('ulimit ends the finding of too few open files', async (t) => {
+test.serial('ulimit ends the finding of too few open files', async (t) => {
   const stage = await stageOf(t)
   const startWith = async (openFiles: number) => {
     const node = new TestNode({ ...stage.n1.setup, openFiles })
@@ -163,7 +168,7 @@ inFullRun('ulimit ends the finding of too few open files', async (t) => {
   await few.ends()
 })
 
-inFullRun(
+test.serial(
   'repair, restore and acknowledge-loss end the findings of a damaged table on a single node',
   async (t) => {
     const stage = await stageOf(t, { flags: ['--engine', 'rocksdb'] })
@@ -194,7 +199,7 @@ inFullRun(
   },
 )
 
-inFullRun('a backup of a disk that has survived ends a loss of data', async (t) => {
+test.serial('a backup of a disk that has survived ends a loss of data', async (t) => {
   const stage = await stageOf(t, { nodes: 2, flags: ['--n', '1'] })
   const n2 = stage.cluster.nodes[1]!
   await stage.put(KEYS)
@@ -235,7 +240,7 @@ async function withDataSetAside(t: ExecutionContext, kind: 'second-cluster' | 's
   return { ...stage, forEach }
 }
 
-inFullRun('backup and restore bring back the writes of a second cluster that were set aside', async (t) => {
+test.serial('backup and restore bring back the writes of a second cluster that were set aside', async (t) => {
   const stage = await withDataSetAside(t, 'second-cluster')
   await stage.forEach('took writes in a second cluster', async (advice, OUT) => {
     await advice.run('rotunda backup --data {directory}', { OUT })
@@ -244,7 +249,7 @@ inFullRun('backup and restore bring back the writes of a second cluster that wer
   t.deepEqual(await stage.missing(KEYS), [])
 })
 
-inFullRun('backup saves the writes of a snapshot that was set aside', async (t) => {
+test.serial('backup saves the writes of a snapshot that was set aside', async (t) => {
   const stage = await withDataSetAside(t, 'snapshot')
   await stage.forEach('ran alone on a snapshot', async (advice, OUT) => {
     await advice.run('rotunda backup --data {snapshot}', { OUT })
@@ -253,7 +258,7 @@ inFullRun('backup saves the writes of a snapshot that was set aside', async (t) 
   t.deepEqual(await stage.missing(KEYS, 'rescue'), [])
 })
 
-inFullRun('backup saves the writes of an old copy that was set aside', async (t) => {
+test.serial('backup saves the writes of an old copy that was set aside', async (t) => {
   const stage = await withDataSetAside(t, 'old-copy')
   await stage.forEach('has set its data aside as an old copy', async (advice, OUT) => {
     await advice.run('rotunda backup --data {copy}', { OUT })

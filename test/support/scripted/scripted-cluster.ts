@@ -79,7 +79,14 @@ export class ScriptedCluster {
       const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
       return new SimHost(identity, this.#fabric, prng.split(machine), watcher, (ports, current, join) => {
         const zone = this.zones.get(name) ?? ''
-        return new RotundaNode(ports, { ...current, ...DEFAULTS, zone, join, ...this.options, ...this.optionsOf.get(name) })
+        return new RotundaNode(ports, {
+          ...current,
+          ...DEFAULTS,
+          zone,
+          join,
+          ...this.options,
+          ...this.optionsOf.get(name),
+        })
       })
     }
     this.hosts = Array.from({ length: size }, (_, at) => this.#makeHost(`n${at + 1}`))
