@@ -7,7 +7,7 @@ import { asBuffer } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
-import { liveCount } from '../kernel/index.js'
+import { clockIn, liveCount } from '../kernel/index.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../node/administration.js'
 import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
@@ -120,7 +120,8 @@ export interface Results {
     readonly expiryMs: number | undefined
     readonly sloppy: true | undefined
   }
-  change: Written
+  /** `first`: the key has had no other write. A client then knows which fields the document lacks. */
+  change: Written & { readonly first?: true }
   list: Page &
     Pick<Listed, 'keys'> & {
       readonly objects: Listed['objects']
@@ -176,6 +177,16 @@ export function isSloppy(result: object): boolean {
 /** True if this is an ordered write that the key's first owner did not decide. Both transports mark its answer. */
 export function isUnordered(result: object): boolean {
   return (result as Pick<Written, 'unordered'>).unordered === true
+}
+
+/** True if this change was the first write of its key. Both transports mark its answer. */
+export function isFirstWrite(result: object): boolean {
+  return (result as Results['change']).first === true
+}
+
+function hasOneWrite(context: Uint8Array): boolean {
+  const [entry, other] = clockIn(context)
+  return entry?.contiguous === 1 && entry.beyond.length === 0 && other === undefined
 }
 
 /** The name that clients use for a stored bucket. */
@@ -270,7 +281,10 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       deadlineMs,
       returnObject,
     }
-    return (done) => server.database.changeDocument(request, done)
+    return mapped<Written, Results['change']>(
+      (done) => server.database.changeDocument(request, done),
+      (written) => (hasOneWrite(written.context) ? { ...written, first: true } : written),
+    )
   },
 
   list(server, _, given) {

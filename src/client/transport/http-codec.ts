@@ -14,7 +14,7 @@ const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
 const META = 'rotunda-meta-'
 /** Fields of a reply that HTTP sends as headers. */
-const MARKS = ['sick', 'sloppy', 'unordered']
+const MARKS = ['first', 'sick', 'sloppy', 'unordered']
 
 /**
  * The codes from status 500 on that lack `mayBeWritten` in the table of errors, whose sentences would add a kilobyte to

@@ -18,7 +18,7 @@ const OPEN_PATHS = new Set([
 ])
 /** The wildcard stands for `Rotunda-Meta-*`, whose names clients choose. */
 const EXPOSED =
-  'ETag, Retry-After, WWW-Authenticate, Rotunda-Api, Rotunda-Context, Rotunda-Expires, Rotunda-Request-Id, Rotunda-Seen, Rotunda-Sick, Rotunda-Sloppy, Rotunda-Tombstones, Rotunda-Unordered, *'
+  'ETag, Retry-After, WWW-Authenticate, Rotunda-Api, Rotunda-Context, Rotunda-Expires, Rotunda-First, Rotunda-Request-Id, Rotunda-Seen, Rotunda-Sick, Rotunda-Sloppy, Rotunda-Tombstones, Rotunda-Unordered, *'
 /** Browsers keep the answer to a preflight this long, also after the origin was taken off the list. */
 const MAX_AGE_SECONDS = 600
 

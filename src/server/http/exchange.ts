@@ -19,7 +19,7 @@ import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import type { Given } from '../activity.js'
 import type { Share } from '../fair-shares.js'
-import { type Arguments, handle, isSloppy, isUnordered, type Results } from '../handlers.js'
+import { type Arguments, handle, isFirstWrite, isSloppy, isUnordered, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import { chargedBytes, logBug, type ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
@@ -117,6 +117,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   #pipeline: Pipeline | undefined
   #work: ((exchange: Exchange) => void) | undefined
   #heldBytes = 0
+  #isFirstWrite = false
   #isSloppy = false
   #isUnordered = false
 
@@ -200,6 +201,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
       server.inProgress--
       this.release()
       this.result = outcome
+      this.#isFirstWrite = isFirstWrite(outcome)
       this.#isSloppy = isSloppy(outcome)
       this.#isUnordered = isUnordered(outcome)
       try {
@@ -314,6 +316,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     addCorsHeaders(this, headers)
     // Tells clients that a node has answered, and not a gateway in front of it.
     headers.push('Rotunda-Api', '1')
+    if (this.#isFirstWrite) headers.push('Rotunda-First', 'true')
     if (this.#isSloppy) headers.push('Rotunda-Sloppy', 'true')
     if (this.#isUnordered) headers.push('Rotunda-Unordered', 'true')
     const { access, database } = this.server

@@ -3,7 +3,7 @@ import { RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import type { Caller } from '../access.js'
 import type { AnsweredRequest, Given } from '../activity.js'
-import { type Arguments, handle, isSloppy, isUnordered, type Results } from '../handlers.js'
+import { type Arguments, handle, isFirstWrite, isSloppy, isUnordered, type Results } from '../handlers.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, thrown } from './answers.js'
 import type { Fields } from './fields.js'
@@ -63,6 +63,7 @@ export function ask<Name extends RequestName>(
       encoded = thrown(server, fields.op, error, { written: 'maybe' })
     }
     if (isUnordered(outcome)) encoded = { ...encoded, unordered: true }
+    if (isFirstWrite(outcome)) encoded = { ...encoded, first: true }
     answer(isSloppy(outcome) ? { ...encoded, sloppy: true } : encoded)
   })
 }

@@ -38,6 +38,11 @@ const CHANGE = ofOperation('change', {
 })
 const CHANGE_QUERY = new Query(CHANGE.query)
 
+const FIRST_WRITE: Json = {
+  description: 'The change has created the document, and the key has had no other write.',
+  schema: { const: 'true' },
+}
+
 function operator(description: string): Json {
   return { type: 'object', description }
 }
@@ -90,7 +95,7 @@ const changeDocument: Route = {
     204: {
       description:
         'Stored on W nodes. After a change, the context covers the document as it then was. After `replaceAll` or `update` it covers nothing if the document may hold changes that this client has not seen.',
-      headers: { 'Rotunda-Context': CONTEXT, 'Rotunda-Expires': EXPIRES },
+      headers: { 'Rotunda-Context': CONTEXT, 'Rotunda-Expires': EXPIRES, 'Rotunda-First': FIRST_WRITE },
     },
   },
   errors: [
