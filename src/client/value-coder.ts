@@ -6,13 +6,15 @@ import { CODECS, type Codec, type CodecName, issueText, type Schema } from './co
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
 import { checkOption } from './options/arguments.js'
+import { groupOf } from './options/option-places.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
-import { DIFFERS, differingFields, noteUse } from './schemas/differing-fields.js'
+import { allDifferences, type Difference, differingFields } from './schemas/differing-fields.js'
 import { withStoredDigits } from './schemas/edits.js'
 import { markElements, unmarkElements } from './schemas/elements.js'
 import { newDefaults, type Place, tidiedFields } from './schemas/gaps.js'
 import { classesIn, opened } from './schemas/instances.js'
 import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
+import { MATCHES, type Note, OF_READ, surprisesOf, unsafeUses } from './schemas/surprises.js'
 import { allParts, fingerprint, isSame, overlaid, restored, snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
 
@@ -161,9 +163,10 @@ export class ValueCoder<Value> {
   async #normalized(write: SchemaWrite, edited: Encoded, named: readonly string[]): Promise<Encoded> {
     const normalized = await write.normalized(edited, named)
     for (const path of normalized.kept)
-      this.#caller.warnings.warn(
-        `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
+      this.warn(
         'kept',
+        path,
+        `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
       )
     return normalized
   }
@@ -184,9 +187,10 @@ export class ValueCoder<Value> {
       .filter(({ path, stored }) => !old.has(path + fingerprint(stored)))
       .map(({ path }) => path)
     for (const path of paths)
-      this.#caller.warnings.warn(
-        `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
+      this.warn(
         'input',
+        path,
+        `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
       )
     return paths
   }
@@ -202,24 +206,43 @@ export class ValueCoder<Value> {
     for (const { path, stored: wanted, read: got } of changed) {
       const isLost = !keepsValue(wanted, got) && !warned.includes(path)
       if (shown.has(isLost ? path : path + fingerprint(wanted)))
-        this.#caller.warnings.warn(
-          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
+        this.warn(
           'moved',
+          path,
+          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
         )
     }
   }
 
-  /** Warns, and returns true, if one field both differs in a read and is touched by an operator, in either order. */
-  noteUses(use: number, fields: readonly { path: string }[]): boolean {
-    const found = [...new Set(fields.map((one) => one.path))].flatMap(
-      (path) => noteUse(this.schema!, `${this.#bucket}`, path, use) ?? [],
+  /** `kind` keeps the warnings about a field apart, so that those of one kind silence no other. */
+  warn(kind: string, path: string, text: string): void {
+    this.#caller.warnings.warn(text, `${kind} ${this.#bucket}/${groupOf(path, 2)}`)
+  }
+
+  /** Warns where a change and a read, in either order, make a surprise. Returns true if an added object may have another form. */
+  noteUses(side: number, notes: readonly Note[]): boolean {
+    let all = 0
+    for (const note of notes) {
+      const uses = note.uses && surprisesOf(this.schema!, `${this.#bucket}`, side, note)
+      if (uses & ~MATCHES) this.warnOfChange(note.path)
+      all |= uses
+    }
+    return (all & MATCHES) > 0
+  }
+
+  noteDifferences(differences: readonly Difference[]): void {
+    this.noteUses(
+      OF_READ,
+      differences.map((one) => ({ path: one.path, uses: unsafeUses(one) })),
     )
-    for (const path of found)
-      this.#caller.warnings.warn(
-        `change acts on the stored value of ${path.slice(1) || 'documents'} in ${this.#bucket}, which a read has shown as something else. Use update, or backfill first with its option normalize`,
-        'change',
-      )
-    return found.length > 0
+  }
+
+  warnOfChange(path: string): void {
+    this.warn(
+      'change',
+      path,
+      `change acts on the stored value of ${path.slice(1) || 'documents'} in ${this.#bucket}, which a read has shown as something else. Use update, or backfill first with its option normalize`,
+    )
   }
 
   async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
@@ -273,7 +296,7 @@ export class ValueCoder<Value> {
         this.#noteRead(key, bytes, value, checked.value, deadline.isBackfill)
       } catch {
         // The output cannot be compared, as when its `toJSON` throws. That fails no read.
-        this.noteUses(DIFFERS, [{ path: '' }])
+        this.noteUses(OF_READ, [{ path: '', uses: ~0 }])
       }
       return checked.value
     }
@@ -288,7 +311,7 @@ export class ValueCoder<Value> {
     // A schema may have changed its input in place.
     const stored = this.codec === CODECS.json ? this.codec.decode(bytes) : input
     if (this.codec === CODECS.json && isSame(stored, output)) return
-    if (!isBackfill) this.noteUses(DIFFERS, differingFields(stored, output))
+    if (!isBackfill) this.noteDifferences(allDifferences(stored, output))
     if (conversions(input, output).length > 0)
       ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }

@@ -23,8 +23,8 @@ import { amended, asIndeterminate, CodecError, checkSize, RotundaError, repeatab
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
 import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
-import { DIFFERS, TOUCHED } from '../schemas/differing-fields.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
+import { OF_CHANGE, usesOf, WRITES } from '../schemas/surprises.js'
 import { traceMethods } from '../tracing.js'
 import {
   type CallReply,
@@ -41,11 +41,12 @@ import { updateText, wholeUpdateText } from './document-update.js'
 import { exactSamples, sampleOf } from './exact-documents.js'
 import {
   addsObjects,
+  differencesOfFirst,
   holdsRemoved,
+  leavesOf,
   refusalOfFirst,
   refusalOfOutput,
   staysExact,
-  touchedBy,
   withStoredMembers,
 } from './schema-change.js'
 import { COMBINED } from './unsettled-changes.js'
@@ -363,7 +364,12 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     deadline: Deadline,
   ): Promise<Fields> {
     const [schema, name] = [this.#schema!, this.coder.nameOf(key)]
-    const differs = this.coder.noteUses(TOUCHED, touchedBy(given))
+    const uses = usesOf(given)
+    // What the change writes is noted below, where more may be known of it.
+    const differs = this.coder.noteUses(
+      OF_CHANGE,
+      uses.filter((one) => one.uses !== WRITES),
+    )
     const [earlier, samples] = [ConvertedReads.of(schema).find(name, undefined), exactSamples(schema)]
     const isExact = (stored: unknown) => stored && deadline.awaits(staysExact(schema, stored, given))
     const needsRead =
@@ -385,12 +391,23 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       for (const stored of versions) {
         const found = await deadline.awaits(withStoredMembers(schema, stored, change, !!isCombined))
         if ('reason' in found) throw this.coder.refused(key, found)
-        if (stored && needsRead) this.coder.noteUses(DIFFERS, found.differing)
+        if (stored && needsRead) {
+          this.coder.noteDifferences(found.differing)
+          for (const path of found.missed) this.coder.warnOfChange(path)
+        }
         change = found.change
       }
-    if (!(given.replace ?? given.set ?? given.add)) return change
-    const refusal = earlier && (await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change)))
-    if (refusal) throw this.coder.refused(key, refusal)
+    const after =
+      earlier && (given.replace ?? given.set ?? given.add)
+        ? await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change))
+        : undefined
+    if (after && 'reason' in after) throw this.coder.refused(key, after)
+    // A value that replaces one behind a fallback reads as it is written.
+    const differing = after && new Set(after.map((one) => one.path))
+    this.coder.noteUses(
+      OF_CHANGE,
+      uses.filter((one) => one.uses === WRITES && differing?.has(one.path) !== false),
+    )
     return change
   }
 
@@ -421,10 +438,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         if (isForbidden) return []
         if (!(error as RotundaError)?.isRetryable) throw error
       }
-    for (const { path } of touchedBy({ remove: change.remove ?? {} }))
-      this.#caller.warnings.warn(
-        `too few nodes answered a read of ${path.slice(1)} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,
+    for (const [path] of leavesOf(change.remove ?? {}))
+      this.coder.warn(
         'unread',
+        `.${path[0]}`,
+        `too few nodes answered a read of ${path.join('.')} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,
       )
     return []
   }
@@ -434,6 +452,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const sinceMs = this.#caller.platform.wallMs()
     try {
       reply = await this.#request(key, text, how, deadline)
+      // The program knows this document without a read. The write has succeeded, so it does not wait for the schema.
+      if (reply.first && this.#schema)
+        void differencesOfFirst(this.#schema, JSON.parse(text)).then((found) =>
+          this.coder.noteDifferences(found),
+        )
       if (this.#unreadRemove === deadline) this.#isWriteOnly = true
       if (how.return === undefined) return reply
       // A node that is short of memory leaves the document out.

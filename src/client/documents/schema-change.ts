@@ -9,10 +9,11 @@
 import { keepsValue } from '../../common/values/same-value.js'
 import { issuePath, issueText, jsonText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice } from '../schemas/converted-reads.js'
-import { type Difference, differingFields } from '../schemas/differing-fields.js'
-import { mapGaps } from '../schemas/gaps.js'
+import { allDifferences, type Difference, differingFields } from '../schemas/differing-fields.js'
+import { mapGaps, withoutPath } from '../schemas/gaps.js'
 import { classesIn, opened } from '../schemas/instances.js'
 import type { Refusal } from '../schemas/schema-write.js'
+import { CLEARS, unsafeUses, WRITES } from '../schemas/surprises.js'
 import {
   allParts,
   counterparts,
@@ -21,6 +22,7 @@ import {
   fingerprint,
   isFields,
   isSame,
+  isSameTime,
   jsonForm,
   mapFields,
   overlaid,
@@ -54,11 +56,37 @@ async function shownOf(schema: Schema, stored: unknown): Promise<unknown> {
   return result.issues ? undefined : opened(result.value, classesIn(stored, result.value), jsonForm)
 }
 
-/** True if the document with the change's values reads as it is stored. */
-export async function staysExact(schema: Schema, stored: unknown, change: Fields): Promise<boolean> {
+/** Where the document with the change's values reads otherwise than it is stored. Undefined if the schema refuses it. */
+async function differencesAfter(
+  schema: Schema,
+  stored: unknown,
+  change: Fields,
+): Promise<Difference[] | undefined> {
   const changed = withValues(stored, change)
-  const result = await validated(schema, changed)
-  return !result.issues && isSame(changed, result.value)
+  return differencesIn(changed, await validated(schema, changed))
+}
+
+function differencesIn(
+  stored: unknown,
+  result: Awaited<ReturnType<typeof validated>>,
+): Difference[] | undefined {
+  try {
+    return result.issues ? undefined : allDifferences(stored, result.value)
+  } catch {
+    // The `toJSON` of an output may throw.
+    return undefined
+  }
+}
+
+/** For a change that has created its document. Its `increment` and `add` have met what its other operators had left. */
+export async function differencesOfFirst(schema: Schema, change: Fields): Promise<Difference[]> {
+  const met = await differencesAfter(schema, {}, { ...change, increment: undefined, add: undefined })
+  return met ?? (await differencesAfter(schema, {}, change)) ?? []
+}
+
+/** True if only times differ, and none in an array, where one time could stand in two forms. */
+export async function staysExact(schema: Schema, stored: unknown, change: Fields): Promise<boolean> {
+  return !!(await differencesAfter(schema, stored, change))?.every((one) => isSameTime(one.stored, one.read))
 }
 
 /** For a change that would create its document: every read and listing of an invalid one would fail. */
@@ -69,12 +97,12 @@ export async function refusalOfFirst(schema: Schema, change: Fields): Promise<Re
   return { reason, issues: result.issues }
 }
 
-/** For a change with a converted value of an earlier read, which had found `stored`. */
+/** For a change with a converted value of an earlier read, which had found `stored`. Without a refusal, it gives the differences afterwards. */
 export async function refusalOfOutput(
   schema: Schema,
   stored: unknown,
   change: Fields,
-): Promise<Refusal | undefined> {
+): Promise<Refusal | Difference[] | undefined> {
   const changed = withValues(stored, { ...change, increment: undefined })
   const [before, after] = await Promise.all([validated(schema, stored), validated(schema, changed)])
   const ofRead = before.issues ? [] : conversions(stored, before.value)
@@ -87,19 +115,15 @@ export async function refusalOfOutput(
     return convertedTwice(ofRead, parts)
   }
   const old = new Set(ofRead.map(fingerprint))
-  return convertedTwice(
-    ofRead,
-    conversions(changed, after.value).filter((one) => !old.has(fingerprint(one))),
+  return (
+    convertedTwice(
+      ofRead,
+      conversions(changed, after.value).filter((one) => !old.has(fingerprint(one))),
+    ) ?? differencesIn(changed, after)
   )
 }
 
-/** The fields that the operators name. */
-export function touchedBy({ replace, ...others }: Fields): { path: string }[] {
-  const mirrors = [mapFields([replace], () => null), ...Object.values(others)]
-  return mirrors.flatMap((one) => leavesOf(one)).map(([names]) => ({ path: `.${names.join('.')}` }))
-}
-
-function leavesOf(mirror: unknown, path: string[] = []): [path: string[], leaf: unknown][] {
+export function leavesOf(mirror: unknown, path: string[] = []): [path: string[], leaf: unknown][] {
   if (!isFields(mirror)) return [[path, mirror]]
   return Object.keys(mirror).flatMap((name) => leavesOf(mirror[name], [...path, name]))
 }
@@ -129,12 +153,19 @@ function withArray(value: unknown, path: readonly string[], array: unknown): unk
 /** One element: as it is stored, as a read shows it, and as a backfill would store it. */
 function formsOf(stored: unknown, shown: unknown) {
   const filled = mapGaps({ stored, read: shown, views: [] }, (gap) =>
-    keepsValue(gap.stored, gap.read) && isJson(gap.read) ? gap.read : gap.stored,
+    (keepsValue(gap.stored, gap.read) || isSameTime(gap.stored, gap.read)) && isJson(gap.read)
+      ? gap.read
+      : gap.stored,
   )
   return { stored, shown, filled }
 }
 
 type Forms = ReturnType<typeof formsOf>
+
+/** True if a read may show another value in the element's place, as a fallback does. Dropped fields do not count. */
+function mayBeFallback({ filled, shown }: Forms): boolean {
+  return differingFields(filled, shown).some(({ read }) => read !== undefined)
+}
 
 /** Finds the elements that have a value in this form. */
 function finder(elements: readonly Forms[], form: keyof Forms): (value: unknown) => Forms[] | undefined {
@@ -146,7 +177,8 @@ function finder(elements: readonly Forms[], form: keyof Forms): (value: unknown)
 
 /**
  * The change with the stored elements that its `remove` and `add` mean. A member means the element that is stored as it, or
- * else those that reads show as it, or else those that a backfill would make equal to it.
+ * else those that reads show as it, or else those that a backfill would make equal to it. A `remove` also takes the same
+ * value in other forms, but leaves what may be a fallback. `missed` has the arrays in which an operator may have missed its element.
  * `isCombined`: the order of its members is lost, so it is refused if two of them may mean one element.
  */
 export async function withStoredMembers(
@@ -154,10 +186,10 @@ export async function withStoredMembers(
   stored: unknown,
   given: Fields,
   isCombined: boolean,
-): Promise<{ change: Fields; differing: Difference[] } | Refusal> {
+): Promise<{ change: Fields; differing: Difference[]; missed: string[] } | Refusal> {
   const document = withValues(stored, { ...given, add: undefined })
   const read = (await shownOf(schema, document)) ?? document
-  const change = { ...given }
+  const [change, missed] = [{ ...given }, [] as string[]]
   for (const [path] of leavesOf(overlaid(given.remove, given.add))) {
     const [removed, added] = [arrayAt(given.remove, path), arrayAt(given.add, path)]
     const [array, shown] = [arrayAt(document, path), arrayAt(read, path)]
@@ -174,10 +206,14 @@ export async function withStoredMembers(
     const [asFilled, twins] = [finder(elements, 'filled'), finder(members, 'filled')]
     const meant = (one: Forms) => asStored(one.stored) ?? asShown(one.stored) ?? asFilled(one.filled) ?? [one]
 
-    const gone = new Set(removals.flatMap(meant))
+    const otherForms = ({ filled }: Forms) => [
+      ...(asFilled(filled) ?? []),
+      ...(asShown(filled) ?? []).filter((one) => !mayBeFallback(one)),
+    ]
+    const gone = new Set(removals.flatMap((one) => [...meant(one), ...otherForms(one)]))
     // A schema that converts and sorts can pair the wrong two. The element is then still shown without its partner.
     const matched = new Set(removed.filter((one) => !asStored(one) && asShown(one)).map(fingerprint))
-    const left = matched.size > 0 ? await shownWith(array.filter((_, at) => !gone.has(elements[at]!))) : []
+    const left = gone.size > 0 ? await shownWith(array.filter((_, at) => !gone.has(elements[at]!))) : []
     const isTwin = (one: Forms) =>
       [...twins(one.filled)!, ...meant(one).filter((old) => gone.has(old))].some(
         (other) => !isSame(one.stored, other.stored),
@@ -186,6 +222,19 @@ export async function withStoredMembers(
       return {
         reason: `it is unclear which stored element of ${path.join('.')} to remove, because the schema moves it. Use update`,
       }
+    // No two reads show the same random default, so such an element is never found. One that is added may be it.
+    const differences = allDifferences(array, shown)
+    const defaults = new Set(differences.filter((one) => unsafeUses(one) & CLEARS).map((one) => one.path))
+    const blurred = (one: Forms) =>
+      fingerprint([...defaults].reduce((all, name) => withoutPath(all, name), one.shown))
+    const alike = new Set(elements.filter((one) => !isSame(one.stored, one.filled)).map(blurred))
+    const stillShown = new Set(left.map(fingerprint))
+    const isNew = (one: Forms) => meant(one)[0] === one
+    const mayHide = defaults.size > 0 || differences.some((one) => unsafeUses(one) & WRITES)
+    const isLeft = (one: Forms) =>
+      [one.stored, one.shown].some((form) => stillShown.has(fingerprint(form))) || (mayHide && isNew(one))
+    if (removals.some(isLeft) || additions.some((one) => isNew(one) && alike.has(blurred(one))))
+      missed.push(`.${path.join('.')}`)
     // A backfill may come between this read and the change.
     const names = [...gone].flatMap((one) =>
       asStored(one.filled) || isSame(one.stored, one.filled) ? [one.stored] : [one.stored, one.filled],
@@ -199,7 +248,7 @@ export async function withStoredMembers(
     if (removed.length > 0) change.remove = withArray(change.remove, path, names)
     if (added.length > 0) change.add = withArray(change.add, path, additions.map(toAdd))
   }
-  return { change, differing: differingFields(document, read) }
+  return { change, differing: allDifferences(document, read), missed }
 }
 
 /** A computed field may be a Map. */

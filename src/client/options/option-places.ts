@@ -92,18 +92,27 @@ const OPTIONS = new Map(
 /** What a read, a write or a watch gives may be passed on for its context or version. Its other fields are no options. */
 const OF_RESULTS = ['context', 'version', 'key', 'cursor']
 
-/** For each kind. Enough for every mistake of a program, but buckets and the keys of maps can be countless. */
+/** For mistakes with options. Enough for every mistake of a program. */
 const MAX_WARNINGS = 1_000
+/** For each kind of warning about one top-level field. */
+const MAX_OF_FIELD = 3
+/** Beyond it the oldest field is forgotten, so it may warn again, and none is silenced. */
+const MAX_FIELDS = 10_000
 
-/** The warnings of one client. Each is printed once. */
+/** The first `depth` names of a path. Those that look like ids, as the keys of a map do, count as one name. */
+export function groupOf(path: string, depth?: number): string {
+  return `${path.split('.', depth).map((name) => (/\d\D*\d|@/.test(name) ? '*' : name))}`
+}
+
 export class Warnings {
-  readonly #given: Record<string, Set<string>> = {}
+  readonly #given = new Map<string, Set<string>>()
 
-  /** A text with a field's path needs a `kind` of its own, so that it cannot crowd out the others. */
-  warn(text: string, kind = ''): void {
-    const given = this.#given[kind] ?? new Set()
-    if (given.has(text) || given.size >= MAX_WARNINGS) return
-    this.#given[kind] = given.add(text)
+  /** A text about a field needs its `topic`: the kind of warning, the bucket and the top-level field. */
+  warn(text: string, topic = ''): void {
+    const given = this.#given.get(topic) ?? new Set()
+    if (given.has(text) || given.size >= (topic ? MAX_OF_FIELD : MAX_WARNINGS)) return
+    this.#given.set(topic, given.add(text))
+    if (this.#given.size > MAX_FIELDS) this.#given.delete(this.#given.keys().next().value!)
     // biome-ignore lint/suspicious/noConsole: browsers have no other place for it
     console.warn(`rotunda: ${text}`)
   }

@@ -9,6 +9,7 @@ import {
   fieldOf,
   isFields,
   isInstance,
+  isSameTime,
   jsonOf,
   mapFields,
   mapLeaves,
@@ -68,9 +69,10 @@ export function opened(value: unknown, classes: Classes, map = (leaf: unknown) =
   })
 }
 
-/** The output, with the input wherever the schema has made an instance of it. Only a date is known to lose nothing. */
+/** The output, with the input wherever the schema has made an instance of it. Only a time is known to lose nothing. */
 export function withInputs(input: unknown, output: unknown): unknown {
-  if (input === undefined || Object(output) !== output || isDate(output)) return output
+  if (input === undefined || Object(output) !== output || isDate(output) || isSameTime(input, output))
+    return output
   if (isFields(output)) return mapFields([output], (name) => withInputs(fieldOf(input, name), output[name]))
   if (!Array.isArray(output)) return Object(input).constructor === Object(output).constructor ? output : input
   return Array.isArray(input)

@@ -4,7 +4,7 @@
  * the first that gives the wanted value is written.
  */
 import { isBytes, isDate, isMap, isSet } from '../../common/values/realms.js'
-import { keepsValue } from '../../common/values/same-value.js'
+import { keepsValue, timeIn } from '../../common/values/same-value.js'
 import { type Codec, issueText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice, type EarlierRead } from './converted-reads.js'
 import { type Deviation, mapDeviations, withEdits } from './edits.js'
@@ -125,7 +125,11 @@ export class SchemaWrite {
     const given = copyOf(value)
     const checked = await this.#asInput(given, [])
     // It is no input, so it may be an output, as `get` gave it.
-    if ('reason' in checked) return (await this.#inverted([], given)) ?? checked
+    if ('reason' in checked) {
+      const found =
+        (await this.#inverted([], given)) ?? (earlier?.isItself && (await this.#writtenBack(earlier, given)))
+      return found && 'bytes' in found ? found : checked
+    }
     const { input, output: wanted } = checked
     const isWanted = (read: unknown) => isSame(read, wanted)
     const data = isSame(input, wanted) ? wanted : withInputs(input, wanted)
@@ -155,7 +159,7 @@ export class SchemaWrite {
   async #writtenBack(
     { bytes, isItself }: EarlierRead,
     given: unknown,
-    wanted: unknown,
+    wanted?: unknown,
   ): Promise<Encoded | Refusal | undefined> {
     const stored = this.#codec.decode(new Uint8Array(bytes))
     const shown = (await this.#validated(copyOf(stored)))?.value
@@ -382,10 +386,9 @@ export class SchemaWrite {
     // In a list, since a generator would await a promise that was given by mistake.
     yield [value]
     const wrappers = new Set<unknown>()
-    mapLeaves(
-      value,
-      (leaf) => isInstance(leaf) && typeof jsonOf(leaf) === 'string' && wrappers.add(leaf.constructor),
-    )
+    // A time hides nothing, and would not be valid with a mark.
+    const isText = (json: unknown) => typeof json === 'string' && Number.isNaN(timeIn(json))
+    mapLeaves(value, (leaf) => isInstance(leaf) && isText(jsonOf(leaf)) && wrappers.add(leaf.constructor))
     for (const wrapper of wrappers) {
       const readWith = (mark: string) =>
         this.#validated(

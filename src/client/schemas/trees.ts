@@ -1,5 +1,6 @@
 /** Values as trees: plain objects and arrays are the branches, and everything else is a leaf. */
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../common/values/realms.js'
+import { timeIn } from '../../common/values/same-value.js'
 
 export type Fields = Record<string, unknown>
 
@@ -68,7 +69,9 @@ export function fingerprint(value: unknown): string {
   if (isBytes(value)) return `<${value.join()}>`
   if (isDate(value)) return `<Date${value.getTime()}>`
   const content = isMap(value) || isSet(value) ? [...value] : (jsonOf(value) ?? { ...value })
-  return `<${value}${fingerprint(content)}>`
+  // A wrapper of a time may hold a zone that its JSON lacks. Without a `toString`, only its fields show that.
+  const hasZone = typeof content === 'string' && timeIn(content) && value.toString === {}.toString
+  return `<${hasZone ? Object.values(value) : value}${fingerprint(content)}>`
 }
 
 export function jsonOf(value: unknown): unknown {
@@ -78,6 +81,13 @@ export function jsonOf(value: unknown): unknown {
 /** A leaf as JSON can hold it. */
 export function jsonForm(leaf: unknown): unknown {
   return typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)
+}
+
+/** True if a read shows the stored time. A date may also come from seconds, or from a text that is not ISO 8601. */
+export function isSameTime(stored: unknown, read: unknown): boolean {
+  const shown = jsonForm(read)
+  const ms = typeof stored === 'number' ? stored * 1_000 : typeof stored === 'string' && Date.parse(stored)
+  return timeIn(stored) === timeIn(shown) || (typeof shown === 'string' && ms === timeIn(shown))
 }
 
 /** The value and all its parts. The elements of an array share a `path`. */

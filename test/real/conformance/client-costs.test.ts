@@ -1,4 +1,4 @@
-/** The requests and bytes of each call, without a schema and with one that only validates. */
+/** The requests and bytes of each call, without a schema with one that only validates, and with one that has a date. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { mock } from 'node:test'
@@ -11,12 +11,14 @@ import { all } from '../manual/recipes.js'
 import { db, newBucket, node } from './expiry-world.js'
 
 const schema = z.object({
+  at: z.iso.datetime(),
   n: z.number(),
   tags: z.array(z.string()),
   rows: z.array(z.object({ id: z.number() })),
 })
+const withDate = schema.extend({ at: z.coerce.date() })
 /** 1,000 bytes of JSON. */
-const VALUE = { n: 1, rows: [{ id: 1 }], tags: ['a', 'x'.repeat(959)] }
+const VALUE = { at: '2030-01-02T00:00:00.000Z', n: 1, rows: [{ id: 1 }], tags: ['a', 'x'.repeat(927)] }
 const edit = (old: object) => ({ ...old, n: 2 })
 const change = (operators: object, options?: object) => (bucket: Any) =>
   bucket.change('k', operators, options)
@@ -164,19 +166,19 @@ test('each call makes the requests of the table, with and without a schema', asy
   const indexed = await newBucket()
   for (const [kinds, title, run, plain, checked = plain] of COSTS)
     for (const kind of kinds.replace('db', 'bucket').split(' ') as 'bucket'[])
-      for (const [options, wanted] of [
-        [{}, plain],
-        [{ schema }, checked],
+      for (const [column, options, wanted] of [
+        ['without a schema', {}, plain],
+        ['with a schema', { schema }, checked],
+        ['with a date', { schema: withDate }, checked],
       ] as const) {
         const isOfIndex = title.startsWith('index')
-        const bucket: Any = client[kind](isOfIndex ? indexed : await newBucket(), options)
+        const bucket: Any = client[kind](isOfIndex ? indexed : await newBucket(), options as Any)
         if (isOfIndex && title !== 'index.drop') await bucket.index('n').create()
         await bucket.set('k', VALUE)
         const read = await bucket.get('k')
         requests.length = 0
         await run(bucket, read, client)
-        if (requests.join(', ') !== wanted)
-          wrong.push(`${kind}.${title} ${Object.keys(options)}: ${requests.join(', ')}`)
+        if (requests.join(', ') !== wanted) wrong.push(`${kind}.${title} ${column}: ${requests.join(', ')}`)
       }
   requests.length = 0
   await client.close()
@@ -194,6 +196,24 @@ test('the table has each method of the reference', (t) => {
     methods.filter((name) => !listed.includes(name)),
     ['db.close'],
   )
+})
+
+test('adds of objects with a date read once, unless a time has another form', async (t) => {
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const call = mock.method(client, 'call')
+  for (const [times, reads, kept] of [
+    [['2030-01-02T00:00:00.000Z', '2030-01-03T00:00:00.000Z', '2030-01-04T00:00:00.000Z'], 1, 3],
+    [['2030-01-02T00:00:00.000Z', '2030-01-02', '2030-01-03'], 3, 2],
+  ] as const) {
+    const visits = z.object({ since: z.coerce.date(), all: z.array(z.object({ at: z.coerce.date() })) })
+    const [name, before] = [await newBucket(), call.mock.callCount()]
+    await db.documents(name).set('k', { since: 5, all: [] })
+    for (const at of times)
+      await client.documents(name, { schema: visits }).change('k', { add: { all: [{ at }] } })
+    t.is(call.mock.callCount() - before, times.length + reads)
+    t.is((await db.documents(name, { schema: visits }).get('k')).value!.all.length, kept)
+  }
 })
 
 test("remove reads by the client's quorums too", async (t) => {

@@ -651,9 +651,142 @@ test.serial('warnings about the keys of a large map do not silence other warning
     ),
   })
   await names.set('k', Object.fromEntries(Array.from({ length: 1_200 }, (_, at) => [`user${at}`, 'Ada'])))
-  t.is(warnings().length, 1_000)
+  // Names with two digits look like ids, and share their three warnings.
+  t.is(warnings().length, 10 + 3)
   await own.bucket(await newBucket()).update('k', () => 1, { normalize: true })
   t.regex(warnings().at(-1)!, /ignores the option normalize/)
+})
+
+test.serial('a field warns three times at most, and no number of other fields silences it', async (t) => {
+  const warnings = warningsOf(t)
+  const own = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => own.close())
+  const word = (at: number) => `${at}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit]!)
+  const each = <Value>(value: Value, length: number) =>
+    Object.fromEntries(Array.from({ length }, (_, at) => [word(at), value]))
+  const [counts, name] = [z.object({ n: z.number().default(7) }), await newBucket()]
+  const schema = z.object({ rooms: z.record(z.string(), counts), credits: z.number().default(100) })
+  const users = own.documents(name, { schema })
+  await own.bucket(name).set('many', { rooms: each({}, 11_000), credits: 1 })
+  await own.bucket(name).set('k', { rooms: {} })
+  await users.get('many')
+  for (let at = 0; at < 20; at++)
+    await users.change('other', { increment: { rooms: { [word(at)]: { n: 1 } } } })
+  t.is(warnings().length, 3)
+
+  const lengths = z.record(
+    z.string(),
+    z.string().transform((text) => text.length),
+  )
+  await own.bucket(name, { schema: lengths }).set('words', each('Ada', 1_100))
+  await users.get('k')
+  await users.change('k', { increment: { credits: -1 } })
+  t.regex(warnings().at(-1)!, /stored value of credits/)
+})
+
+test.serial(
+  'a change warns of a default that its document lacks only if a change has created it',
+  async (t) => {
+    const warnings = warningsOf(t)
+    const spend = { increment: { credits: -1 } }
+    for (const client of [db, overHttp])
+      for (const [exists, changes] of [false, true].flatMap((exists) =>
+        [[{ set: { name: 'Ann' } }, spend], [spend]].map((changes) => [exists, changes] as const),
+      )) {
+        const schema = z.object({ name: z.string().optional(), credits: z.number().default(100) })
+        const [name, before] = [await newBucket(), warnings().length]
+        const users = client.documents(name, { schema })
+        if (exists) await db.documents(name).set('k', { credits: 100 })
+        for (const change of changes) await users.change('k', change)
+        const { credits } = (await users.get('k')).value!
+        t.deepEqual([credits, warnings().length - before], exists ? [99, 0] : [-1, 1])
+      }
+  },
+)
+
+test.serial(
+  'operators do not warn where the stored value gives the same result as the shown one',
+  async (t) => {
+    const warnings = warningsOf(t)
+    const schema = z.object({
+      likes: z.number().default(0),
+      tags: z.array(z.string()).default([]),
+      editor: z.string().nullable().default(null),
+      credits: z.number().default(100),
+      email: z.string().toLowerCase(),
+      plan: PLAN,
+    })
+    const { name, typed } = await opened('documents', schema, { email: 'Ann', plan: 'team' })
+    const posts = db.documents(name, { schema })
+    await typed.get('k')
+    await posts.change('k', { remove: { tags: ['old'] }, set: { editor: null } })
+    const change = {
+      increment: { likes: 1 },
+      add: { tags: ['a'] },
+      set: { credits: 5, email: 'bob', plan: 'pro' },
+    } as const
+    const { value } = await posts.change('k', change, { return: true })
+    t.deepEqual([value, warnings()], [{ likes: 1, tags: ['a'], editor: null, ...change.set }, []])
+  },
+)
+
+test.serial(
+  'remove takes each form of its element, and warns if it leaves what may be a fallback',
+  async (t) => {
+    const warnings = warningsOf(t)
+    const [day, iso] = ['2030-01-02', '2030-01-02T00:00:00.000Z']
+    const digits = z.string().transform((text) => text.replace(/\D/g, ''))
+    const row = z.object({ id: z.number(), qty: z.number().default(1) })
+    const cases: [element: z.ZodType, stored: unknown[], removed: unknown, left: unknown[], warns?: true][] =
+      [
+        [z.coerce.date(), [iso, day, '2030-01-03'], day, ['2030-01-03']],
+        [z.coerce.date(), [iso, day], iso, []],
+        [z.string().toLowerCase(), ['red', 'Red', 'blue'], 'Red', ['blue']],
+        [row, [{ id: 1 }, { id: 1, qty: 1 }, { id: 1, note: 'a' }], { id: 1, qty: 1 }, []],
+        [PLAN, ['free', 'team'], 'free', ['team'], true],
+        [PLAN, ['free', 'team'], 'team', ['free'], true],
+        [digits, ['12', '1-2'], '1-2', ['12'], true],
+      ]
+    for (const [element, list, removed, left, warns] of cases) {
+      const [schema, before] = [z.object({ list: z.array(element) }), warnings().length]
+      const { name, stored } = await opened('documents', schema, { list })
+      await db.documents(name, { schema }).change('k', { remove: { list: [removed] } })
+      t.deepEqual([await stored(), warnings().length - before], [{ list: left }, warns ? 1 : 0])
+    }
+  },
+)
+
+test('a time in a wrapper class is stored in UTC, unless the instance holds its zone', async (t) => {
+  class Time {
+    readonly ms: number
+    constructor(text: string) {
+      this.ms = Date.parse(text)
+    }
+    toJSON() {
+      return new Date(this.ms).toISOString()
+    }
+  }
+  class Zoned extends Time {
+    readonly zone: string
+    constructor(text: string) {
+      super(text)
+      this.zone = text.slice(19)
+    }
+  }
+  const [zoned, utc] = ['2030-01-02T10:00:00+09:00', '2030-01-02T01:00:00.000Z']
+  for (const kind of KINDS)
+    for (const [Class, at] of [
+      [Time, utc],
+      [Zoned, zoned],
+    ] as const) {
+      const schema = z.object({ at: z.string().transform((text) => new Class(text)) })
+      const { typed, stored } = await opened(kind, schema)
+      await typed.set('k', { at: zoned })
+      t.deepEqual(await stored(), { at })
+      await typed.set('k', { at: MAY })
+      await typed.update('k', () => ({ at: zoned }))
+      t.deepEqual(await stored(), { at })
+    }
 })
 
 test('a default does not overwrite a concurrent change of a document', async (t) => {
