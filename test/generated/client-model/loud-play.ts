@@ -10,7 +10,7 @@ import type { Any, Dice } from './dice.js'
 import { FIELDS, OBJECTS, privateState } from './field-kinds.js'
 import { LIBRARIES, type Library } from './libraries.js'
 import { isObject, print, same } from './model.js'
-import { opened, outcomeOf, type Table } from './table.js'
+import { measured, opened, type Table } from './table.js'
 
 const STEPS = 24
 /** After those, updates of one of the two numbers that a schema may swap. */
@@ -32,6 +32,14 @@ function content(value: Any, name = ''): Any {
   return typeof state === 'object' ? mapped(state, content) : { wrapped: state }
 }
 
+/** An input, with the defaults that its read has, and in its letter case. */
+function filled(input: Any, read: Any): Any {
+  if (input?.toLowerCase?.() === read && read) return read
+  if (Array.isArray(input)) return input.map((one, at) => filled(one, read?.[at]))
+  if (!isObject(input) || !isObject(read)) return input
+  return { ...read, ...mapped(input, (one, name) => filled(one, read[name])) }
+}
+
 interface Part {
   readonly title: string
   readonly schema: Any
@@ -49,6 +57,8 @@ interface Write {
   /** It gives inputs. Where reads show something else than is then stored, it must warn. */
   readonly input?: Any
   readonly givesInstances?: boolean
+  readonly addsText?: boolean
+  readonly isBackfill?: boolean
 }
 
 export class LoudPlay {
@@ -134,26 +144,54 @@ export class LoudPlay {
       const typed = opened(this.#table, client, this.#kind, this.#name, { schema })
       const before = this.#top.input()
       this.#story.splice(1, Number.POSITIVE_INFINITY, before)
-      this.#table.warnings.delete(this.#name)
       await raw.set('k', before)
       const write = this.#writeOf(before, (await typed.get('k')).value, step >= STEPS)
-      const { error } = await outcomeOf(write.send(typed))
-      await outcomeOf(typed.get('k'))
-      this.#judge(write, before, (await raw.get('k')).value, error)
+      const call = await measured(
+        this.#table,
+        this.#name,
+        () => write.send(typed),
+        () => typed.get('k'),
+      )
+      const after = (await raw.get('k')).value
+      const isExact = !call.error && this.#isExact(write, before, after)
+      const story = [...this.#story, after]
+      this.#table.record(`${this.#name}${step}`, {
+        ...call,
+        isExact,
+        addsText: write.addsText,
+        isBackfill: write.isBackfill,
+        story,
+      })
+      if (this.#table.isJudged)
+        this.#judge(write, before, after, call.error, this.#table.warnings.get(this.#name))
     }
     await raw.delete('k')
   }
 
-  #judge({ field, shown, stored, input, givesInstances }: Write, before: Any, after: Any, error: Any): void {
-    const warnings = this.#table.warnings.get(this.#name) ?? []
+  /** True if the write needs no warning. */
+  #isExact(write: Write, before: Any, after: Any): boolean {
+    try {
+      // `set` stores the input of a class, as the manual says.
+      this.#compare(/class/.test(this.#top.title) ? { ...write, input: undefined } : write, before, after, [])
+      return true
+    } catch (error) {
+      if (error instanceof assert.AssertionError) return false
+      throw error
+    }
+  }
+
+  #judge(write: Write, before: Any, after: Any, error: Any, warnings: string[] = []): void {
+    const { shown, stored, input, givesInstances } = write
     this.#story.push(after, ...warnings)
     const isPlain = [before, input ?? before, error ? shown : after].every((one) => this.#readsAsStored(one))
     if (isPlain) same('warnings', warnings, [])
     if (error) {
       if (error.code !== 'CODEC' || (isPlain && !givesInstances) || stored) throw error
       same('stored after a refusal', after, before)
-      return
-    }
+    } else this.#compare(write, before, after, warnings)
+  }
+
+  #compare({ field, shown, stored, input }: Write, before: Any, after: Any, warnings: string[]): void {
     if (stored) same('stored', after, stored, true)
     const read = content(this.#readOf(after))
     const moves = /^(swapped|renamed)/.test(this.#top.title)
@@ -215,6 +253,7 @@ export class LoudPlay {
       backfill: () => ({
         send: (bucket) => bucket.update('k', (old: Any) => old, { normalize: true }),
         shown,
+        isBackfill: true,
       }),
       'update the name': () => update('name', () => 'new'),
       'update an inner name':
@@ -253,11 +292,16 @@ export class LoudPlay {
     const change = (operator: string, name: string, argument: unknown, expected: unknown): Write => {
       this.#story.push({ [operator]: asJson({ [name]: argument }) })
       const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
-      return { field: name, send, shown: { ...shown, [name]: expected } }
+      const addsText = operator === 'add' && typeof asJson(argument)[0] !== 'object'
+      return { field: name, send, addsText, shown: { ...shown, [name]: expected } }
     }
     const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
+    const meant = filled(content(input), content(this.#readOf(input)))
     const at = dice.below(shown[list].length || 1)
     const without = (all: unknown[], gone: unknown) => all.filter((one) => print(one) !== print(gone))
+    // The same text in another case goes too. A value behind a fallback does not.
+    const isOther = (_: unknown, index: number) =>
+      print(before[list][index]).toLowerCase() !== print(before[list][at]).toLowerCase()
     const sent = (element: Any) => privateState.get(element) ?? element
     const add = (element: unknown, seen: unknown) =>
       change(
@@ -273,9 +317,8 @@ export class LoudPlay {
     )
     return {
       increment: () => change('increment', counter, 1, shown[counter] + 1),
-      replace: () => ({ ...change('replace', field, input[field], content(input[field])), input }),
-      'add an input':
-        input[list]?.length > 0 && (() => ({ ...add(input[list][0], content(input[list][0])), input })),
+      replace: () => ({ ...change('replace', field, input[field], meant[field]), input }),
+      'add an input': input[list]?.length > 0 && (() => ({ ...add(input[list][0], meant[list][0]), input })),
       'add what was read': at in shown[list] && (() => add(sent(output[list][at]), shown[list][at])),
       'remove what was read':
         at in shown[list] &&
@@ -283,8 +326,8 @@ export class LoudPlay {
       'remove what is stored':
         before[list]?.length > 0 &&
         (() => ({
-          ...change('remove', list, [before[list][at]], shown[list].toSpliced(at, 1)),
-          stored: { ...before, [list]: before[list].toSpliced(at, 1) },
+          ...change('remove', list, [before[list][at]], shown[list].filter(isOther)),
+          stored: { ...before, [list]: before[list].filter(isOther) },
         })),
     }
   }

@@ -1,19 +1,43 @@
-/** `node dist/test/generated/client-model/main.js FIRST COUNT [STEP]` plays seeds of the client's model, and prints the shortest differences. */
-import { playSeeds } from './run.js'
+/**
+ * `node dist/test/generated/client-model/main.js FIRST COUNT [STEP] [RELEASE…]` plays seeds of the client's model, and prints
+ * the shortest differences. With versions, such as 0.9.0, it also prints what their clients did better.
+ */
+import { RELEASES } from '../../real/releases/table.js'
+import { clientOf, regressions, warningsIn } from './releases.js'
+import { hasCases, playSeeds } from './run.js'
 
 /** Listings of buckets get slower with each seed on a node. */
 const SEEDS_FOR_A_NODE = 500
 
-const [first = 1, count = 100, step = 1] = process.argv.slice(2).map(Number)
+const [first = 1, count = 100, step = 1] = process.argv.slice(2, 5).map(Number)
+const releases = process.argv.slice(5).map((version) => {
+  const release = RELEASES.find((one) => one.version === version)
+  if (!release) throw new Error(`${version} is no release`)
+  return release
+})
 const seeds = Array.from({ length: count }, (_, at) => first + at * step)
 let [made, found] = [0, 0]
 while (seeds.length > 0) {
-  const { differences, calls } = await playSeeds(seeds.splice(0, SEEDS_FOR_A_NODE))
+  const some = seeds.splice(0, SEEDS_FOR_A_NODE)
+  const { differences, calls, cases } = await playSeeds(some)
+  const plays = new Map([['this client', cases]])
+  for (const release of releases) {
+    const old = await playSeeds(some.filter(hasCases), await clientOf(release))
+    differences.push(
+      ...[...old.differences, ...regressions(old.cases, cases)].map((text) => `${release.version}: ${text}`),
+    )
+    plays.set(release.version, old.cases)
+  }
   for (const times of calls.values()) made += times
   found += differences.length
   const shortest = differences.sort((one, other) => one.length - other.length).slice(0, 20)
+  const shares = some.every(Number.isInteger)
+    ? []
+    : [...plays].map(([name, all]) => `${name}: ${warningsIn(all).text}`)
   process.stdout.write(
-    [...shortest, `${count - seeds.length} seeds, ${made} calls, ${found} differences\n`].join('\n\n'),
+    [...shortest, ...shares, `${count - seeds.length} seeds, ${made} calls, ${found} differences\n`].join(
+      '\n\n',
+    ),
   )
 }
 process.exitCode = Number(found > 0)

@@ -1,18 +1,32 @@
 /** Plays seeds of the client's model against a node in this process. */
-import { connect, SKIP } from '../../../src/client/node.js'
+import * as present from '../../../src/client/node.js'
 import { startNode } from '../../../src/index.js'
 import { BucketPlay } from './bucket-play.js'
-import { Dice } from './dice.js'
+import { type Any, Dice } from './dice.js'
 import { LoudPlay } from './loud-play.js'
 import { print } from './model.js'
+import { OrdinaryPlay } from './ordinary-play.js'
 import { SchemaPlay } from './schema-play.js'
+import type { Case } from './table.js'
 
 /** Their requests share frames and commits, which makes a call cheap. */
 const SEEDS_AT_ONCE = 8
 const PATIENT = { timeoutMs: 100_000 }
 
-/** Each difference has its seed and the calls that led to it. Odd seeds have a generated schema, and negative ones check its warnings. */
-export async function playSeeds(seeds: readonly number[]) {
+/** Odd seeds have a generated schema. Negative ones check its warnings, and those that end in .5 have an ordinary schema. */
+function playOf(seed: number) {
+  if (!Number.isInteger(seed)) return OrdinaryPlay
+  return seed < 0 ? LoudPlay : seed % 2 === 1 ? SchemaPlay : BucketPlay
+}
+
+/** True if the seed records cases. The others allow only exact results, and the table of costs has their requests. */
+export function hasCases(seed: number): boolean {
+  return seed < 0 || !Number.isInteger(seed)
+}
+
+/** Each difference has its seed and the calls that led to it. `library` may be the client of an earlier release. */
+export async function playSeeds(seeds: readonly number[], library: Any = present) {
+  const { connect, SKIP } = library as typeof present
   const node = await startNode({
     name: 'a',
     engine: 'memory',
@@ -25,24 +39,34 @@ export async function playSeeds(seeds: readonly number[]) {
     connect(node.url, PATIENT),
     connect(node.url, { ...PATIENT, transport: 'http' }),
   ])
+  const cases = new Map<string, Case>()
   const table = {
     clients: [http, ...new Array(15).fill(socket)],
     rival,
     skip: SKIP,
     calls: new Map<string, number>(),
     warnings: new Map<string, string[]>(),
+    requests: new Map<string, number>(),
+    isJudged: library === present,
+    record: cases.set.bind(cases),
   }
-  for (const client of [socket, rival, http])
+  for (const client of [socket, rival, http]) {
     client.warnings.warn = (text) => {
-      const bucket = `${/seed-?\d+-/.exec(text)}`
+      const bucket = `${/seed[-.\d]+-/.exec(text)}`
       table.warnings.set(bucket, [...(table.warnings.get(bucket) ?? []), text])
     }
+    const call = client.call.bind(client)
+    client.call = (fields, ...rest) => {
+      table.requests.set(`${fields.bucket}`, (table.requests.get(`${fields.bucket}`) ?? 0) + 1)
+      return call(fields, ...rest)
+    }
+  }
   const differences: string[] = []
   const left = seeds.values()
   const playOn = async () => {
     for (const seed of left) {
       const story: unknown[] = []
-      const Play = seed < 0 ? LoudPlay : seed % 2 === 1 ? SchemaPlay : BucketPlay
+      const Play = playOf(seed)
       await new Play(table, new Dice(seed), `seed${seed}-`, story)
         .play()
         .catch((error) =>
@@ -57,7 +81,7 @@ export async function playSeeds(seeds: readonly number[]) {
   }
   try {
     await Promise.all(Array.from({ length: SEEDS_AT_ONCE }, playOn))
-    return { differences, calls: table.calls }
+    return { differences, calls: table.calls, cases }
   } finally {
     await Promise.all([socket, rival, http].map((client) => client.close()))
     await node.stop()

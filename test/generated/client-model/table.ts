@@ -11,6 +11,24 @@ export interface Table {
   readonly calls: Map<string, number>
   /** By bucket. A repeated one is here again. */
   readonly warnings: Map<string, string[]>
+  /** By bucket. */
+  readonly requests: Map<string, number>
+  /** False for the client of an earlier release, whose cases are only recorded. */
+  readonly isJudged: boolean
+  record(id: string, one: Case): void
+}
+
+/** One write through a schema, to be compared with the same one of another release. */
+export interface Case extends Outcome {
+  /** It has done what its caller expects, with or without a warning. */
+  readonly isExact: boolean
+  readonly isWarned: boolean
+  readonly requests: number
+  readonly story: readonly unknown[]
+  readonly isBackfill?: boolean | undefined
+  readonly addsText?: boolean | undefined
+  /** The operator and the kind of field, for a call of ordinary-play.ts. */
+  readonly kind?: string
 }
 
 /** A bucket whose calls are counted. */
@@ -35,4 +53,19 @@ export function outcomeOf(call: Promise<unknown>): Promise<Outcome> {
     (result) => ({ result }),
     (error) => ({ error }),
   )
+}
+
+/** The outcome of a call, with its requests. Warnings count until `readAgain` has ended. */
+export async function measured(
+  table: Table,
+  bucket: string,
+  call: () => Promise<unknown>,
+  readAgain?: () => Promise<unknown>,
+) {
+  table.warnings.delete(bucket)
+  table.requests.delete(bucket)
+  const outcome = await outcomeOf(call())
+  const requests = table.requests.get(bucket) ?? 0
+  if (readAgain) await outcomeOf(readAgain())
+  return { ...outcome, requests, isWarned: table.warnings.has(bucket) }
 }

@@ -1,0 +1,57 @@
+/** Plays cases on the client of an earlier release too. A case that was exact there must be exact now, and cost no more. */
+import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
+import { extract } from '../../real/releases/build.js'
+import { type Release, ROOT } from '../../real/releases/table.js'
+import type { Any } from './dice.js'
+import { print } from './model.js'
+import type { Case } from './table.js'
+
+/** The client is plain TypeScript, so this takes a second where a build of the release takes a minute. */
+export async function clientOf({ ref }: Release): Promise<Any> {
+  const file = join(ROOT, 'target', 'releases', `client-${ref}.mjs`)
+  if (!existsSync(file)) {
+    const [sources, outfile] = [mkdtempSync(join(tmpdir(), 'rotunda-client-')), `${file}.${process.pid}`]
+    await extract(ref, sources)
+    const entryPoints = [join(sources, 'src', 'client', 'node.ts')]
+    await build({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node', packages: 'external' })
+    renameSync(outfile, file)
+    rmSync(sources, { recursive: true })
+  }
+  return import(pathToFileURL(file).href)
+}
+
+/** The cases that the release did better. A warning excuses none. */
+export function regressions(released: Map<string, Case>, present: Map<string, Case>): string[] {
+  return [...released].flatMap(([id, old]) => {
+    const now = present.get(id)
+    // A seed that has stopped early is a difference already.
+    const fault = now && old.isExact && faultOf(old, now)
+    return fault ? [[`${id} ${fault}`, ...now.story.map((line) => print(line))].join('\n    ')] : []
+  })
+}
+
+function faultOf(old: Case, now: Case): string | false {
+  // A backfill of 0.8.0 left the fields of a class as they were, and so needed no write.
+  if (now.requests > old.requests && !(now.isBackfill && old.requests === 1))
+    return `takes ${now.requests} requests, and took ${old.requests}`
+  // 0.8.0 read the document for each `add`, and so found a text in another form. The manual promises that it reads nothing.
+  if (now.addsText && now.requests < old.requests) return false
+  return !now.isExact && 'was exact'
+}
+
+/** Of the calls of ordinary programs that warn, those that would have surprised their caller. */
+export function warningsIn(cases: Map<string, Case>) {
+  const ordinary = [...cases.values()].filter(({ kind }) => kind)
+  const warned = ordinary.filter(({ isWarned }) => isWarned)
+  const needless = warned.filter(({ isExact }) => isExact)
+  const silent = ordinary.filter((one) => !one.isExact && !one.isWarned && !one.error).length
+  const kinds = new Map<string, number>()
+  for (const { kind } of needless) kinds.set(kind!, (kinds.get(kind!) ?? 0) + 1)
+  const share = 1 - needless.length / warned.length
+  const text = `${warned.length} of ${ordinary.length} ordinary calls warn, and ${Math.round(100 * share)} % of these surprise; ${silent} surprise in silence. Needless: ${[...kinds].map((one) => one.join(' ')).join(', ')}`
+  return { share, text }
+}
