@@ -24,8 +24,9 @@ const FAIR_TIME_MS = 2_000
 const LEAST_FAIR_TIME_MS = 1_500
 /** An ordered write is forwarded, and its owner then reads and writes. */
 const ORDERED_TRIPS = 3
-/** Every disk stalls now and then. Its delay is a strike only once it has been slow for about this long. */
+/** Every disk stalls now and then. Its delay is a strike only if it is this long, or has lasted for about LASTING_MS. */
 const STALL_MS = 1_200
+const LASTING_MS = 2_500
 
 export class MemberStanding extends Standing {
   readonly id: string
@@ -83,7 +84,11 @@ export class MemberStanding extends Standing {
 
   override get excusedMs(): number {
     const { readMs, writeMs } = this.#probe
-    return this.askedMs === undefined && this.#slowDiskMs < STALL_MS ? readMs + writeMs : 0
+    return this.askedMs === undefined && this.#mayBeStall ? readMs + writeMs : 0
+  }
+
+  get #mayBeStall(): boolean {
+    return this.#probe.readMs + this.#probe.writeMs < STALL_MS && this.#slowDiskMs < LASTING_MS
   }
 
   /** The delay of its last or open probe, without its disk. */
@@ -132,14 +137,14 @@ export class MemberStanding extends Standing {
   measured(nowMs: number, { readMs, writeMs, refuses }: HealthAnswer, isDiskSlow: boolean): void {
     const before = this.#probe
     const slowMs = this.#slowDiskMs + (nowMs - before.atMs) * (before.isDiskSlow ? 1 : -1 / 2)
-    this.#slowDiskMs = Math.max(0, Math.min(slowMs, 2 * STALL_MS))
+    this.#slowDiskMs = Math.max(0, Math.min(slowMs, LASTING_MS + STALL_MS))
     const tripMs = nowMs - this.askedMs!
     this.#probe = { atMs: nowMs, tripMs, tripBeforeMs: before.tripMs, readMs, writeMs, refuses, isDiskSlow }
     this.#hasBrokenLink = false
     if (!isDiskSlow) return
     this.doubt(nowMs, 1)
     // The stall that was excused is the first strike.
-    if (this.#slowDiskMs >= STALL_MS && !this.isOnProbation) this.strike(nowMs - STRIKES_APART_MS)
+    if (!this.#mayBeStall && !this.isOnProbation) this.strike(nowMs - STRIKES_APART_MS)
   }
 
   /** An earlier release answers no probe, so it comes back when its time is over. */

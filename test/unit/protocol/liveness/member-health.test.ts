@@ -128,7 +128,7 @@ test('short stalls of a disk make its member avoided, and only a lasting delay m
   const { pass } = probing()
   for (let stall = 0; stall < 10; stall++)
     t.deepEqual([pass(600, { disks: [0, 500, 0] }), pass(2_000)], ['avoided', 'well'])
-  t.is(pass(2_000, { disks: [0, 500, 0] }), 'sick')
+  t.is(pass(3_000, { disks: [0, 500, 0] }), 'sick')
 })
 
 test('an owner that says it is failing orders writes only if no other can', (t) => {
