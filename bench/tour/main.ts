@@ -15,6 +15,10 @@ import { type Typed, terminalPicture } from './terminal.js'
 const ROTUNDA = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 const PICTURES = fileURLToPath(new URL('../../../docs/pictures/', import.meta.url))
 const SIZES = { page: { width: 1100, height: 750 }, data: { width: 1280, height: 852 } }
+const CALM = {
+  page: /All is well.*stock.*60 keys/s,
+  data: /about 60 keys.*Columns.*All hold the same.*No conflicts\./s,
+}
 const SESSIONS = 3_000
 /** Until the others have noticed that a node is gone, and the doctor with them. */
 const NOTICED_MS = 5_000
@@ -50,7 +54,7 @@ async function load(url: string, until: AbortSignal): Promise<void> {
 
 /** The data of a small shop. */
 async function fill(url: string): Promise<void> {
-  const client = await connect(url, { direct: false })
+  const client = await connect(url, { direct: false, timeoutMs: 30_000 })
   for (let order = 0; order < 60; order++)
     await client.documents('orders').set(`order-${1_001 + order}`, {
       status: ['paid', 'sent', 'open', 'paid', 'sent'][order % 5],
@@ -65,6 +69,18 @@ async function fill(url: string): Promise<void> {
   await client.close()
 }
 
+/** On a busy machine requests time out, and the dashboard says so. A reload asks again. */
+async function untilCalm(page: Page, wanted: RegExp): Promise<void> {
+  for (let looks = 1; ; looks++) {
+    const text = await page.read<string>("document.body?.innerText ?? ''")
+    if (wanted.test(text) && !/What to do|cannot be|building/.test(text)) return
+    if (text.includes('Search the rest'))
+      await page.run("document.querySelector('#conflicts button').click()")
+    if (looks % 40 === 0) await page.send('Page.reload')
+    await sleep(500)
+  }
+}
+
 async function photograph(page: Page, name: keyof typeof SIZES, theme: 'light' | 'dark'): Promise<void> {
   await page.send('Emulation.setDeviceMetricsOverride', {
     ...SIZES[name],
@@ -75,6 +91,7 @@ async function photograph(page: Page, name: keyof typeof SIZES, theme: 'light' |
     features: [{ name: 'prefers-color-scheme', value: theme }],
   })
   await sleep(2_000)
+  await untilCalm(page, CALM[name])
   const clip = { x: 0, y: 0, ...SIZES[name], scale: 1 }
   const { data } = await page.send<{ data: string }>('Page.captureScreenshot', { format: 'png', clip })
   writeFileSync(`${PICTURES}${name}-${theme}.png`, Buffer.from(data, 'base64'))
@@ -96,15 +113,8 @@ const browser = await Browser.start(name, atEnd)
 await sleep(given.seconds * 1_000)
 const page = await browser.open(url)
 await page.send('Emulation.setScrollbarsHidden', { hidden: true })
-while (!(await page.run("document.querySelector('#shortcuts') !== null"))) await sleep(200)
 await photograph(page, 'page', 'light')
 await page.run("location.hash = '#/data/orders/order-1004'")
-while (
-  !(await page.run(
-    '/Range.*Columns.*All hold the same/s.test(document.body.innerText) && !/building/.test(range.innerText)',
-  ))
-)
-  await sleep(200)
 for (const theme of ['light', 'dark'] as const) await photograph(page, 'data', theme)
 const loaded = load(url, ended.signal)
 const session = [
