@@ -2,9 +2,10 @@
 import { decoder } from '../common/encoding/msgpack.js'
 import { isPromise } from '../common/values/realms.js'
 import type { Caller, CallOptions } from './client.js'
-import { CODECS } from './codecs.js'
 import type { Deadline } from './deadline.js'
-import { asIndeterminate, RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
+import { NormalizingUpdate } from './documents/normalizing-update.js'
+import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
+import { KeyUpdate, sameExpiry, type Updatable } from './key-update.js'
 import {
   type ClearOptions,
   clearKeys,
@@ -44,12 +45,10 @@ import {
   WATCH_OPTIONS,
 } from './options/arguments.js'
 import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './options/foreign-options.js'
-import { KeyQueue } from './queue/key-queue.js'
-import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './queue/key-work.js'
-import { unmarkElements } from './schemas/elements.js'
-import { overlaid } from './schemas/trees.js'
+import type { KeyQueue } from './queue/key-queue.js'
+import type { Base, DocumentChange, Draft, Get, SetValue, Work } from './queue/key-work.js'
 import type { Writable } from './schemas/types.js'
-import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
+import type { Skip, Skipped, Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
 import {
   type CallReply,
@@ -63,13 +62,7 @@ import {
   type Written,
   writtenIn,
 } from './transport/target.js'
-import {
-  type Edited,
-  type NormalizeOptions,
-  namedFields,
-  ValueCoder,
-  type ValueOptions,
-} from './value-coder.js'
+import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
@@ -178,24 +171,6 @@ export interface OfClient {
   readonly asDocuments?: () => unknown
 }
 
-interface UpdateSettings {
-  readonly normalize: readonly string[] | undefined
-  /** The value cannot be normalized as a document. */
-  readonly mustPut?: boolean
-  readonly r: Quorum | undefined
-  readonly w: Quorum | undefined
-  readonly ttl: Fields | undefined
-  readonly reruns: boolean
-}
-
-/** The function of an update that only normalizes. */
-function unchanged(value: unknown): unknown {
-  return value ?? SKIP
-}
-
-/** The refusals of a value that is no object or too large, and of a cluster that is too old. */
-const NO_DOCUMENT: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
-
 /** How often an update may merge a key's siblings to get below the sibling cap. */
 const MAX_MERGES = 16
 
@@ -263,12 +238,6 @@ function ttlOf(ttlMs: number | undefined): number | 'none' {
 
 export function ttlField(ttlMs: number | undefined): Fields | undefined {
   return ttlMs === undefined ? undefined : { ttl: ttlOf(ttlMs) }
-}
-
-/** The fields that give a write the expiry of what was read. A new key gets the bucket's default. */
-function sameExpiry({ found, expiresAt }: Read<unknown>): Fields {
-  if (!found) return {}
-  return expiresAt === undefined ? { ttl: 'none' } : { expiresAt: expiresAt.toISOString() }
 }
 
 function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } | undefined {
@@ -417,98 +386,25 @@ export class PlainBucket<Value, Input = never> {
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = this.withQuorums(options)
     const how = { r, w, ttl: ttlField(ttlMs), reruns, normalize: namedFields(options) }
-    return await this.#admitted(key, deadline, () =>
-      this.#update(ownKey(key), change, how, deadline, this.#queueOf(key)),
-    )
+    return await this.#admitted(key, deadline, () => {
+      const call = { key: ownKey(key), change, deadline, ...how }
+      const update = how.normalize
+        ? new NormalizingUpdate(this.#updatable(), call)
+        : new KeyUpdate(this.#updatable(), call)
+      return update.resultOf(this.#queueOf(key).add(update, deadline))
+    })
   }
 
-  /**
-   * What `normalize` stores in a document depends on the read, so it is written as with `rerun`. Without that option the
-   * function must still run once. If it has edited nothing, later runs do without it. Otherwise its edits are merged first.
-   * A plain value that the function has not edited is normalized as a document too. These second steps run within the
-   * turn of the first, so they have a queue of their own.
-   */
-  async #update(
-    key: Key,
-    given: Updater<Value, unknown>,
-    how: UpdateSettings,
-    deadline: Deadline,
-    queue = new KeyQueue(this.#caller.platform, () => {}),
-  ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
-    const { r, w, ttl, reruns, normalize } = how
-    deadline.isBackfill = !!normalize
-    const tidiesDocument = !!normalize && this.holdsDocuments && this.#coder.schema !== undefined
-    const onlyUnedited = tidiesDocument && !reruns
-    let change = given
-    let encoded!: Edited<Value>
-    let unwritten: Skipped<Value> | Updated<Value> | undefined
-    let base!: CallReply
-    let isLeftToDocuments = false
-    const update: Update = {
-      kind: 'update',
-      // A later draft could take back what this one names as its defaults.
-      options: tidiesDocument ? undefined : `${r} ${w} ${reruns} ${this.ordered}`,
-      reruns: reruns || tidiesDocument,
-      read: () => this.#read(key, r, deadline),
-      draft: async (reply, before, run) => {
-        base = reply
-        unwritten = undefined
-        const current = before ? { versions: [before] } : reply
-        const { read, encode } = await this.#toEdit(key, current, deadline)
-        const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
-        if (returned === SKIP) {
-          unmarkElements(read.value)
-          unwritten = { skipped: true, value: read.value }
-          return undefined
-        }
-        encoded = await encode(returned, { normalize, onlyUnedited })
-        if (onlyUnedited) change = unchanged
-        const onlyNormalizes = encoded.isEdited === false && !!normalize && !before && !ttl
-        // A put has no condition: it would bring a deleted key back, or become the sibling of a concurrent write.
-        const isPut = !this.holdsDocuments
-        isLeftToDocuments =
-          onlyNormalizes && isPut && !!encoded.isTidied && !how.mustPut && this.#coder.codec === CODECS.json
-        if (onlyNormalizes && !encoded.isTidied && (isPut || given === unchanged)) {
-          unwritten = { value: encoded.value, context: read.context! }
-          return undefined
-        }
-        return {
-          value: encoded.bytes,
-          contentType: this.#coder.codec.contentType,
-          expiry: ttl ?? before?.expiry ?? sameExpiry(read),
-          namesExpiry: ttl !== undefined || before?.namesExpiry === true,
-          defaults: overlaid(encoded.defaults, before?.defaults),
-          endsTurn: isLeftToDocuments,
-        }
-      },
+  #updatable(): Updatable<Value> {
+    return {
       holdsDocuments: this.holdsDocuments,
-      write: async (draft, builtOn, shared) => {
-        const isExact = reruns || (tidiesDocument && encoded.isTidied === true)
-        const written = isLeftToDocuments
-          ? { context: builtOn.context! }
-          : await this.writeUpdate(key, draft, { reruns: isExact, ...builtOn }, w, shared)
-        const isUnfinished = isLeftToDocuments || (onlyUnedited && encoded.isEdited)
-        const tidied = isUnfinished && (await this.#normalize(key, how, deadline))
-        return tidied ? markedAs(written, tidied) : written
-      },
+      ordered: this.ordered,
+      coder: this.#coder,
+      read: (...given) => this.#read(...given),
+      toEdit: (...given) => this.#toEdit(...given),
+      write: (...given) => this.writeUpdate(...given),
+      asDocuments: () => ((this.#asDocuments?.() ?? this) as PlainBucket<Value>).#updatable(),
     }
-    const written = await queue.add(update, deadline)
-    return markedAs(base, unwritten ?? { value: encoded.value, ...written })
-  }
-
-  /** The second step of `#update`. Undefined if the key was deleted since the first. */
-  async #normalize(key: Key, how: UpdateSettings, deadline: Deadline): Promise<Updated<Value> | undefined> {
-    const documents = (this.#asDocuments?.() ?? this) as PlainBucket<Value>
-    const result = await documents
-      .#update(key, unchanged, { ...how, ttl: undefined, reruns: true }, deadline)
-      .catch((error) => {
-        if (error?.code === 'DOCUMENT_CHANGED') return undefined
-        // The function's edits are written.
-        if (this.holdsDocuments) throw asIndeterminate(error)
-        if (error?.isIndeterminate || !NO_DOCUMENT.includes(error?.code)) throw error
-        return this.#update(key, unchanged, { ...how, mustPut: true }, deadline)
-      })
-    return result?.skipped ? undefined : result
   }
 
   /**

@@ -21,7 +21,7 @@
  */
 import { backoffMs } from '../../common/backoff.js'
 import { isPromise } from '../../common/values/realms.js'
-import { boundInTurns, boundOnce } from '../async-context.js'
+import { boundInTurns } from '../async-context.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'
 import { addUpToRewrite } from '../documents/document-update.js'
@@ -64,7 +64,7 @@ interface Job<Own = Work> {
   /** A get may return its value, so it has perhaps taken effect even if it is never sent. */
   isReadBack?: boolean
   /** Of an update with `rerun`: how often it has run in vain, and `Base.life` of those runs. */
-  staleRuns?: number
+  staleRuns?: number | undefined
   life?: string | undefined
   /** Its function has skipped or thrown on a draft of another update. That counts once the draft is written. */
   declined?: { readonly thrown?: readonly [error: unknown] } | undefined
@@ -99,12 +99,10 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
 }
 
 /** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
-function inCallersContext(update: Update, deadline: Deadline): Update {
-  return {
-    ...update,
-    draft: (update.reruns ? boundInTurns : boundOnce)(update.draft),
-    write: (...given) => deadline.inContext(() => update.write(...given)),
-  }
+function bindToCaller(update: Update, deadline: Deadline): void {
+  const write = update.write.bind(update)
+  update.draft = boundInTurns(update.draft.bind(update))
+  update.write = (...given) => deadline.inContext(() => write(...given))
 }
 
 function keptChanging({ staleRuns, deadline }: Job, lastRunMs: number): string {
@@ -182,9 +180,10 @@ export class KeyQueue {
 
   /** Resolves with the result for the caller, if the work writes a version. */
   add(work: Work, deadline: Deadline): Promise<Written> {
+    if (work.kind === 'update') bindToCaller(work, deadline)
     return new Promise((resolve, reject) =>
       this.#add({
-        work: work.kind === 'update' ? inCallersContext(work, deadline) : work,
+        work,
         isNested: mayBeNested(work) && isInCallback(this.#platform),
         deadline,
         resolve,
@@ -526,7 +525,9 @@ export class KeyQueue {
       try {
         const life = last.versions[0] && (this.#life ?? this.#context)
         const base = { versions: last.versions, context: this.#context, seen: this.#seen, life }
-        this.#resolve(jobs, await last.job.work.write(last, base, this.#sharedDeadline(jobs)))
+        const written = await last.job.work.write(last, base, this.#sharedDeadline(jobs))
+        if (written) this.#resolve(jobs, written)
+        else last.job.staleRuns = last.job.life = undefined
         return drafts.length === length
       } catch (error) {
         if ((error as RotundaError)?.code === 'STALE_READ') {

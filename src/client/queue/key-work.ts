@@ -94,7 +94,8 @@ export interface Update extends Shared {
   readonly holdsDocuments: boolean
   /** `write` may reject with STALE_READ. It is then read and drafted again. */
   readonly reruns: boolean
-  write(draft: Draft, base: Base, deadline: Deadline): Promise<Written>
+  /** Resolves with undefined if the call has a further step. It is then read and drafted again too. */
+  write(draft: Draft, base: Base, deadline: Deadline): Promise<Written | undefined>
 }
 
 export interface DocumentChange extends Shared {
