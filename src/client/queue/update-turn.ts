@@ -1,0 +1,205 @@
+/**
+ * One turn of updates in a key's queue. They share a read and a write, and each builds on the draft before it:
+ *
+ *   update f, update g, update h  →  get, put h(g(f(x)))
+ *
+ * An update with `rerun` whose read has become stale stays queued, and runs again in a later turn.
+ */
+import { backoffMs } from '../../common/backoff.js'
+import { boundInTurns } from '../async-context.js'
+import type { Deadline } from '../deadline.js'
+import { addUpToRewrite } from '../documents/document-update.js'
+import { RotundaError } from '../errors.js'
+import type { Platform } from '../platform.js'
+import { type CallReply, versionsOf, type Written } from '../transport/target.js'
+import type { CallbackGuard } from './callback-guard.js'
+import { copyOf, hasLikeTime, type Job } from './job.js'
+import type { Base, Draft, RunCallback, Update } from './key-work.js'
+
+/** What a turn needs of its queue. */
+export interface TurnHost {
+  context: string | undefined
+  readMs: number
+  readonly guard: CallbackGuard
+  has(job: Job): boolean
+  begin(job: Job): boolean
+  wait(job: Job): void
+  resolve(jobs: readonly Job[], written: Written | undefined): void
+  reject(job: Job, error: unknown): void
+  sharedDeadline(jobs: readonly Job[]): Deadline
+}
+
+interface Drafted extends Draft {
+  readonly job: Job<Update>
+  readonly versions: Base['versions']
+}
+
+/** Bounds of one shared write: the bytes of its drafts, and the time that the first draft waits for the others. */
+const MAX_DRAFT_BYTES = 32 * 1024 * 1024
+const GATHER_MS = 50
+/** The longest pause before an update runs again. With a longer one, the client that has just won would keep winning. */
+const MAX_RERUN_PAUSE_MS = 32
+
+/** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
+export function bindToCaller(update: Update, deadline: Deadline): void {
+  const write = update.write.bind(update)
+  update.draft = boundInTurns(update.draft.bind(update))
+  update.write = (...given) => deadline.inContext(() => write(...given))
+}
+
+/** Why an update with `rerun` has timed out. */
+export function keptChanging({ staleRuns, deadline }: Job, lastRunMs: number): string {
+  const cause =
+    lastRunMs > deadline.timeoutMs / 3
+      ? `the last run took ${Math.round(lastRunMs)} ms, so a node or the function is slow`
+      : 'other writes come too often, or the function writes its own key'
+  return `the document kept changing while this update's function ran (runs: ${staleRuns}): ${cause}`
+}
+
+export class UpdateTurn {
+  readonly #platform: Platform
+  readonly #queue: TurnHost
+  /** Which changes of a document the read has seen. */
+  #seen: unknown
+  #life: string | undefined
+
+  constructor(platform: Platform, queue: TurnHost) {
+    this.#platform = platform
+    this.#queue = queue
+  }
+
+  /** All of `batch` were called before the read, so each sees what was acknowledged before its call. Those not reached stay queued. */
+  async run(batch: Job<Update>[]): Promise<void> {
+    const first = batch[0]!
+    let read: CallReply
+    try {
+      this.#queue.begin(first)
+      if (first.staleRuns)
+        await first.deadline.pause(
+          backoffMs(first.staleRuns, 1, MAX_RERUN_PAUSE_MS) * this.#platform.random(),
+        )
+      this.#queue.readMs = this.#platform.monotonicMs()
+      read = await first.work.read()
+      if (first.life && versionsOf(read).length === 0) {
+        if (read.sloppy) {
+          const message =
+            'too few owners answered to tell whether the document still exists; nothing was written'
+          throw new RotundaError({ code: 'QUORUM_UNMET', message, isRetryable: true })
+        }
+        const message =
+          'the document was deleted or has expired since this update read it; nothing was written'
+        throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })
+      }
+    } catch (error) {
+      return this.#queue.reject(first, error)
+    }
+    this.#queue.context = read.context
+    this.#seen = read.seen
+    this.#life = first.life ?? (versionsOf(read)[0] && this.#queue.context)
+    const { life } = first
+    const drafts: Drafted[] = []
+    const { leftMs } = first.deadline
+    const endMs = this.#platform.monotonicMs() + Math.min(GATHER_MS, leftMs / 8)
+    let bytes = 0
+    for (const job of batch) {
+      const waitMs = endMs - this.#platform.monotonicMs()
+      const mayShare =
+        waitMs > 0 && hasLikeTime(job, leftMs) && bytes <= MAX_DRAFT_BYTES && this.#queue.context
+      if (job !== first && !(mayShare && job.life === life)) break
+      if (this.#queue.begin(job)) bytes += await this.#draft(job, read, drafts, waitMs)
+    }
+    await this.#write(drafts)
+  }
+
+  /** Adds the job's draft and returns its size. If that takes longer than `waitMs`, the earlier drafts are written meanwhile. */
+  async #draft(job: Job<Update>, read: CallReply, drafts: Drafted[], waitMs: number): Promise<number> {
+    let writing: Promise<boolean> | undefined
+    const writeEarlier = (): Promise<boolean> => (writing ??= this.#write(drafts.splice(0), true))
+    const before = drafts.at(-1)
+    const timer = before && this.#platform.later(waitMs, writeEarlier)
+    const { guard } = this.#queue
+    const run: RunCallback = (callback, timeoutMs) => guard.run(callback, timeoutMs, before && writeEarlier)
+    let thrown: readonly [unknown] | undefined
+    const draft = await job.work.draft(read, before, run).catch((error) => {
+      // That draft may never be written, and the function then runs again.
+      if (job.work.reruns && before !== undefined && job.deadline.leftMs > 0) thrown = [error]
+      else this.#queue.reject(job, error)
+    })
+    job.declined = draft ? undefined : { ...(thrown && { thrown }) }
+    guard.end()
+    timer?.cancel()
+    if (
+      draft &&
+      before &&
+      !before.versions[1] &&
+      job.work.holdsDocuments &&
+      addUpToRewrite(before.versions[0]?.value, before.value, draft.value)
+    )
+      void writeEarlier()
+    const hasEarlierFailed = (await writing) === false
+    if (hasEarlierFailed && job.work.reruns) {
+      this.#rerun(job)
+      return Number.POSITIVE_INFINITY
+    }
+    if (hasEarlierFailed) {
+      const message = 'this update built on an earlier one that failed; nothing was sent'
+      this.#queue.reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
+    } else if (draft && this.#queue.has(job))
+      drafts.push({ job, versions: writing ? [before!] : versionsOf(read), ...draft })
+    else if (this.#queue.has(job)) {
+      // It has declined to write. If it saw a draft that is not written yet, it shares that draft's fate.
+      if (drafts.length > 0) drafts.push({ ...before!, job })
+      else this.#queue.resolve([job], undefined)
+    }
+    // After a write, what was read is outdated: the batch must end.
+    return writing || draft?.endsTurn ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
+  }
+
+  /** Writes the last draft, which holds the changes of all. Resolves with whether it did. `isBuiltOn`: a further update needs it. */
+  async #write(drafts: Drafted[], isBuiltOn = false): Promise<boolean> {
+    const { length } = drafts
+    for (let last = drafts.at(-1); last !== undefined; drafts.pop(), last = drafts.at(-1)) {
+      if (!isBuiltOn && !this.#queue.has(last.job)) continue
+      const jobs = drafts.map(({ job }) => job)
+      try {
+        const life = last.versions[0] && (this.#life ?? this.#queue.context)
+        const base = { versions: last.versions, context: this.#queue.context, seen: this.#seen, life }
+        const written = await last.job.work.write(last, base, this.#queue.sharedDeadline(jobs))
+        if (written) this.#queue.resolve(jobs, written)
+        else last.job.staleRuns = last.job.life = undefined
+        return drafts.length === length
+      } catch (error) {
+        if ((error as RotundaError)?.code === 'STALE_READ') {
+          for (const job of jobs) this.#rerun(job)
+          break
+        }
+        this.#fail(last.job, error)
+        // The drafts before it may be small enough, or round no number.
+        if (/^(TOO_LARGE|CODEC)$/.test((error as RotundaError)?.code)) continue
+        for (const job of jobs.slice(0, -1)) this.#fail(job, copyOf(error))
+        break
+      }
+    }
+    return false
+  }
+
+  /** The write of an update has failed. One that has only declined on its draft had no part in that, and runs again if it may. */
+  #fail(job: Job<Update>, error: unknown): void {
+    if (job.declined && job.work.reruns) this.#rerun(job)
+    else this.#queue.reject(job, error)
+  }
+
+  /** Leaves an update queued for another run. One that would end too late fails now, while it has certainly written nothing. */
+  #rerun(job: Job): void {
+    if (!this.#queue.has(job)) return
+    job.staleRuns = (job.staleRuns ?? 0) + 1
+    job.life = this.#life
+    if (job.deadline.leftMs > this.#platform.monotonicMs() - this.#queue.readMs + MAX_RERUN_PAUSE_MS)
+      this.#queue.wait(job)
+    else
+      this.#queue.reject(
+        job,
+        new RotundaError({ code: 'TIMEOUT', message: 'nothing was written', isRetryable: true }),
+      )
+  }
+}
