@@ -634,12 +634,7 @@ export class PlainBucket<Value, Input = never> {
       const fields = { op: 'get', bucket: this.#name, key, r }
       return await this.#callInTurn('get', key, fields, deadline, mayReadBack ? `${r}` : undefined)
     }
-    const read = queue.track(this.#read(key, r, deadline))
-    try {
-      return await read
-    } finally {
-      queue.untrack(read)
-    }
+    return await queue.track(this.#read(key, r, deadline))
   }
 
   async #callInTurn(

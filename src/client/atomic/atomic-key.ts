@@ -8,6 +8,8 @@ import type { Caller } from '../client.js'
 import type { Deadline } from '../deadline.js'
 import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
+import type { KeyQueue } from '../queue/key-queue.js'
+import { isInCheck } from '../queue/running-callbacks.js'
 import type { CallReply, Fields } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
@@ -97,15 +99,40 @@ export class AtomicKey {
     }
   }
 
-  /** Runs `work` after this client's earlier calls of the key in the same `line`, which would only refuse each other. */
-  async inTurn<Result>(line: string, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
-    const { caller, fields } = this
+  /**
+   * Runs `work` after this client's earlier calls of the key in the same `line`, which would only refuse each other.
+   * Once it has called `letPass`, the calls of `inOrder` wait neither for it nor for those behind it.
+   */
+  inTurn<Result>(line: 'write' | 'lock', deadline: Deadline, work: (letPass: () => void) => Promise<Result>): Promise<Result> {
+    const queue = this.#queueOf(line)
+    return this.#queued(queue, 'alone', deadline, () =>
+      work(() => queue.guard.open()).finally(() => queue.guard.end()),
+    )
+  }
+
+  /** Sends a request after this client's earlier sets, takes and deletes of the key. Its later ones wait for the answer. */
+  inOrder<Result>(deadline: Deadline, request: () => Promise<Result>): Promise<Result> {
+    if (isInCheck(this.caller.platform)) return request()
+    const queue = this.#queueOf('write')
+    return queue.isIdle ? queue.track(request()) : this.#queued(queue, 'get', deadline, request)
+  }
+
+  #queueOf(line: string): KeyQueue {
+    return this.caller.queueOf(line + queueIdOf(this.fields.bucket, this.fields.key))
+  }
+
+  async #queued<Result>(queue: KeyQueue, kind: 'alone' | 'get', deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
     let result!: Result
     const send = boundOnce(async (): Promise<undefined> => {
       result = await work()
     })
-    await caller.queueOf(line + queueIdOf(fields.bucket, fields.key)).add({ kind: 'alone', send }, deadline)
+    await queue.add({ kind, send, options: undefined }, deadline, kind === 'get')
     return result
+  }
+
+  /** A `read` by the program. */
+  get(deadline: Deadline): Promise<AtomicReply> {
+    return this.inOrder(deadline, () => this.read(deadline))
   }
 
   ask(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {

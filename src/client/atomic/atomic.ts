@@ -1,5 +1,6 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/develop/atomic-keys.md. */
 import { lockIn } from '../../common/values/lock-value.js'
+import { isPromise } from '../../common/values/realms.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
 import { CODECS } from '../codecs.js'
@@ -40,6 +41,7 @@ import {
   refuseForeign,
 } from '../options/arguments.js'
 import { FOREIGN_SCOPES } from '../options/foreign-options.js'
+import { asCheck } from '../queue/running-callbacks.js'
 import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
@@ -105,6 +107,9 @@ export type AtomicChange<Value, Key = string> = AtomicRead<Value> & {
 export type AtomicWatchEvent<Value, Key = string> = WatchMark | AtomicChange<Value, Key> | WatchError
 
 type Key = string | Uint8Array
+
+/** Awaits a schema within a turn. After half of the time, calls pass it: it may be waiting for one of them. */
+type Checked = <Result>(check: Promise<Result>) => Promise<Result>
 
 /** The longest time that a timer accepts. An endless wait is a series of such waits. */
 const LONGEST_WAIT_MS = 2e9
@@ -197,7 +202,7 @@ export class AtomicKeys<Value, Input = never> {
   get(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
     this.#checkPlace('get', options)
     return this.#call(key, options, async (it, deadline) =>
-      this.#toRead(key, await it.read(deadline), deadline),
+      this.#toRead(key, await it.get(deadline), deadline),
     )
   }
 
@@ -209,7 +214,7 @@ export class AtomicKeys<Value, Input = never> {
     refuseQuorums(options)
     this.#checkPlace('getMany', options)
     const read = async (key: Key, deadline: Deadline) =>
-      this.#toRead(key, await new AtomicKey(this.#caller, this.#name, key).read(deadline), deadline)
+      this.#toRead(key, await new AtomicKey(this.#caller, this.#name, key).get(deadline), deadline)
     return await readMany(this.#caller, keys, options, read, { found: false })
   }
 
@@ -253,7 +258,7 @@ export class AtomicKeys<Value, Input = never> {
             (state) => (state.version ? it.delete(state.version, deadline) : undefined),
             () => it.unconditional('atomic.delete', {}, deadline),
           )
-        : it.delete(version, deadline))
+        : it.inOrder(deadline, () => it.delete(version, deadline)))
       return this.#toOutcome(key, reply, deadline)
     })
   }
@@ -267,14 +272,15 @@ export class AtomicKeys<Value, Input = never> {
     checkWrite('atomic set', options)
     this.#checkPlace('set', options)
     return await this.#call(key, options, async (it, deadline) => {
+      const ttl = ttlField(options.ttlMs)
       // The call takes its turn now, while a schema may still be checking the value.
-      const content = this.#content(key, value, ttlField(options.ttlMs), deadline)
+      const content = this.#checking(async () => this.#content(key, value, ttl, deadline))
       const written = this.#overwrite(
         it,
         deadline,
         async ({ version }) => writeOnce(it, version, await content, deadline),
         async () => it.unconditional('atomic.replace', await content, deadline),
-        () => content.then(() => readVersion(it, deadline)),
+        (checked) => checked(content).then(() => readVersion(it, deadline)),
       )
       const [, reply] = await Promise.all([content, written])
       return { written: true, ...versionIn(reply) }
@@ -324,9 +330,10 @@ export class AtomicKeys<Value, Input = never> {
         const { contentType } = this.#coder.codec
         return writeOnce(it, state.version, { value: encoded.bytes, contentType, ...expiry }, deadline)
       }
-      const reply = await it.inTurn('write ', deadline, async () =>
-        it.untilWritten(await it.read(deadline), deadline, attempt),
-      )
+      const reply = await it.inTurn('write', deadline, async (letPass) => {
+        letPass()
+        return it.untilWritten(await it.read(deadline), deadline, attempt)
+      })
       return skipped ?? { value, ...versionIn(reply) }
     })
   }
@@ -337,15 +344,15 @@ export class AtomicKeys<Value, Input = never> {
     this.#checkPlace('take', options)
     return await this.#call(key, options, async (it, deadline) => {
       let taken!: AtomicRead<Value>
-      const remove = async (state: AtomicReply): Promise<AtomicReply> => {
+      const remove = async (state: AtomicReply, checked: Checked): Promise<AtomicReply> => {
         // A value that cannot be decoded stays where it is.
-        taken = await this.#toRead(key, state, deadline)
+        taken = await checked(this.#checking(() => this.#toRead(key, state, deadline)))
         return it.delete(state.version!, deadline)
       }
       const reply = await this.#overwrite(
         it,
         deadline,
-        (state) => (state.version ? remove(state) : undefined),
+        (state, checked) => (state.version ? remove(state, checked) : undefined),
         () => it.unconditional('atomic.delete', { return: 'body' }, deadline),
         () => it.read(deadline),
       )
@@ -365,7 +372,8 @@ export class AtomicKeys<Value, Input = never> {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
         throw badArgument('a counter is JSON, which msgpack would misread')
-      const reply = await it.ask('atomic.increment', { increment: by, ...ttlField(options.ttlMs) }, deadline)
+      const fields = { increment: by, ...ttlField(options.ttlMs) }
+      const reply = await it.inOrder(deadline, () => it.ask('atomic.increment', fields, deadline))
       return { value: reply.count as number, ...versionIn(reply) }
     })
   }
@@ -381,13 +389,17 @@ export class AtomicKeys<Value, Input = never> {
     const isEndless = options.timeoutMs === Number.POSITIVE_INFINITY
     const given = { ...options, ...(isEndless && { timeoutMs: LONGEST_WAIT_MS }) }
     for (;;) {
-      const lock = await this.#call(key, given, (it, deadline) =>
-        it
-          .inTurn('lock ', deadline, () => acquireLock(it, given, true, deadline))
-          .catch((error) =>
-            isEndless && error?.isRetryable && !deadline.signal?.aborted ? undefined : Promise.reject(error),
-          ),
-      )
+      const lock = await this.#call(key, given, async (it, deadline) => {
+        const join = () => it.inTurn('lock', deadline, () => acquireLock(it, given, true, deadline))
+        try {
+          // In an array, since later writes of the key must not wait for the grant.
+          const [granted] = await it.inOrder(deadline, async () => [join()])
+          return await granted
+        } catch (error) {
+          if (isEndless && (error as RotundaError)?.isRetryable && !deadline.signal?.aborted) return undefined
+          throw error
+        }
+      })
       if (lock !== undefined) return lock
     }
   }
@@ -396,14 +408,14 @@ export class AtomicKeys<Value, Input = never> {
   async tryLock(key: Key, options: LockOptions = {}): Promise<Lock | undefined> {
     checkWrite('tryLock', options, [], LOCK_OPTIONS)
     this.#checkPlace('tryLock', options)
-    return await this.#call(key, options, (it, deadline) => acquireLock(it, options, false, deadline))
+    return await this.#call(key, options, (it, deadline) => it.inOrder(deadline, () => acquireLock(it, options, false, deadline)))
   }
 
   /** Who holds the lock; undefined if it is free. */
   holder(key: Key, options: CallOptions = {}): Promise<LockHolder | undefined> {
     this.#checkPlace('holder', options)
     return this.#call(key, options, async (it, deadline) => {
-      const reply = await it.read(deadline)
+      const reply = await it.get(deadline)
       const holder = lockIn(reply.value)?.holder
       return (
         holder && {
@@ -524,8 +536,11 @@ export class AtomicKeys<Value, Input = never> {
     options: AtomicWriteOptions,
   ): Promise<AtomicOutcome<Value>> {
     return this.#call(key, options, async (it, deadline) => {
-      const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
-      return this.#toOutcome(key, await it.write(version, content, deadline), deadline)
+      const content = this.#content(key, value, ttlField(options.ttlMs), deadline)
+      // The call takes its turn now, while a schema may still be checking the value.
+      const written = it.inOrder(deadline, async () => it.write(version, isPromise(content) ? await content : content, deadline))
+      const [, reply] = await Promise.all([content, written])
+      return this.#toOutcome(key, reply, deadline)
     })
   }
 
@@ -536,21 +551,33 @@ export class AtomicKeys<Value, Input = never> {
   #overwrite(
     it: AtomicKey,
     deadline: Deadline,
-    conditional: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    conditional: (state: AtomicReply, checked: Checked) => Promise<AtomicReply> | undefined,
     atNode: () => Promise<AtomicReply | undefined>,
-    read = () => readVersion(it, deadline),
+    read: (checked: Checked) => Promise<AtomicReply> = () => readVersion(it, deadline),
   ): Promise<AtomicReply> {
-    return it.inTurn('write ', deadline, async () => {
-      const state = await read()
-      const reply = await conditional(state)
+    return it.inTurn('write', deadline, async (letPass) => {
+      const checked: Checked = (check) => {
+        if (!this.#coder.schema) return check
+        const timer = this.#caller.platform.later(deadline.leftMs / 2, letPass)
+        return check.finally(() => timer.cancel())
+      }
+      const attempt = (state: AtomicReply) => conditional(state, checked)
+      const state = await read(checked)
+      const reply = await attempt(state)
       if (reply === undefined || isWritten(reply)) return reply ?? state
-      return (await atNode()) ?? it.untilWritten(reply, deadline, conditional, read)
+      return (await atNode()) ?? it.untilWritten(reply, deadline, attempt, () => read(checked))
     })
   }
 
-  async #content(key: Key, value: unknown, expiry: Fields | undefined, deadline: Deadline): Promise<Fields> {
-    const { contentType } = this.#coder.codec
-    return { value: await this.#coder.encoded(key, value, deadline), contentType, ...expiry }
+  #checking<Result>(check: () => Promise<Result>): Promise<Result> {
+    return this.#coder.schema ? asCheck(this.#caller.platform, check) : check()
+  }
+
+  /** Without a schema it is there at once, so that requests go out in the order of their calls. */
+  #content(key: Key, value: unknown, expiry: Fields | undefined, deadline: Deadline): Fields | Promise<Fields> {
+    const bytes = this.#coder.encoded(key, value, deadline)
+    const content = (value: Uint8Array) => ({ value, contentType: this.#coder.codec.contentType, ...expiry })
+    return isPromise(bytes) ? bytes.then(content) : content(bytes)
   }
 
   #valueIn(key: Key, { value, contentType }: KeyState, deadline: Deadline): Promise<Value> {

@@ -8,7 +8,9 @@
  */
 import { isPromise } from '../../common/values/realms.js'
 import type { Platform, Timer } from '../platform.js'
+import type { Written } from '../transport/target.js'
 import type { Job } from './job.js'
+import type { Work } from './key-work.js'
 import { beginCallback, endCallback } from './running-callbacks.js'
 
 type Enqueue = (job: Job) => void
@@ -27,6 +29,9 @@ export class CallbackGuard {
   /** Writes the drafts that the callback builds on. Absent if there are none. */
   #writeEarlier: (() => Promise<unknown>) | undefined
   #token: object | undefined
+  #hasPassedUpdate = false
+  /** Resolves when the sets and deletes that have passed are over, but for those behind an update. Later calls wait for it. */
+  overwrites: Promise<unknown> | undefined
 
   /** `dequeue` takes a job out of the key's queue, and is false if it has ended. */
   constructor(platform: Platform, dequeue: (job: Job) => boolean, newQueue: () => Enqueue) {
@@ -67,13 +72,17 @@ export class CallbackGuard {
   }
 
   #whilePending(patienceMs: number): void {
-    const jobs: Job[] = []
-    this.#during = jobs
-    this.#passQueued(this.#nested)
+    this.open()
     this.#timer = this.#platform.later(patienceMs, () => {
       this.#passesAll = true
-      this.#passQueued(jobs)
+      this.#passQueued(this.#during!)
     })
+  }
+
+  /** Lets the nested calls pass until `end`. */
+  open(): void {
+    this.#during = []
+    this.#passQueued(this.#nested)
   }
 
   /** May be repeated. */
@@ -81,28 +90,30 @@ export class CallbackGuard {
     if (this.#token) endCallback(this.#platform, this.#token)
     this.#timer?.cancel()
     this.#during = this.#beside = this.#token = this.#timer = this.#writeEarlier = undefined
-    this.#passesAll = false
+    this.#passesAll = this.#hasPassedUpdate = false
   }
 
   #passQueued(jobs: Iterable<Job>): void {
     for (const job of [...jobs]) if (this.#dequeue(job)) this.#pass(job)
   }
 
-  /** The job still follows the updates before the one that it passes. */
+  /** The job still follows the updates before the one that it passes, and the sets and deletes that have passed those. */
   #pass({ work, isNested, deadline, resolve, reject }: Job): void {
+    const enqueue = (work: Work, isNested = false) =>
+      new Promise<Written>((resolve, reject) => this.#beside!({ work, isNested, deadline, resolve, reject }))
     if (this.#beside === undefined) {
       this.#beside = this.#newQueue()
-      const earlier = this.#writeEarlier?.().then(() => undefined)
-      const ignore = (): void => {}
-      if (earlier)
-        this.#beside({
-          work: { kind: 'alone', send: () => earlier },
-          isNested: false,
-          deadline,
-          resolve: ignore,
-          reject: ignore,
-        })
+      const earlier = [this.#writeEarlier?.(), this.overwrites]
+      if (earlier.some(Boolean))
+        enqueue({ kind: 'alone', send: async () => void (await Promise.all(earlier)) }).catch(() => {})
     }
-    this.#beside({ work, isNested, deadline, resolve, reject })
+    this.#hasPassedUpdate ||= work.kind === 'update'
+    const isAwaited = work.kind === 'overwrite' && !this.#hasPassedUpdate
+    const ended = enqueue(work, isNested).then(resolve, reject)
+    if (!isAwaited) return
+    const all = Promise.all([this.overwrites, ended]).then(() => {
+      if (this.overwrites === all) this.overwrites = undefined
+    })
+    this.overwrites = all
   }
 }

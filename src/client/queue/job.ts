@@ -7,7 +7,7 @@ import type { Work } from './key-work.js'
 
 export interface Job<Own = Work> {
   readonly work: Own
-  /** A `get` or `put` by the function of an update. It waits for no such function. */
+  /** It waits for no function of an update: a `get` or `put` by such a function, or a single request of an atomic key. */
   readonly isNested: boolean
   readonly deadline: Deadline
   readonly resolve: (written: Written) => void

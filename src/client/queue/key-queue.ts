@@ -19,6 +19,9 @@
  *   set 1, set 2, get, set 3, get, set 4, get   →   put 1, put 4, get       the gets return 2, 3 and 4
  *
  * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
+ *
+ * Of an atomic key, `set`, `take`, `update` and a `delete` without a version take several requests, and go alone. Its other
+ * calls are one request each, which the node orders. They go as reads do, but pass an update and what is queued behind it.
  */
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'
@@ -90,27 +93,20 @@ export class KeyQueue implements TurnHost {
   }
 
   /** Makes later writes wait for a read that has been sent. */
-  track<Result>(read: Promise<Result>): Promise<Result> {
+  async track<Result>(read: Promise<Result>): Promise<Result> {
     this.#reads.add(read)
-    return read
-  }
-
-  /** Must follow `track` once the read has settled. */
-  untrack(read: Promise<unknown>): void {
-    if (this.#reads.delete(read) && this.#reads.size === 0 && !this.#isRunning) this.#whenEmpty()
+    try {
+      return await read
+    } finally {
+      if (this.#reads.delete(read) && this.#reads.size === 0 && !this.#isRunning) this.#whenEmpty()
+    }
   }
 
   /** Resolves with the result for the caller, if the work writes a version. */
-  add(work: Work, deadline: Deadline): Promise<Written> {
+  add(work: Work, deadline: Deadline, isNested = mayBeNested(work) && isInCallback(this.#platform)): Promise<Written> {
     if (work.kind === 'update') bindToCaller(work, deadline)
     return new Promise((resolve, reject) =>
-      this.#add({
-        work,
-        isNested: mayBeNested(work) && isInCallback(this.#platform),
-        deadline,
-        resolve,
-        reject,
-      }),
+      this.#add({ work, isNested, deadline, resolve, reject }),
     )
   }
 
@@ -195,6 +191,7 @@ export class KeyQueue implements TurnHost {
       else {
         const writing = this.#perform(turn)
         if (writing) await writing
+        if (this.#guard?.overwrites) await this.#guard.overwrites
       }
     }
     this.#isRunning = false
@@ -223,7 +220,7 @@ export class KeyQueue implements TurnHost {
   #perform({ kind, jobs }: Turn): Promise<unknown> | null {
     switch (kind) {
       case 'get':
-        for (const job of jobs) void this.#read(job)
+        for (const job of jobs) this.#read(job)
         return null
       case 'touch':
       case 'put':
@@ -238,11 +235,9 @@ export class KeyQueue implements TurnHost {
     }
   }
 
-  async #read(job: Job<SingleRequest>): Promise<void> {
+  #read(job: Job<SingleRequest>): void {
     this.#remove(job)
-    const read = this.track(job.work.send())
-    await read.then((nothing) => job.resolve(nothing!), job.reject)
-    this.untrack(read)
+    this.track(job.work.send()).then((nothing) => job.resolve(nothing!), job.reject)
   }
 
   async #awaitReads(ms: number): Promise<void> {

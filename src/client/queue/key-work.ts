@@ -3,12 +3,13 @@
  *
  *   kind        calls                   adjacent calls of this kind                             if
  *   get         get, versions           are sent side by side                                   always
+ *               an atomic request
  *   touch       touch                   are sent side by side                                   always
  *   put         put                     are sent side by side                                   there is a backlog
  *   overwrite   set, delete             share a request: the last stands for all (`standsFor`)  their options are equal
  *   update      update                  share a read and a write: each builds on the last       their options are equal
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
- *   alone       a step of an atomic key never share
+ *   alone       other atomic calls      never share
  *
  * A `get` between two `set`s joins their turn, and is answered with the value before it (`readsBack`).
  *

@@ -27,3 +27,17 @@ export function endCallback({ asyncContext }: Platform, token: object): void {
 export function isInCallback({ asyncContext }: Platform): boolean {
   return running.size > 0 && (asyncContext === undefined || running.has(asyncContext.getStore()))
 }
+
+const checks = new WeakSet<object>()
+
+/** Runs a schema's check within a write of an atomic key. The calls that it makes wait for no such write. */
+export function asCheck<Result>(platform: Platform, check: () => Promise<Result>): Promise<Result> {
+  if (!platform.asyncContext) return check()
+  const token = {}
+  checks.add(token)
+  return beginCallback(platform, token, check).finally(() => endCallback(platform, token))
+}
+
+export function isInCheck(platform: Platform): boolean {
+  return isInCallback(platform) && checks.has(platform.asyncContext?.getStore() as object)
+}
