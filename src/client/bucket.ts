@@ -2,6 +2,7 @@
 import { decoder } from '../common/encoding/msgpack.js'
 import { isPromise } from '../common/values/realms.js'
 import type { Caller, CallOptions } from './client.js'
+import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
 import { NormalizingUpdate } from './documents/normalizing-update.js'
 import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
@@ -576,7 +577,12 @@ export class PlainBucket<Value, Input = never> {
 
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
   clear(options: ClearOptions = {}): Promise<number> {
-    return clearKeys(this.#caller, this, this.#name, options, this.#quorums.w)
+    return this.#caller.closing.awaits(clearKeys(this.#caller, this, this.#name, options, this.#quorums.w))
+  }
+
+  /** @internal For the stores, whose calls are series of calls. */
+  get closing(): Closing {
+    return this.#caller.closing
   }
 
   protected checkPlace(method: string, options: object): void {

@@ -6,6 +6,7 @@ import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { type AtomicBucket, AtomicKeys } from './atomic/atomic.js'
 import { type Bucket, type BucketOptions, PlainBucket, type Quorum } from './bucket.js'
 import { Call, CallWindow, type Outcome } from './call.js'
+import { Closing } from './closing.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
@@ -99,6 +100,7 @@ export interface Caller {
   readonly maxPending: number
   readonly unsettled: UnsettledChanges
   readonly warnings: Warnings
+  readonly closing: Closing
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
   /** Returns a unique operation id, which makes retries of a write idempotent. */
@@ -107,8 +109,6 @@ export interface Caller {
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
   /** Watches with the fields of the op `watch`. */
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
-  /** Has `end` called when the client closes; calls that it begins at once are still admitted. Returns a function that cancels this. Throws CLOSED. */
-  onClose(end: () => void): () => void
   /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
   admit(deadline: Deadline, bytes?: number, requests?: number): void
   /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
@@ -140,8 +140,7 @@ export class Client implements Caller {
   readonly unsettled = new UnsettledChanges()
   readonly warnings = new Warnings()
   readonly #queues = new Map<string, KeyQueue>()
-  /** The functions that end the open watches and locks. */
-  readonly #onClose = new Set<() => void>()
+  readonly closing: Closing
   /** Admitted calls of the program. */
   #pending = 0
   #pendingBytes = 0
@@ -156,6 +155,7 @@ export class Client implements Caller {
   /** `token`: the source that the transport uses too. */
   constructor(platform: Platform, transport: Transport, options: ClientOptions, token?: TokenSource) {
     this.#platform = platform
+    this.closing = new Closing(platform)
     this.#token = token ?? (options.token === undefined ? undefined : new TokenSource(options.token))
     this.#transport = transport
     this.#options = options
@@ -265,29 +265,18 @@ export class Client implements Caller {
       platform: this.#platform,
       targets: this.#transport,
       token: this.#token,
-      onClose: (end) => this.onClose(end),
+      onClose: (end) => this.closing.onClose(end),
       tell: (event) => this.tell(event),
     }
     return new EndlessWatch(host, { op: 'watch', ...fields }, this.deadline(options), changeOf)
-  }
-
-  onClose(end: () => void): () => void {
-    this.#checkOpen()
-    this.#onClose.add(end)
-    return () => this.#onClose.delete(end)
   }
 
   get platform(): Platform {
     return this.#platform
   }
 
-  #checkOpen(): void {
-    if (this.#closed !== undefined)
-      throw new RotundaError({ code: 'CLOSED', message: 'the client was closed' })
-  }
-
   admit(deadline: Deadline, bytes = 0, requests = 1): void {
-    this.#checkOpen()
+    this.closing.check()
     if (this.#pending >= this.maxPending) throw this.#overloaded('')
     this.charge(deadline, requests * CALL_BYTES + bytes)
     this.#pending++
@@ -325,9 +314,19 @@ export class Client implements Caller {
     return queue
   }
 
-  /** Ends the watches, releases the locks, waits for pending calls to finish or time out, then closes the connections. May be repeated. */
+  /**
+   * Refuses new calls and ends the watches. Waits for the calls that were made before it to finish or time out. Then
+   * releases the locks and closes the connections. May be repeated.
+   */
   close(): Promise<void> {
-    this.#closed ??= this.#close()
+    if (this.#closed === undefined) {
+      // Set first, since the listener of a lock's signal may call `close` again.
+      let resolve!: (closed: Promise<void> | undefined) => void
+      this.#closed = new Promise((resolves) => {
+        resolve = resolves
+      })
+      resolve(this.closing.close(() => this.#idle()).then(() => this.#transport.close?.()))
+    }
     return this.#closed
   }
 
@@ -335,13 +334,11 @@ export class Client implements Caller {
     return this.close()
   }
 
-  async #close(): Promise<void> {
-    for (const end of this.#onClose) end()
-    if (this.#pending > 0)
-      await new Promise<void>((resolve) => {
-        this.#whenIdle = resolve
-      })
-    await this.#transport.close?.()
+  #idle(): Promise<void> | undefined {
+    if (this.#pending === 0) return undefined
+    return new Promise((resolve) => {
+      this.#whenIdle = resolve
+    })
   }
 
   #outcome(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Outcome> {

@@ -15,6 +15,7 @@ import type { Client } from '../../client/client.js'
 import { Warnings } from '../../client/options/option-places.js'
 import { isExpired } from '../expiring.js'
 import { storedKey } from '../keys.js'
+import { StoreCalls } from '../store-calls.js'
 import { Turns } from '../turns.js'
 import { Entries, type Entry } from './keyv-entries.js'
 import { Outage } from './outage.js'
@@ -91,7 +92,11 @@ export class KeyvRotunda {
   /** Keyv 5 offers iteration only for dialects that it knows, and uses the dialect for nothing else. */
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
   readonly #entries: Entries
-  readonly #outage = new Outage((key, options) => this.#entries.bucket.get(key, options))
+  readonly #calls: StoreCalls<Pick<Client, 'bucket'>>
+  readonly #outage = new Outage(
+    (key, options) => this.#entries.bucket.get(key, options),
+    (call) => this.#calls.awaited(call),
+  )
   /** A listing must wait for the earlier writes of all keys. */
   readonly #writes = new Turns(Number.POSITIVE_INFINITY)
   readonly #errorListeners: ((error: unknown) => void)[] = []
@@ -107,7 +112,8 @@ export class KeyvRotunda {
 
   constructor(db: Pick<Client, 'bucket'>, options: KeyvRotundaOptions = {}) {
     this.opts = { ...options, dialect: 'redis', url: '' }
-    this.#entries = new Entries(db, options.bucket ?? 'keyv', (error) => this.#report(error))
+    this.#calls = new StoreCalls(db)
+    this.#entries = new Entries(this.#calls.db, options.bucket ?? 'keyv', (error) => this.#report(error))
   }
 
   /** `expires` makes Keyv 6 use the store directly, with its bulk calls. */
@@ -180,7 +186,7 @@ export class KeyvRotunda {
   /** Resolves with whether each entry was written. Keyv 5 does not get it, because it would skip its own hooks. */
   get setMany(): (entries: readonly SetEntry[]) => Promise<ByVersion> {
     const setMany = async (entries: readonly SetEntry[]) =>
-      this.#outcomes(await this.#writes.include(settleAll(entries, (entry) => this.#set(entry))))
+      this.#outcomes(await this.#writeAll(entries, (entry) => this.#set(entry)))
     return (this.#version === 5 ? undefined : setMany)!
   }
 
@@ -195,7 +201,7 @@ export class KeyvRotunda {
 
   /** For Keyv 6, whether each key existed; else whether any did. */
   async deleteMany(keys: readonly string[]): Promise<ByVersion> {
-    const results = await this.#writes.include(settleAll(keys, (key) => this.delete(key)))
+    const results = await this.#writeAll(keys, (key) => this.delete(key))
     return this.#version === 6 ? this.#outcomes(results) : this.#outcomes(results, true).includes(true)
   }
 
@@ -219,7 +225,7 @@ export class KeyvRotunda {
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
   purge(): Promise<number> {
-    return this.#entries.purge()
+    return this.#calls.awaited(this.#entries.purge())
   }
 
   #attach(version: 5 | 6): void {
@@ -261,6 +267,10 @@ export class KeyvRotunda {
     const whole = isWhole ? key : this.#prefixOf(this.#namespace) + key
     const former = isWhole || this.#version === 6 || key === '' ? undefined : storedKey(key)
     return { whole, stored: storedKey(whole), former }
+  }
+
+  #writeAll<Item>(items: readonly Item[], write: (item: Item) => Promise<boolean>) {
+    return this.#calls.awaited(this.#writes.include(settleAll(items, write)))
   }
 
   #set(entry: SetEntry): Promise<boolean> {

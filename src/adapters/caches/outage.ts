@@ -15,10 +15,12 @@ const PROBE_PAUSE_MS = 250
 const PROBE_TIMEOUT_MS = 1_000
 const CODES = ['UNREACHABLE', 'TIMEOUT', 'QUORUM_UNMET', 'NOT_READY', 'NOT_PASSED_ON']
 
+type Await = <Result>(call: Promise<Result>) => Promise<Result>
 type Probe = (key: string, options: CallOptions) => Promise<unknown>
 
 export class Outage {
   readonly #probe: Probe
+  readonly #awaited: Await
   /** The failure that began the outage, while that lasts. */
   #cause: RotundaError | undefined
   /** The latest round of probes, until the pause after it has ended. */
@@ -26,8 +28,9 @@ export class Outage {
   #probes = 0
   #successes = 0
 
-  /** `probe` reads a key. Probes also end an outage during which the store is idle. */
-  constructor(probe: Probe) {
+  /** `probe` reads a key. Probes also end an outage during which the store is idle. `awaited` gets every call. */
+  constructor(probe: Probe, awaited: Await) {
+    this.#awaited = awaited
     this.#probe = probe
   }
 
@@ -40,7 +43,7 @@ export class Outage {
   }
 
   #guard<Result>(call: Promise<Result>, isIndeterminate: boolean): Promise<Result> {
-    void this.#learnFrom(call)
+    void this.#learnFrom(this.#awaited(call))
     if (this.#cause === undefined && this.#round === undefined) return call
     return new Promise((resolve, reject) => {
       const giveUp = (): void => {

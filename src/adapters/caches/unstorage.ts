@@ -12,6 +12,7 @@ import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import { ttlMsOfSeconds } from '../durations.js'
 import { storedKey } from '../keys.js'
 import { type ReportOptions, reporter } from '../report.js'
+import { StoreCalls } from '../store-calls.js'
 import { timeoutMsOf } from '../turns.js'
 import { Outage } from './outage.js'
 import { type ItemFacts, Items, isPart } from './unstorage-items.js'
@@ -125,16 +126,19 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
   const report = reporter(options)
   let own: Client | undefined
   let opened: Items | undefined
+  let calls: StoreCalls<Database> | undefined
 
   function items(): Items {
     if (db === undefined) own ??= openFrom(options)
-    opened ??= new Items(db ?? own!, options.bucket ?? 'unstorage', timeoutMsOf(db ?? own), report)
+    calls ??= new StoreCalls(db ?? own!)
+    opened ??= new Items(calls.db, options.bucket ?? 'unstorage', timeoutMsOf(db ?? own), report)
     return opened
   }
 
   const keyOf = (key: string) => storedKey(base + key)
   const under = (prefix = '') => (base + prefix ? { prefix: base + prefix } : {})
-  const outage = new Outage(async (key, how) => await opened?.bucket().get(keyOf(key), how))
+  const probe = async (key: string, how: object) => await opened?.bucket().get(keyOf(key), how)
+  const outage = new Outage(probe, (call) => calls?.awaited(call) ?? call)
   const read = (key: string) => outage.read(items().get(keyOf(key)))
   const factsOf = (key: string) => outage.read(items().facts(keyOf(key)))
 
@@ -191,7 +195,7 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
       await opened?.settled()
       await own?.close()
       own = undefined
-      opened = undefined
+      opened = calls = undefined
     },
   }
 }

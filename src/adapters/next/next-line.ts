@@ -5,6 +5,8 @@
 import type { Bucket, BucketOptions } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
+import { StoreCalls } from '../store-calls.js'
+import { timeoutMsOf } from '../turns.js'
 
 export type Database = Pick<Client, 'bucket'>
 
@@ -21,7 +23,7 @@ export class Line {
   readonly report: (error: unknown) => void
   readonly #open: (() => Database) | undefined
   readonly #name: string
-  #db: Database | undefined
+  #calls: StoreCalls<Database> | undefined
   #isAway = false
 
   /** Without `open`, the cluster is never used. */
@@ -36,8 +38,13 @@ export class Line {
   }
 
   bucket<Value>(options: BucketOptions<Value>): Bucket<Value> {
-    this.#db ??= this.#open!()
-    return this.#db.bucket(this.#name, options)
+    this.#calls ??= new StoreCalls(this.#open!())
+    return this.#calls.db.bucket(this.#name, options)
+  }
+
+  /** Makes the client's `close` wait for a call, for a limited time: its value may still be rendering. */
+  awaited<Result>(call: Promise<Result>): Promise<Result> {
+    return this.#calls?.awaited(call, timeoutMsOf(this.#calls.db)) ?? call
   }
 
   /** Resolves with undefined if `work` fails or the cluster is away. */

@@ -9,6 +9,7 @@
  * leaves its time in a lasting record. Only a build that is older than the marks reads these.
  */
 import type { Bucket } from '../../client/bucket.js'
+import type { RotundaError } from '../../client/errors.js'
 import { maximum } from '../../client/merges.js'
 import type { Mirror } from '../../client/watch/mirror.js'
 import { limits } from '../../common/limits.js'
@@ -175,7 +176,10 @@ export class Tags {
     if (this.#isMirroring && this.#mirror?.error === undefined) return
     this.#isMirroring = true
     this.#mirror = undefined
-    const mirror = await this.#line.attempt(() => this.#bucket.mirror({ prefix: PREFIX }))
+    // A client that closes has no mirrors, but still finishes the pending writes.
+    const unlessClosed = (error: RotundaError) =>
+      error?.code === 'CLOSED' ? undefined : Promise.reject(error)
+    const mirror = await this.#line.attempt(() => this.#bucket.mirror({ prefix: PREFIX }).catch(unlessClosed))
     mirror?.subscribe((key) => this.#hear(key, mirror.get(key)))
     this.#mirror = mirror
     this.#isMirroring = mirror !== undefined

@@ -71,11 +71,11 @@ export function createCacheHandler(
     work: () => Result,
   ) => Result
   const safely = <Result>(work: () => Promise<Result>) =>
-    outside(() => work().catch((error: unknown) => void report(error)))
+    outside(() => line.awaited(work()).catch((error: unknown) => void report(error)))
 
   function revalidate(tags: string | string[], durations: Durations | undefined): Promise<void> {
     const staleMs = durations ? (durations.expire ?? Number.POSITIVE_INFINITY) * 1_000 : 0
-    return outside(() => shared.tags.revalidate([tags].flat(), staleMs))
+    return outside(() => line.awaited(shared.tags.revalidate([tags].flat(), staleMs)))
   }
 
   return class RotundaCacheHandler {

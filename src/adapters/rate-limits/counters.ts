@@ -12,6 +12,7 @@ import { limits } from '../../common/limits.js'
 import { boundedTtlMs } from '../durations.js'
 import { pagesOf } from '../expiring.js'
 import { anyKey } from '../keys.js'
+import { StoreCalls } from '../store-calls.js'
 import { type Perform, type TimeLeft, Turns, timeoutMsOf } from '../turns.js'
 
 export interface RateLimitOptions {
@@ -61,6 +62,7 @@ export class Counters {
   readonly #bucketName: string
   /** Other calls of these keys take their turns here too. */
   readonly turns: Turns
+  readonly calls: StoreCalls<Pick<Client, 'atomic'>>
   readonly #bucket: AtomicBucket<number>
   readonly #options: { readonly timeoutMs: number }
   /** When the windows of recent hits end. A refund in one of them needs no read first. */
@@ -69,7 +71,8 @@ export class Counters {
   constructor(db: Pick<Client, 'atomic'>, { bucket = 'rate-limits', timeoutMs }: RateLimitOptions) {
     this.#db = db
     this.#bucketName = bucket
-    this.#bucket = db.atomic<number>(bucket)
+    this.calls = new StoreCalls(db)
+    this.#bucket = this.calls.db.atomic<number>(bucket)
     this.#options = { timeoutMs: timeoutMsOf(db, timeoutMs) }
     this.turns = new Turns(this.#options.timeoutMs)
   }
@@ -120,7 +123,7 @@ export class Counters {
   }
 
   reset(name: string): Promise<void> {
-    return this.#delete(anyKey(name))
+    return this.calls.awaited(this.#delete(anyKey(name)))
   }
 
   async resetAll(prefix: string): Promise<void> {
@@ -142,7 +145,9 @@ export class Counters {
   }
 
   async #take(name: string, step: Step): Promise<Hit | undefined> {
-    const { counts, refundError } = await this.turns.shared(anyKey(name), step, this.#perform)
+    const { counts, refundError } = await this.calls.awaited(
+      this.turns.shared(anyKey(name), step, this.#perform),
+    )
     if (refundError && step.by < 0) throw refundError
     return counts.get(step)
   }

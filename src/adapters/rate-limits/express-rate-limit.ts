@@ -80,6 +80,6 @@ export class RotundaStore {
 
   /** Resets every key with this store's prefix. */
   resetAll(): Promise<void> {
-    return reported(this.#counters.resetAll(this.prefix), this.#report)
+    return reported(this.#counters.calls.awaited(this.#counters.resetAll(this.prefix)), this.#report)
   }
 }

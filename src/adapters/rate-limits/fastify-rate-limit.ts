@@ -85,6 +85,14 @@ function settle(work: Promise<Count | undefined>, done: Done): void {
   }, done)
 }
 
+/** For a process that only resets, such as a script: the limits that have counters now. */
+async function storedLimits(counters: Counters, prefix: string): Promise<Limit[]> {
+  const scopes = new Set<string>()
+  for await (const name of counters.keys(prefix))
+    scopes.add(name.slice(prefix.length).split(' ', 2).join(' '))
+  return [...scopes].map((scope) => ({ scope, route: scope.replace(/(?<=^global) .*|#\d+$/, '') }))
+}
+
 /** The plugin takes a class, and makes the stores itself. */
 export function rotundaStore(
   db: Pick<Client, 'atomic'>,
@@ -96,17 +104,11 @@ export function rotundaStore(
   /** The limits that the plugin has made of this class. */
   const registered = new Map<string, Limit>()
 
-  /** For a process that only resets, such as a script: the limits that have counters now. */
-  async function storedLimits(): Promise<Limit[]> {
-    const prefix = options.prefix ?? ''
-    const scopes = new Set<string>()
-    for await (const name of counters.keys(prefix))
-      scopes.add(name.slice(prefix.length).split(' ', 2).join(' '))
-    return [...scopes].map((scope) => ({ scope, route: scope.replace(/(?<=^global) .*|#\d+$/, '') }))
-  }
-
   async function reset(key: string, { route = 'global', groupId }: Target = {}): Promise<void> {
-    const known = registered.size > 0 || groupId ? [...registered.values()] : await storedLimits()
+    const known =
+      registered.size > 0 || groupId
+        ? [...registered.values()]
+        : await storedLimits(counters, options.prefix ?? '')
     const meant = known.filter((limit) => (groupId ? limit.groupId === groupId : covers(limit.route, route)))
     if (registered.size > 0 && meant.length === 0 && !groupId)
       throw new TypeError(
@@ -119,7 +121,8 @@ export function rotundaStore(
   }
 
   return class RotundaStore implements RateLimitStore {
-    static reset: RateLimitStoreClass['reset'] = (key, target) => reported(reset(key, target), report)
+    static reset: RateLimitStoreClass['reset'] = (key, to) =>
+      reported(counters.calls.awaited(reset(key, to)), report)
 
     readonly #settings: Settings
     readonly #scope: string
@@ -145,7 +148,7 @@ export function rotundaStore(
       max = Number(this.#settings.max),
     ): void {
       this.#noteHit?.(key)
-      settle(this.#hit(nameOf(this.#scope, key), timeWindow, max), done)
+      settle(counters.calls.awaited(this.#hit(nameOf(this.#scope, key), timeWindow, max)), done)
     }
 
     read(key: string, done: Done): void {

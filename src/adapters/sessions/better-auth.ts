@@ -56,13 +56,14 @@ export function rotundaStorage(
   db: Pick<Client, 'atomic' | 'bucket'>,
   { bucket = 'better-auth' }: RotundaStorageOptions = {},
 ): SecondaryStorage {
-  const values = db.atomic<Stored>(bucket)
-  const large = db.bucket<string>(bucket, { merge: newest })
   const counters = new Counters(db, { bucket })
+  const { calls } = counters
+  const values = calls.db.atomic<Stored>(bucket)
+  const large = (calls.db as typeof db).bucket<string>(bucket, { merge: newest })
 
   function inTurn<Result>(name: string, work: (key: string, left: TimeLeft) => Promise<Result>) {
     const key = anyKey(name)
-    return counters.turns.alone(key, (left) => work(key, left))
+    return calls.awaited(counters.turns.alone(key, (left) => work(key, left)))
   }
 
   async function textOf(key: string, { value }: AtomicRead<Stored>, left: TimeLeft): Promise<string | null> {
@@ -101,7 +102,7 @@ export function rotundaStorage(
   }
 
   return {
-    get: async (name) => await counters.turns.shared(anyKey(name), undefined, read),
+    get: async (name) => await calls.awaited(counters.turns.shared(anyKey(name), undefined, read)),
     getAndDelete: async (name) => await inTurn(name, take),
     increment: async (name, ttl) => (await counters.hit(name, ttl * 1_000)).hits,
     delete: async (name) =>

@@ -3,9 +3,10 @@ import { type SessionData, Store } from 'express-session'
 import { answer, type Callback } from '../callbacks.js'
 import {
   type DestroyAllOptions,
+  openSessions,
   type SessionDatabase,
   type SessionOptions,
-  Sessions,
+  type Sessions,
   type User,
 } from './sessions.js'
 
@@ -20,7 +21,7 @@ export class RotundaStore extends Store {
 
   constructor(db: SessionDatabase, options: RotundaStoreOptions = {}) {
     super()
-    this.#sessions = new Sessions(db, options)
+    this.#sessions = openSessions(db, options)
   }
 
   /** Waits for this store's earlier saves of the session: the middleware sends a redirect before it has saved. */

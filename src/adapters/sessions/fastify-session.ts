@@ -4,9 +4,10 @@ import { generationOf, METADATA } from './session-generations.js'
 import type { SessionData } from './session-records.js'
 import {
   type DestroyAllOptions,
+  openSessions,
   type SessionDatabase,
   type SessionOptions,
-  Sessions,
+  type Sessions,
   type User,
 } from './sessions.js'
 
@@ -43,7 +44,7 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   readonly #contents = new WeakMap<object, Content>()
 
   constructor(db: SessionDatabase, options: RotundaStoreOptions<Data> = {}) {
-    this.#sessions = new Sessions(db, options)
+    this.#sessions = openSessions(db, options)
   }
 
   /** Waits for this store's earlier saves of the session. */

@@ -6,6 +6,7 @@ import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
 import type { Merge } from '../../client/merges.js'
 import type { Expiring } from '../expiring.js'
+import { StoreCalls } from '../store-calls.js'
 import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
@@ -144,6 +145,15 @@ function withPresentExpiry({ data, expiryMs }: StoredSession): SessionData {
     ...data,
     cookie: { ...data.cookie, expires: new Date(expiresMs).toISOString() as unknown as Date },
   }
+}
+
+/** Sessions whose calls the client's `close` waits for. */
+export function openSessions<Data extends SessionData>(
+  db: SessionDatabase,
+  options: SessionOptions<Data>,
+): Sessions<Data> {
+  const calls = new StoreCalls(db)
+  return calls.around(new Sessions(calls.db, options))
 }
 
 export class Sessions<Data extends SessionData> {

@@ -103,7 +103,11 @@ export class AtomicKey {
    * Runs `work` after this client's earlier calls of the key in the same `line`, which would only refuse each other.
    * Once it has called `letPass`, the calls of `inOrder` wait neither for it nor for those behind it.
    */
-  inTurn<Result>(line: 'write' | 'lock', deadline: Deadline, work: (letPass: () => void) => Promise<Result>): Promise<Result> {
+  inTurn<Result>(
+    line: 'write' | 'lock',
+    deadline: Deadline,
+    work: (letPass: () => void) => Promise<Result>,
+  ): Promise<Result> {
     const queue = this.#queueOf(line)
     return this.#queued(queue, 'alone', deadline, () =>
       work(() => queue.guard.open()).finally(() => queue.guard.end()),
@@ -121,7 +125,12 @@ export class AtomicKey {
     return this.caller.queueOf(line + queueIdOf(this.fields.bucket, this.fields.key))
   }
 
-  async #queued<Result>(queue: KeyQueue, kind: 'alone' | 'get', deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
+  async #queued<Result>(
+    queue: KeyQueue,
+    kind: 'alone' | 'get',
+    deadline: Deadline,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     let result!: Result
     const send = boundOnce(async (): Promise<undefined> => {
       result = await work()

@@ -3,6 +3,7 @@ import { lockIn } from '../../common/values/lock-value.js'
 import { isPromise } from '../../common/values/realms.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
+import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
@@ -408,7 +409,9 @@ export class AtomicKeys<Value, Input = never> {
   async tryLock(key: Key, options: LockOptions = {}): Promise<Lock | undefined> {
     checkWrite('tryLock', options, [], LOCK_OPTIONS)
     this.#checkPlace('tryLock', options)
-    return await this.#call(key, options, (it, deadline) => it.inOrder(deadline, () => acquireLock(it, options, false, deadline)))
+    return await this.#call(key, options, (it, deadline) =>
+      it.inOrder(deadline, () => acquireLock(it, options, false, deadline)),
+    )
   }
 
   /** Who holds the lock; undefined if it is free. */
@@ -457,14 +460,16 @@ export class AtomicKeys<Value, Input = never> {
   async clear(options: Omit<ClearOptions, 'w'> = {}): Promise<number> {
     checkClear(options, ['onProgress', 'timeoutMs', 'signal'])
     const { prefix, onProgress, ...rest } = options
+    const { closing } = this.#caller
+    const goOn = closing.steps()
     let deleted = 0
     const remove = async (key: Key): Promise<void> => {
-      if (!(await this.delete(key, rest)).written) return
+      if (!(await goOn(() => this.delete(key, rest))).written) return
       deleted++
       onProgress?.(deleted)
     }
     // A key that is no text goes to `onError`.
-    await forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove)
+    await closing.awaits(forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove))
     return deleted
   }
 
@@ -514,6 +519,11 @@ export class AtomicKeys<Value, Input = never> {
     )
   }
 
+  /** @internal For the stores, whose calls are series of calls. */
+  get closing(): Closing {
+    return this.#caller.closing
+  }
+
   #checkPlace(method: string, options: object): void {
     this.#caller.warnings.checkPlace(`atomic.${method}`, options)
   }
@@ -538,7 +548,9 @@ export class AtomicKeys<Value, Input = never> {
     return this.#call(key, options, async (it, deadline) => {
       const content = this.#content(key, value, ttlField(options.ttlMs), deadline)
       // The call takes its turn now, while a schema may still be checking the value.
-      const written = it.inOrder(deadline, async () => it.write(version, isPromise(content) ? await content : content, deadline))
+      const written = it.inOrder(deadline, async () =>
+        it.write(version, isPromise(content) ? await content : content, deadline),
+      )
       const [, reply] = await Promise.all([content, written])
       return this.#toOutcome(key, reply, deadline)
     })
@@ -574,7 +586,12 @@ export class AtomicKeys<Value, Input = never> {
   }
 
   /** Without a schema it is there at once, so that requests go out in the order of their calls. */
-  #content(key: Key, value: unknown, expiry: Fields | undefined, deadline: Deadline): Fields | Promise<Fields> {
+  #content(
+    key: Key,
+    value: unknown,
+    expiry: Fields | undefined,
+    deadline: Deadline,
+  ): Fields | Promise<Fields> {
     const bytes = this.#coder.encoded(key, value, deadline)
     const content = (value: Uint8Array) => ({ value, contentType: this.#coder.codec.contentType, ...expiry })
     return isPromise(bytes) ? bytes.then(content) : content(bytes)

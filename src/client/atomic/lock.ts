@@ -11,6 +11,7 @@ import { encoder } from '../../common/encoding/msgpack.js'
 import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField } from '../bucket.js'
 import type { CallOptions } from '../client.js'
+import { closedError, type GoOn, RELEASING } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { amended, RotundaError } from '../errors.js'
 import { checkOption } from '../options/arguments.js'
@@ -98,6 +99,7 @@ class Claim {
   readonly #ttlMs: number
   readonly #label: string
   readonly #forgetClose: () => void
+  readonly #goOn: GoOn
   /** When the last request for a lease was sent, by both clocks: the monotonic one stands still while a machine sleeps. */
   #since = { monotonicMs: 0, wallMs: 0 }
   #renewTimer: Timer | undefined
@@ -106,6 +108,7 @@ class Claim {
   #failure: unknown
   /** True if the stored lock may list this claim, as its holder or in its queue. */
   #mayBeNamed = false
+  #isHeld = false
   #isOver = false
   #released: Promise<void> | undefined
 
@@ -115,9 +118,12 @@ class Claim {
     this.#lease = key.caller.operation()
     this.#ttlMs = ttlMs
     this.#label = label
-    this.#forgetClose = key.caller.onClose(
-      () => void this.end(new RotundaError({ code: 'CLOSED', message: 'the client was closed' })),
+    const { closing } = key.caller
+    // The client's pending writes may count on a held lock.
+    this.#forgetClose = closing.onClose(
+      (isLast) => void ((isLast || !this.#isHeld) && this.end(closedError())),
     )
+    this.#goOn = closing.steps(RELEASING)
   }
 
   async acquire(waits: boolean, deadline: Deadline): Promise<Lock | undefined> {
@@ -145,7 +151,7 @@ class Claim {
   /** Aborts the signal, and gives up the lock or the place in its queue. */
   end(reason: unknown): Promise<void> {
     this.#abort(reason)
-    this.#released ??= this.#leave().catch(() => {})
+    this.#released ??= this.#goOn(() => this.#leave()).catch(() => {})
     return this.#released
   }
 
@@ -203,6 +209,7 @@ class Claim {
   }
 
   #held(version: number): Lock {
+    this.#isHeld = true
     const { signal } = this
     // After a pause of the process, the program may run before any timer does.
     const check = (): boolean => {

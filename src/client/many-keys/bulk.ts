@@ -6,7 +6,7 @@ import type { Deadline } from '../deadline.js'
 import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from '../options/arguments.js'
 import { traced } from '../tracing.js'
-import type { Reply } from '../transport/target.js'
+import type { Fields, Reply } from '../transport/target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
@@ -90,9 +90,21 @@ export async function forMany<Item>(
   // A string is iterable too, letter by letter.
   if (!items || typeof items !== 'object' || !(Symbol.iterator in items || Symbol.asyncIterator in items))
     throw badArgument('setMany and deleteMany take an array or another iterable')
+  // An iterator may never end, or may itself be waiting for `close`.
+  const limitMs = 'length' in items || 'size' in items ? undefined : caller.deadline(options).timeoutMs
+  await caller.closing.awaits(forEach(caller, options, items, work), limitMs)
+}
+
+async function forEach<Item>(
+  caller: Caller,
+  options: CallOptions,
+  items: Many<Item>,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const goOn = caller.closing.steps()
   let isBegun = false
   const noted = (item: Item) =>
-    work(item).then(
+    goOn(() => work(item)).then(
       () => {
         isBegun = true
       },
@@ -202,21 +214,24 @@ export async function clearKeys<Value>(
   checkClear(given, ['onProgress', 'w', 'timeoutMs', 'signal'])
   const { prefix, onProgress, ...options } = given
   const { w = bucketW } = options
+  const goOn = caller.closing.steps()
+  const call = (fields: Fields, isWrite: boolean) =>
+    goOn(() => caller.call(fields, isWrite, caller.deadline(options)))
   let deleted = 0
   let cursor: unknown
   do {
     const range = { bucket: name, prefix, cursor }
     let step: Reply
     try {
-      step = await caller.call({ op: 'clear', ...range, w }, true, caller.deadline(options))
+      step = await call({ op: 'clear', ...range, w }, true)
       deleted += step.deleted as number
     } catch (error) {
       // Earlier builds know neither the op nor the path. A listing takes the same cursor, so each step may meet either build.
       const code = (error as RotundaError | undefined)?.code
       if (code !== 'BAD_PARAM' && code !== 'NOT_FOUND') throw deleted > 0 ? asIndeterminate(error) : error
-      step = await caller.call({ op: 'list', ...range }, false, caller.deadline(options))
+      step = await call({ op: 'list', ...range }, false)
       const keys = step.keys as (string | Uint8Array)[]
-      await bucket.deleteMany(keys, options)
+      await goOn(() => bucket.deleteMany(keys, options))
       deleted += keys.length
     }
     onProgress?.(deleted)

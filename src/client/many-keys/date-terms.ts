@@ -7,6 +7,7 @@
 import { decoder } from '../../common/encoding/msgpack.js'
 import { isDate } from '../../common/values/realms.js'
 import type { Caller } from '../client.js'
+import type { GoOn } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { CodecError } from '../errors.js'
@@ -42,6 +43,7 @@ function jsonTerms(terms: readonly (readonly [string, unknown])[]): Fields {
 /** The indexed field of one query. */
 export class TimeField {
   readonly #caller: Caller
+  readonly #goOn: GoOn
   readonly #bucket: Listable<unknown>
   /** The fields of a request that name the index. */
   readonly #index: Fields
@@ -56,6 +58,7 @@ export class TimeField {
     deadline: Deadline,
   ) {
     this.#caller = caller
+    this.#goOn = caller.closing.steps()
     this.#bucket = bucket
     this.#index = index
     this.#options = options
@@ -141,16 +144,19 @@ export class TimeField {
 
   async #ask([conditions, options]: Probe): Promise<Form[]> {
     const [caller, bucket] = [this.#caller, this.#bucket]
-    const listing = new Listing<unknown>(caller, {
-      ...bucket,
-      fields: conditions ? { ...this.#index, ...jsonTerms(Object.entries(conditions)) } : bucket.fields,
-      coder: new ValueCoder(caller, '', { codec: 'bytes' }),
-      get: async () => ({ found: false }),
-      readOf: async (_, { versions = [] }) => ({
-        found: true,
-        value: (versions as RawVersion[]).map(({ value }) => value),
-      }),
-    })
+    const listing = this.#goOn(
+      () =>
+        new Listing<unknown>(caller, {
+          ...bucket,
+          fields: conditions ? { ...this.#index, ...jsonTerms(Object.entries(conditions)) } : bucket.fields,
+          coder: new ValueCoder(caller, '', { codec: 'bytes' }),
+          get: async () => ({ found: false }),
+          readOf: async (_, { versions = [] }) => ({
+            found: true,
+            value: (versions as RawVersion[]).map(({ value }) => value),
+          }),
+        }),
+    )
     const { entries } = await listing.page({
       ...this.#options,
       // These need `equals`.

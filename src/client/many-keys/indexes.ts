@@ -4,6 +4,7 @@ import type { IndexJson } from '../../common/status/cluster-json.js'
 import { isDate } from '../../common/values/realms.js'
 import type { ReadOptions } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
+import type { GoOn } from '../closing.js'
 import type { Deadline } from '../deadline.js'
 import { isObject } from '../documents/document-change.js'
 import { RotundaError } from '../errors.js'
@@ -128,12 +129,14 @@ export function openIndex<Value>(
   checkOption('grouped', how.grouped, typeof how.grouped === 'boolean', 'true or false')
   // Nodes of 0.5.0 refuse the field even if it is false.
   const fields = { ...bucket.fields, index, ...(how.grouped === true && { grouped: true }) }
-  const change = (op: string, options: CallOptions, then?: () => Promise<void>) =>
+  const change = (op: string, options: CallOptions, then?: (goOn: GoOn) => Promise<void>) =>
     traced(caller.platform, { op, bucket: bucket.fields.bucket as string, key: undefined }, async () => {
       refuseForeign(op, options, [...FOREIGN_TO_INDEXES, MISPLACED])
       caller.warnings.checkPlace(op, options)
-      await caller.call({ op, ...fields }, true, caller.deadline(options))
-      await then?.()
+      const [goOn, deadline] = [caller.closing.steps(), caller.deadline(options)]
+      const done = caller.call({ op, ...fields }, true, deadline).then(() => then?.(goOn))
+      // A build may take hours, and goes on without this client.
+      await caller.closing.awaits(done, deadline.timeoutMs)
     })
   const query =
     <Result>(method: string, run: (listing: Listing<Value>, options: PageOptions) => Result) =>
@@ -153,7 +156,8 @@ export function openIndex<Value>(
       return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms }, lateFields }), rest)
     }
   return {
-    create: (options = {}) => change('index.create', options, () => untilBuilt(caller, fields, options)),
+    create: (options = {}) =>
+      change('index.create', options, (goOn) => untilBuilt(caller, fields, options, goOn)),
     drop: (options = {}) => change('index.drop', options),
     keys: query('keys', (listing, options) => listing.keys(options)),
     entries: query('entries', (listing, options) => listing.entries(options)),
@@ -189,12 +193,15 @@ async function untilBuilt(
   caller: Caller,
   { index: field, grouped, ...bucket }: Fields,
   options: CallOptions,
+  goOn: GoOn,
 ): Promise<void> {
   const { platform } = caller
   const beganMs = platform.monotonicMs()
   let [seenMs, unusableMs] = [beganMs, beganMs]
   for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(2 * pauseMs, POLL_MS.longest)) {
-    const reply: Reply = await caller.call({ op: 'index.list', ...bucket }, false, caller.deadline(options))
+    const reply: Reply = await goOn(() =>
+      caller.call({ op: 'index.list', ...bucket }, false, caller.deadline(options)),
+    )
     const state = (reply.indexes as IndexJson[]).find((one) => one.field === field && one.grouped === grouped)
     const nowMs = platform.monotonicMs()
     const leftMs = beganMs + (options.timeoutMs ?? Number.POSITIVE_INFINITY) - nowMs

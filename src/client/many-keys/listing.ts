@@ -4,6 +4,7 @@ import { encoder } from '../../common/encoding/msgpack.js'
 import { NO_RANGES } from '../../common/needs-upgrade.js'
 import { lacksRanges } from '../../common/older-answers.js'
 import type { Caller, CallOptions } from '../client.js'
+import type { GoOn } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { CodecError, RotundaError } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
@@ -146,10 +147,12 @@ function ownOptions(options: Options): Options {
 export class Listing<Value> {
   readonly #caller: Caller
   readonly #bucket: Listable<Value>
+  readonly #goOn: GoOn
 
   constructor(caller: Caller, bucket: Listable<Value>) {
     this.#caller = caller
     this.#bucket = bucket
+    this.#goOn = caller.closing.steps()
   }
 
   keys(options: Options): AsyncGenerator<string, void, undefined> {
@@ -176,7 +179,11 @@ export class Listing<Value> {
       yield* this.#decodedAtOnce(part) ?? this.#entriesOf(part, walk)
   }
 
-  async count(options: Options): Promise<number> {
+  count(options: Options): Promise<number> {
+    return this.#caller.closing.awaits(this.#count(options))
+  }
+
+  async #count(options: Options): Promise<number> {
     check('count', options, COUNT_OPTIONS)
     let count = 0
     for await (const { keys } of this.#parts({ options: ownOptions(options), unreadable: 0 }, false))
@@ -187,8 +194,13 @@ export class Listing<Value> {
   async page(given: Options): Promise<Page<Value>> {
     check('page', given, PAGE_OPTIONS)
     const options = ownOptions(given)
-    const limit = options.limit ?? DEFAULT_PAGE_KEYS
     const deadline = this.#caller.deadline(options)
+    // `onError` may be waiting for `close`.
+    return await this.#caller.closing.awaits(this.#page(options, deadline), deadline.timeoutMs)
+  }
+
+  async #page(options: Options, deadline: Deadline): Promise<Page<Value>> {
+    const limit = options.limit ?? DEFAULT_PAGE_KEYS
     const entries: Page<Value>['entries'] = []
     const walk = { options, unreadable: 0 }
     let place = placeOf(options.cursor)
@@ -273,7 +285,7 @@ export class Listing<Value> {
     const plain = {
       op: 'list',
       ...this.#bucket.fields,
-      ...(this.#bucket.lateFields && (await this.#bucket.lateFields(deadline))),
+      ...(this.#bucket.lateFields && (await this.#goOn(() => this.#bucket.lateFields!(deadline)))),
       prefix,
       cursor,
       limit: Math.min(wanted, REQUEST_KEYS),
@@ -282,7 +294,7 @@ export class Listing<Value> {
     const call = { op: atomic ? 'atomic.list' : 'list', bucket: bucket as Key, key: undefined }
     const ask = async (fields: Fields) =>
       (await traced(this.#caller.platform, call, () =>
-        this.#caller.call(fields, false, deadline),
+        this.#goOn(() => this.#caller.call(fields, false, deadline)),
       )) as unknown as Answer
     // Nodes of 0.2.0 refuse these fields even if they are null or false, so those are left out.
     const range = {
@@ -332,7 +344,7 @@ export class Listing<Value> {
         }
         const { found, value } = await (entry
           ? bucket.readOf(text, entry, caller.deadline(options))
-          : bucket.get(text, options))
+          : this.#goOn(() => bucket.get(text, options)))
         return { key, found, value }
       } catch (error) {
         if (!isOfEntry(error, options)) throw error

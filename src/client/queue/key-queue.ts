@@ -103,11 +103,13 @@ export class KeyQueue implements TurnHost {
   }
 
   /** Resolves with the result for the caller, if the work writes a version. */
-  add(work: Work, deadline: Deadline, isNested = mayBeNested(work) && isInCallback(this.#platform)): Promise<Written> {
+  add(
+    work: Work,
+    deadline: Deadline,
+    isNested = mayBeNested(work) && isInCallback(this.#platform),
+  ): Promise<Written> {
     if (work.kind === 'update') bindToCaller(work, deadline)
-    return new Promise((resolve, reject) =>
-      this.#add({ work, isNested, deadline, resolve, reject }),
-    )
+    return new Promise((resolve, reject) => this.#add({ work, isNested, deadline, resolve, reject }))
   }
 
   #add(job: Job): void {

@@ -8,6 +8,7 @@
 import { isPromise } from '../../common/values/realms.js'
 import { bound } from '../async-context.js'
 import type { CallOptions } from '../client.js'
+import { closedError } from '../closing.js'
 import { answerTimer } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
@@ -234,7 +235,7 @@ class LiveCopy<Value> implements Mirror<Value> {
     }
     patience?.cancel()
     this.#expiryTimer?.cancel()
-    fail(this.error ?? new RotundaError({ code: 'CLOSED', message: 'the client was closed' }))
+    fail(this.error ?? closedError())
     if (this.#wasCurrent || this.error !== undefined) this.#statusListeners.tell()
   }
 
