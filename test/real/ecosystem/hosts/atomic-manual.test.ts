@@ -24,8 +24,8 @@ test.after.always(async () => {
   await cluster.stop()
 })
 
-function blockAfter(heading: string, language: string): string {
-  return new RegExp(`# ${heading}\\n.*?\`\`\`${language}\\n(.*?)\`\`\``, 's').exec(PAGE)![1]!
+function blockAfter(heading: string, language: string, page = PAGE): string {
+  return new RegExp(`# ${heading}\\n.*?\`\`\`${language}\\n(.*?)\`\`\``, 's').exec(page)![1]!
 }
 
 /** The functions of a recipe, as three processes have them that each ask another node. */
@@ -147,7 +147,8 @@ onPosix('the requests with curl and the commands do what the page says', async (
     answers,
     /^\{"error":\{"code":"CONDITION_FAILED","message":"[^"]*","version":\d+,"value":"NDcxMQ==",.*\}\}1$/,
   )
-  const shown = await shell(blockAfter('Command line', 'sh'))
+  const page = readFileSync(join(ROOT, 'docs/develop/atomic-keys.md'), 'utf8')
+  const shown = await shell(blockAfter('Command line', 'sh', page))
   t.regex(shown, /^2\nhits\/10\.0\.0\.7 is in partition.*\nA {2}version \d+, 1 B/s)
   t.false((await cluster.atomic('jobs').get('report')).found)
 })

@@ -59,6 +59,14 @@ app.get('/', (req, res) => { res.send(req.session.user) })
 await checkLogin(await served(app))`,
   })),
   {
+    page: 'docs/develop/client.md',
+    text: 'ca.pem',
+    around: (code) => `import { writeFileSync } from 'node:fs'
+import { rootCertificates } from 'node:tls'
+writeFileSync('ca.pem', rootCertificates[0]!)
+${code}`,
+  },
+  {
     page: SESSIONS,
     text: 'req.session.save',
     around: (code) => `${EXPRESS}
