@@ -43,7 +43,8 @@ export class Outage {
   }
 
   #guard<Result>(call: Promise<Result>, isIndeterminate: boolean): Promise<Result> {
-    void this.#learnFrom(this.#awaited(call))
+    void this.#learnFrom(call)
+    this.#awaited(call).catch(() => {})
     if (this.#cause === undefined && this.#round === undefined) return call
     return new Promise((resolve, reject) => {
       const giveUp = (): void => {
