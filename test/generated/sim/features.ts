@@ -31,8 +31,8 @@ export interface Feature {
   readonly wire?: number
 }
 
-/** The wire versions of the releases before this one (docs/operate/upgrading.md). */
-export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16, 17] as const
+/** The wire versions of the releases before this one (docs/releases/README.md). */
+export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16, 17, 18] as const
 
 const OF_CLIENTS = {
   deletes: { effect: ['deletes'], weight: 1.6, draw: (prng) => ({ deletes: prng.pick([0.1, 0.3, 0.6]) }) },
