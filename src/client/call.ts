@@ -187,11 +187,11 @@ export class Call {
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
     // A hedge may go to another zone, unless that could lack the write that a `local` read must see, or the read only
-    // waits behind the client's own data.
+    // waits behind the client's own download.
     const isExtra = this.#tries.length > 0 || this.#sloppyMiss
+    const isBehind = ({ target }: Try) => this.#platform.monotonicMs() - target.lastPartMs! < this.#hedgeMs
     const areBusy = isExtra
-      ? fields.r === 'local' ||
-        this.#tries.some(({ target }) => target.standing?.isBusy(this.#platform.monotonicMs()))
+      ? fields.r === 'local' || this.#tries.some(isBehind)
       : this.#error?.code === 'OVERLOADED' || this.#wasHasty
     return this.#targets.choose({ fields, isWrite, tried: this.#tried, areBusy })
   }

@@ -115,6 +115,7 @@ export class Connection implements Target {
   /** `greeted`: authenticating. `closing`: waiting for the answers in flight. */
   state: 'opening' | 'greeted' | 'open' | 'closing' | 'closed' = 'opening'
   lastHeardMs: number
+  lastPartMs = Number.NEGATIVE_INFINITY
   #zone: string | undefined
   #quickestMs = Number.POSITIVE_INFINITY
   #pingsLeft = DISTANCE_PINGS
@@ -363,6 +364,7 @@ export class Connection implements Target {
   #receiving(): void {
     if (this.state === 'closed') return
     this.#heard(PART_BYTES)
+    this.lastPartMs = this.lastHeardMs
     this.#onlyRequest()?.arriving?.()
   }
 

@@ -49,11 +49,6 @@ export class NodeStanding extends Standing {
     return Math.max(0, this.#busyUntilMs - this.#probedMs)
   }
 
-  /** True while an answer may wait behind this client's own data. */
-  isBusy(nowMs: number): boolean {
-    return this.#busyUntilMs - nowMs > BUSY_MS / 10
-  }
-
   saysSickForMs(nowMs: number): number {
     return nowMs - (this.#saysSickSinceMs ?? nowMs)
   }

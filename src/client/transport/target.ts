@@ -164,10 +164,12 @@ export interface Target {
   readonly address: string
   /** When it was last heard, on the platform's monotonic clock. */
   readonly lastHeardMs: number
+  /** When a part of a long frame last came, if all answers share one connection. */
+  readonly lastPartMs?: number
   /** True while a probe is unanswered. */
   readonly isSuspected?: boolean
   /** The client's judgement of its node. */
-  readonly standing?: Pick<NodeStanding, 'isDoubted' | 'doubt' | 'isBusy'>
+  readonly standing?: Pick<NodeStanding, 'isDoubted' | 'doubt'>
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
   /**
