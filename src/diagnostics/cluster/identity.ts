@@ -23,7 +23,7 @@ export const splitCluster: Check = (survey) => {
       members: [...new Set(all.map(({ by }) => by))],
       problem: first.reason,
       remedy:
-        'Send all clients to the one that you keep. If the other has writes that you need, run "rotunda backup OUT" there and "rotunda restore OUT" here. Then stop all of its nodes: docs/operate/troubleshooting.md#two-clusters-have-one-id',
+        'Send all clients to the one that you keep. If the other has writes that you need, run "rotunda backup OUT" there and "rotunda restore OUT" here. Then stop all of its nodes: docs/operate/split-cluster.md#two-clusters-have-one-id',
     },
   ]
 }
