@@ -198,7 +198,7 @@ export class Life {
     await cluster.lose(cluster.hosts[1]!)
     await cluster.untilRight(async () => {
       const { stdout } = await cluster.first.attempt('rotunda doctor')
-      return /^now +n2.* down/m.test(stdout)
+      return /^now +n2 has been unreachable/m.test(stdout)
         ? undefined
         : `the doctor does not say that n2 is down:\n${stdout}`
     })
@@ -294,7 +294,11 @@ export class Life {
     await cluster.first.run(MANUAL.restoreOffsite)
     await cluster.first.run(MANUAL.shopToken)
     await this.#restartShop('shop.token')
-    for (const host of cluster.hosts) await host.run(MANUAL.lastCheck)
+    for (const host of cluster.hosts)
+      await cluster.untilRight(async () => {
+        const { code, stdout, stderr } = await host.attempt(MANUAL.lastCheck)
+        return code === 0 ? undefined : `the last check fails on ${host.name}:\n${stdout}\n${stderr}`
+      })
   }
 
   /** The off-site storage is a WebDAV server on the operator's machine. */
