@@ -77,7 +77,7 @@ These are the settings of nodes; [commands](commands.md) has the others. Every s
 
 \`\`\`json
 { "name": "n1", "data": "/var/lib/rotunda", "listen": "10.0.0.1:7400", "peerListen": "10.0.0.1:7500",
-  "secretFile": "/etc/rotunda/secret", "join": ["10.0.0.1:7500", "10.0.0.2:7500", "10.0.0.3:7500"] }
+  "requireAuth": true, "secretFile": "/etc/rotunda/secret", "join": ["10.0.0.1:7500", "10.0.0.2:7500", "10.0.0.3:7500"] }
 \`\`\`
 
 Several commands can share one file, and each takes the keys that concern it. Unknown keys are refused; unknown variables that begin with \`ROTUNDA_\` only cause a warning. Paths are relative to the working directory.
