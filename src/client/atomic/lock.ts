@@ -94,6 +94,8 @@ function asUnserved(error: unknown): never {
 class Claim {
   readonly #aborter = new AbortController()
   readonly signal = this.#aborter.signal
+  /** Tells the holder to stop. When the client closes, that comes before the claim's end. */
+  readonly #holderAborter = new AbortController()
   readonly #key: AtomicKey
   readonly #lease: string
   readonly #ttlMs: number
@@ -119,9 +121,9 @@ class Claim {
     this.#ttlMs = ttlMs
     this.#label = label
     const { closing } = key.caller
-    // The client's pending writes may count on a held lock.
-    this.#forgetClose = closing.onClose(
-      (isLast) => void ((isLast || !this.#isHeld) && this.end(closedError())),
+    // The holder's next call would be refused, so it must stop at once. Its pending writes may still count on the lease.
+    this.#forgetClose = closing.onClose((isLast) =>
+      isLast || !this.#isHeld ? void this.end(closedError()) : this.#holderAborter.abort(closedError()),
     )
     this.#goOn = closing.steps(RELEASING)
   }
@@ -210,10 +212,10 @@ class Claim {
 
   #held(version: number): Lock {
     this.#isHeld = true
-    const { signal } = this
+    const { signal } = this.#holderAborter
     // After a pause of the process, the program may run before any timer does.
     const check = (): boolean => {
-      if (!this.#isOver && this.#leftMs <= 0) this.#lose('its lease was not renewed in time')
+      this.#hasEnded()
       // Not `#isOver`: Deno's `abort` asks this getter, and would do nothing.
       return Reflect.get(Object.getPrototypeOf(signal), 'aborted', signal)
     }
@@ -232,22 +234,28 @@ class Claim {
     return { version, signal, release, [Symbol.asyncDispose]: release }
   }
 
-  /** Reads `signal.aborted` when the lease is due to end. That read aborts the signal if the lease is over. */
+  /** Loses the lock if its lease is over. */
+  #hasEnded(): boolean {
+    if (!this.#isOver && this.#leftMs <= 0) this.#lose('its lease was not renewed in time')
+    return this.#isOver
+  }
+
+  /** Checks the lease when it is due to end. */
   #guardLease(): void {
-    if (this.signal.aborted) return
+    if (this.#hasEnded()) return
     const delayMs = Math.min(Math.max(0, this.#leftMs), MAX_RENEW_MS)
     this.#leaseTimer = this.#key.caller.platform.later(delayMs, () => this.#guardLease(), true)
   }
 
   /** A held lock keeps no process alive. */
   #renewIn(ms: number): void {
-    if (this.signal.aborted) return
+    if (this.#hasEnded()) return
     const delayMs = Math.min(Math.max(0, ms), MAX_RENEW_MS)
     this.#renewTimer = this.#key.caller.platform.later(delayMs, () => void this.#renew(), true)
   }
 
   async #renew(): Promise<void> {
-    if (this.signal.aborted) return
+    if (this.#hasEnded()) return
     const timeoutMs = Math.min(Math.max(1, this.#leftMs), MAX_RENEW_MS)
     try {
       if (await this.#renewed({ timeoutMs })) this.#renewIn(this.#ttlMs * RENEW_SHARE - this.#ageMs)
@@ -272,6 +280,7 @@ class Claim {
     this.#renewTimer?.cancel()
     this.#leaseTimer?.cancel()
     this.#aborter.abort(reason)
+    this.#holderAborter.abort(reason)
   }
 
   async #leave(): Promise<void> {

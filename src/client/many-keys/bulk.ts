@@ -90,8 +90,9 @@ export async function forMany<Item>(
   // A string is iterable too, letter by letter.
   if (!items || typeof items !== 'object' || !(Symbol.iterator in items || Symbol.asyncIterator in items))
     throw badArgument('setMany and deleteMany take an array or another iterable')
-  // An iterator may never end, or may itself be waiting for `close`.
-  const limitMs = 'length' in items || 'size' in items ? undefined : caller.deadline(options).timeoutMs
+  // An iterator or a stream may never end, or may itself be waiting for `close`. Its size may be that of its buffer.
+  const hasEnd = ('length' in items || 'size' in items) && !(Symbol.asyncIterator in items)
+  const limitMs = hasEnd ? undefined : caller.deadline(options).timeoutMs
   await caller.closing.awaits(forEach(caller, options, items, work), limitMs)
 }
 

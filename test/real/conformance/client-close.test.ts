@@ -330,6 +330,23 @@ test('a held lock is released after the pending writes, and a wait for a lock en
   t.is(await other.atomic('locks').holder('held'), undefined)
 })
 
+test('a holder is told to stop at once, and its lease is renewed while close waits', async (t) => {
+  const { db, sent, other } = await world(t)
+  const lock = await db.atomic('locks').lock('k', { ttlMs: 9_000 })
+  const renewals = () => sent.filter(({ op }) => op === 'lock.renew').length
+  const updated = db.bucket('b').update('k', async () => {
+    const before = renewals()
+    await until(() => renewals() > before)
+    return (await other.atomic('locks').holder('k'))?.version
+  })
+  const closed = db.close()
+  t.true(lock.signal.aborted)
+  t.is(lock.signal.reason.code, 'CLOSED')
+  t.is((await updated).value, lock.version)
+  await closed
+  t.is(await other.atomic('locks').holder('k'), undefined)
+})
+
 test('a lock can be released while close waits', async (t) => {
   const { db, other } = await world(t)
   const lock = await db.atomic('locks').lock('k')
@@ -374,6 +391,16 @@ const STUCK: Record<string, (db: Client, close: () => Promise<void>) => Promise<
         yield ['k', 1] as const
       })(),
     ),
+  'a stream with a size that awaits close': (db, close) => {
+    const stream = {
+      size: 0,
+      async *[Symbol.asyncIterator]() {
+        await close()
+        yield 'k'
+      },
+    }
+    return db.bucket('b').deleteMany(stream)
+  },
   'an endless source of deleteMany': (db, close) =>
     db.bucket('b').deleteMany(
       (function* () {
