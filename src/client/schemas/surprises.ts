@@ -13,7 +13,7 @@ import { keepsValue } from '../../common/values/same-value.js'
 import type { Schema } from '../codecs.js'
 import { groupOf } from '../options/option-places.js'
 import type { Difference } from './differing-fields.js'
-import { allParts, type Fields, fingerprint, isFields, isSameTime, jsonForm } from './trees.js'
+import { allParts, type Fields, fingerprint, isFields, isSame, isSameTime, jsonForm } from './trees.js'
 
 /** A value is written to the field, or below it. */
 export const WRITES = 1
@@ -32,13 +32,24 @@ export interface Note {
   readonly uses: number
 }
 
+/** True if reads may show two of the stored elements as one. */
+function mayJoinElements(stored: unknown, read: unknown): boolean {
+  const distinct = (list: unknown) => new Set((list as []).map(fingerprint)).size
+  try {
+    return distinct(read) < distinct(stored)
+  } catch {
+    // An element may be circular.
+    return true
+  }
+}
+
 export function unsafeUses({ stored, read, isList }: Difference): number {
   const shown = jsonForm(read)
-  const distinct = (list: unknown) => new Set((list as []).map(fingerprint)).size
-  if (isList) return distinct(read) < distinct(stored) ? MATCHES | ADDS : MATCHES
+  if (isList) return mayJoinElements(stored, read) ? MATCHES | ADDS : MATCHES
   if (isSameTime(stored, read)) return 0
   // Operators take a missing field for 0, [] or {}, and a removed field that reads as empty surprises nobody.
-  if ((stored ?? null) === null) return shown && fingerprint(shown).length > 2 ? CLEARS | BUILDS_ON : 0
+  if ((stored ?? null) === null)
+    return shown && !isSame(shown, []) && !isSame(shown, {}) ? CLEARS | BUILDS_ON : 0
   // A text that is only trimmed, for example, still means what was written.
   return keepsValue(stored, shown) ? BUILDS_ON | ADDS : ~CLEARS
 }

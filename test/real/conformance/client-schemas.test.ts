@@ -574,6 +574,29 @@ for (const kind of KINDS)
       }
   })
 
+test.serial('changes work beside a field or an element that reads show as circular', async (t) => {
+  const warnings = warningsOf(t)
+  class View {
+    readonly self = this
+  }
+  const schema = z
+    .object({
+      n: z.number().default(0),
+      tags: z.array(z.string()),
+      views: z.array(z.string().transform(() => new View())),
+    })
+    .transform((cart) => ({ ...cart, view: new View() }))
+  const carts = db.documents<object>(await newBucket(), { schema: schema as Schema<object> })
+  await carts.change('k', { set: { tags: ['a', 'b'], views: ['list'] } } as never)
+  await carts.get('k')
+  await carts.change('k', { increment: { n: 1 }, remove: { tags: ['a'] } } as never)
+  t.like((await carts.get('k')).value, { n: 1, tags: ['b'] })
+  t.deepEqual(
+    warnings().filter((text) => !text.includes(' views in ')),
+    [],
+  )
+})
+
 test('an update without the schema removes its element after a backfill of random ids and another removal', async (t) => {
   const schema = z.object({
     team: z.array(z.object({ name: z.string(), id: z.string().default(() => crypto.randomUUID()) })),
