@@ -1,10 +1,18 @@
 /** Notices that the reader of an output has gone, for commands that may not write again for a long time. */
-import { fstatSync } from 'node:fs'
+import { type BigIntStats, fstatSync } from 'node:fs'
 
 const CHECK_MS = 200
 
+/**
+ * Node's module loader looks at the result of the last plain `stat`. If that was of a pipe, it stops following symbolic
+ * links, and a linked CommonJS package, as pnpm installs it, has no exports. `bigint` results are kept apart.
+ */
+export function statOf(descriptor: number): BigIntStats {
+  return fstatSync(descriptor, { bigint: true })
+}
+
 export function isPipe(descriptor: number): boolean {
-  const file = fstatSync(descriptor)
+  const file = statOf(descriptor)
   return file.isFIFO() || file.isSocket()
 }
 

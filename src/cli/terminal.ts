@@ -1,7 +1,8 @@
 /** Command output. Results go to standard output, and one-line errors to standard error. */
-import { fstatSync, fsyncSync, writeFileSync } from 'node:fs'
+import { fsyncSync, writeFileSync } from 'node:fs'
 import { systemErrorText, withPath } from '../config/errors.js'
 import { plainJson } from '../io/plain-json.js'
+import { statOf } from './closed-pipe.js'
 
 export function isInteractive(): boolean {
   return process.stdout.isTTY === true
@@ -26,7 +27,7 @@ export async function print(content: string | Uint8Array): Promise<void> {
   if (isOutputLost) return
   try {
     // For a file, process.stdout reports success when the disk took only a part.
-    if (fstatSync(1).isFile()) {
+    if (statOf(1).isFile()) {
       hasPrintedToFile = true
       return writeFileSync(1, content)
     }
