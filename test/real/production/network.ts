@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { ROOT } from '../releases/table.js'
 
@@ -60,7 +61,10 @@ async function finished(program: string, args: readonly string[]): Promise<Resul
   child.stdin.end()
   child.stdout.setEncoding('utf8').on('data', (text) => (stdout += text))
   child.stderr.setEncoding('utf8').on('data', (text) => (stderr += text))
-  const [code] = await once(child, 'close')
+  const closed = once(child, 'close')
+  const [code] = await once(child, 'exit')
+  // A script that fails may leave a process behind, which keeps its output open.
+  await (code === 0 ? closed : Promise.race([closed, sleep(1_000)]))
   return { code, stdout: stdout.trim(), stderr: stderr.trim() }
 }
 

@@ -83,7 +83,7 @@ async function check(lab, base, tarball) {
   await second.run([timer, rcloneConf, offsite, restoreOffsite].join('\n'))
   assert.equal(await second.run('rotunda get carts alice'), 'milk')
   assert.equal(await second.run('rotunda get carts bob'), 'eggs')
-  assert.doesNotMatch(await second.run('rotunda doctor || true'), /backup|rotunda:/)
+  assert.match(await eventually(() => second.run('rotunda doctor')), /^All is well/)
 }
 
 /** A system with the package. It is installed once, and outside the lab, because npm needs its registry. */
