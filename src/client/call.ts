@@ -20,7 +20,7 @@ import { type Failure, isRepeatable, meaningOf, RETRYABLE } from './reply-meanin
 import { MAX_SILENT_MS } from './transport/connection.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
 import { FAIR_TIMEOUT_MS } from './transport/node-health.js'
-import { SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
+import { mayBeginLate, SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
 import {
   asUpgradeError,
   type ErrorReply,
@@ -86,6 +86,8 @@ interface Try {
   isPing?: true
   /** The time that the node was given. */
   readonly timeout?: number
+  /** Of a short attempt: the time that a long one would have had. */
+  readonly longMs?: number | undefined
   forget: () => void
 }
 
@@ -242,7 +244,8 @@ export class Call {
     )
     const isShort = this.#beginsShort(target, shareMs)
     const timeout = isShort ? SHORT_ATTEMPT_MS : Math.max(1, Math.floor(shareMs))
-    const one: Try = { target, sinceMs: this.#platform.monotonicMs(), timeout, forget: () => {} }
+    const longMs = isShort ? shareMs : undefined
+    const one: Try = { target, sinceMs: this.#platform.monotonicMs(), timeout, longMs, forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
     const fields = this.#fieldsAt(one.sinceMs)
@@ -264,6 +267,7 @@ export class Call {
   #beginsShort(target: Target, shareMs: number): boolean {
     const { fields, shortAttempts } = this.#request
     if (this.attempts.length > 0 || shareMs < MAX_SILENT_MS) return false
+    if (shortAttempts.isPaused(this.#targets.sickNodes ?? 0, this.#platform.monotonicMs())) return false
     if (shortAttempts.begin(fields, target, () => this.#targets.isOwner?.(target, fields)))
       this.#shortAt = target
     return this.#shortAt !== undefined
@@ -354,6 +358,7 @@ export class Call {
     this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
     this.#endShort(hasTimedOut)
     this.#request.shortAttempts.took(fields, one.target, ms)
+    if ((reply as Reply).sloppy) this.#request.shortAttempts.heardSloppy(nowMs)
     // The token was accepted at first, and has ended during a long wait.
     if (ms >= ACCEPTED_MS) this.#renewed = []
     const meaning = meaningOf(reply, {
@@ -383,7 +388,8 @@ export class Call {
         return this.#fail(meaning.error?.code ?? 'UNREACHABLE', said, this.attempts)
       }
       case 'retryable':
-        if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
+        if (one.longMs && ms >= one.timeout! && mayBeginLate(fields, reply)) this.#pause(one.longMs - ms)
+        else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
     }
   }
 
@@ -425,11 +431,14 @@ export class Call {
     if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && callWindow?.requeue(this)) return
     const askedMs = (error?.retryAfterSeconds ?? 0) * 1_000
     const ownMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
-    const pauseMs = jittered(Math.max(ownMs, askedMs), this.#platform.random())
+    this.#pause(jittered(Math.max(ownMs, askedMs), this.#platform.random()))
+  }
+
+  #pause(pauseMs: number): void {
     this.#isBackingOff = true
     if (pauseMs < this.#leftMs) this.#wakeIn(pauseMs)
     else this.#expire()
-    callWindow?.leave(this)
+    this.#request.callWindow?.leave(this)
   }
 
   #expire(): void {

@@ -219,6 +219,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#leastBusy(fresh.length > 0 ? this.#choice.amongOthers(query, fresh) : allowed)
   }
 
+  get sickNodes(): number {
+    return this.#choice.health.sickNodes
+  }
+
   isOwner(target: Target, fields: Fields): boolean {
     return this.#ownersAmong([target as Connection], fields).length > 0
   }

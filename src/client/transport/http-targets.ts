@@ -343,6 +343,10 @@ export class HttpTargets implements Targets {
     return this.choice.health.shouldLeave(target, this.#targets)
   }
 
+  get sickNodes(): number {
+    return this.choice.health.sickNodes
+  }
+
   async close(): Promise<void> {
     if (this.#platform.isolatesRequests) return
     for (const { standing } of this.#targets) standing.forgetProbe()

@@ -91,9 +91,14 @@ export interface Judged extends Target {
 export class NodeHealth {
   readonly #platform: Platform
   readonly #judge = new HealthJudge<NodeStanding>(QUICKEST)
+  #sickNodes = 0
 
   constructor(platform: Platform) {
     this.#platform = platform
+  }
+
+  get sickNodes(): number {
+    return this.#sickNodes
   }
 
   /** Takes the end of any request. */
@@ -114,6 +119,7 @@ export class NodeHealth {
   probe(nodes: readonly Judged[], nowMs: number): void {
     if (nodes.length < 2) return
     const standings = nodes.map(({ standing }) => standing)
+    this.#sickNodes = standings.filter((one) => one.saysSick || one.isOnProbation).length
     for (const standing of this.#judge.due(nowMs, standings)) {
       const node = nodes[standings.indexOf(standing)]!
       const forget = node.ask({ op: 'ping' }, (reply) => {

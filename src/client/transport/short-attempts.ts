@@ -2,8 +2,11 @@
  * Decides which writes get a short first attempt. A node that has just fallen sick then holds a write for 400 ms, not
  * for its share of the timeout, and the retry goes to another. If all nodes have turned slow, retries only add to their
  * load. So a node gets short attempts only while its writes are quick, and those that time out are a small share of all.
+ *
+ * A node gives up on sick owners that cannot answer within the attempt's time, and fallbacks stand in. So no attempt is
+ * short where that may happen: the result would be sloppy, although the caller has time for an exact one.
  */
-import type { Fields, Target } from './target.js'
+import type { Fields, Lost, Reply, Target } from './target.js'
 
 export const SHORT_ATTEMPT_MS = 400
 /** A node's last write must have taken less. */
@@ -14,23 +17,33 @@ const SHARE = 0.05
 const MOST_SAVED = 10
 /** A node that has let one time out is avoided this long, in which its probes can show that it is sick. */
 const AVOIDED_MS = 2_000
+/** No attempt is short this long after a sloppy answer. */
+const PAUSE_MS = 60_000
 
 export class ShortAttempts {
   readonly #quick = new WeakSet<Target>()
   #saved = MOST_SAVED
   #open = 0
+  #pausedUntilMs = Number.NEGATIVE_INFINITY
+
+  /** True if a key may lack a quorum of healthy owners. */
+  isPaused(sickNodes: number, nowMs: number): boolean {
+    return sickNodes > 1 || nowMs < this.#pausedUntilMs
+  }
+
+  heardSloppy(nowMs: number): void {
+    this.#pausedUntilMs = nowMs + PAUSE_MS
+  }
 
   /**
-   * True if the first attempt of this request is short; call `ended` for it. A write without a context replaces what
-   * its coordinator reads. Only if the target `isOwner` does a timeout prove that no other node will begin it later,
-   * and undo the client's next write.
+   * True if the first attempt of this request is short; call `ended` for it. A blind write is short only if the
+   * target `isOwner`, since others forward it.
    */
   begin(fields: Fields, target: Target, isOwner: () => boolean | undefined): boolean {
-    const { op, replace, context, value } = fields
-    const isSmall = ((value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
+    const isSmall = ((fields.value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
     if (!isPlainWrite(fields) || !isSmall || !this.#quick.has(target) || this.#open + 1 > this.#saved)
       return false
-    if ((replace || (op === 'delete' && !context)) && !isOwner()) return false
+    if (isBlind(fields) && !isOwner()) return false
     this.#open++
     return true
   }
@@ -51,7 +64,23 @@ export class ShortAttempts {
   }
 }
 
-/** An ordered write waits for the same owner through any node. */
+/**
+ * True if a blind write that has timed out may still be on its way to a coordinator. An owner forwards it if it cannot
+ * store it, or has just lost the key. Only a coordinator says how many answers it has `got`.
+ */
+export function mayBeginLate(fields: Fields, reply: Reply | Lost): boolean {
+  return isBlind(fields) && reply.status === 'error' && reply.written === 'maybe' && !('got' in reply)
+}
+
+/** It replaces what its coordinator reads. Begun after its retry, it would undo the client's next write. */
+function isBlind({ op, replace, context }: Fields): boolean {
+  return !!replace || (op === 'delete' && !context)
+}
+
+/**
+ * An ordered write waits for the same owner through any node. A change of a document is not safe to repeat without need:
+ * a recent delete or put makes the node refuse the repeat, and a busy document forgets it before the first attempt comes.
+ */
 function isPlainWrite({ op, ordered }: Fields): boolean {
-  return !ordered && (op === 'put' || op === 'change' || op === 'delete')
+  return !ordered && (op === 'put' || op === 'delete')
 }

@@ -12,10 +12,10 @@ function afterQuickWrite() {
   return { attempts, target, begins }
 }
 
-test('only a small, unordered write of a plain key or document gets a short attempt', (t) => {
-  const short = [PUT, { op: 'change' }, { op: 'delete', context: 'seen' }]
+test('only a small, unordered write of a plain key gets a short attempt', (t) => {
+  const short = [PUT, { op: 'delete', context: 'seen' }]
   const large = { ...PUT, value: new Uint8Array(100_000) }
-  const others = [large, { op: 'change', ordered: true }, { op: 'get' }, { op: 'atomic.put' }]
+  const others = [large, { op: 'change' }, { ...PUT, ordered: true }, { op: 'get' }, { op: 'atomic.put' }]
   t.deepEqual(
     [...short, ...others].filter((fields) => afterQuickWrite().begins(fields)),
     short,
@@ -34,6 +34,13 @@ test('a node gets short attempts only after a quick write', (t) => {
   t.false(attempts.begin(PUT, {} as Target, () => true))
   attempts.took(PUT, target, 100)
   t.false(begins())
+})
+
+test('no attempt is short beside two sick nodes, or for a minute after a sloppy answer', (t) => {
+  const attempts = new ShortAttempts()
+  t.deepEqual([attempts.isPaused(1, 0), attempts.isPaused(2, 0)], [false, true])
+  attempts.heardSloppy(0)
+  t.deepEqual([attempts.isPaused(0, 59_000), attempts.isPaused(0, 60_000)], [true, false])
 })
 
 test('ten short attempts may be open or time out, and then one for twenty writes', (t) => {
