@@ -63,8 +63,6 @@ const PROTOCOL = 'rotunda.v1'
 const UNSENT_BYTES = 4 * 1024 * 1024
 /** The estimated size of a request without its value. */
 const REQUEST_OVERHEAD_BYTES = 2_048
-/** The estimated size of a part of a long frame. */
-const PART_BYTES = 8_192
 const GOING_AWAY = 1001
 /** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
 const NODE_STOPS = 'this node is stopping'
@@ -116,6 +114,8 @@ export class Connection implements Target {
   state: 'opening' | 'greeted' | 'open' | 'closing' | 'closed' = 'opening'
   lastHeardMs: number
   lastPartMs = Number.NEGATIVE_INFINITY
+  /** The rest of a long frame is still to come. */
+  #isInFrame = false
   #zone: string | undefined
   #quickestMs = Number.POSITIVE_INFINITY
   #pingsLeft = DISTANCE_PINGS
@@ -339,7 +339,6 @@ export class Connection implements Target {
       }
       bytes += size
       request.isSent = true
-      this.standing.carried(size - REQUEST_OVERHEAD_BYTES, this.#platform.monotonicMs())
       const message: Record<string, unknown> = { id: request.id, ...request.fields }
       // Builds without expiry refuse the field, and keep every value for ever anyway.
       if (message.ttl === 'none' && this.hello!.features === undefined) message.ttl = undefined
@@ -350,11 +349,12 @@ export class Connection implements Target {
   }
 
   /** Input gives a probe more time, since its answer may be behind it. What is read after a freeze proves nothing. */
-  #heard(bytes: number): void {
+  #heard(isPart: boolean): void {
     const [nowMs, wasSuspected] = [this.#platform.monotonicMs(), this.isSuspected]
     const wasFrozen = this.isStale(nowMs) && nowMs - this.#probedMs >= KEEP_ALIVE_MS
+    if (this.#isInFrame) this.standing.downloaded(this.lastHeardMs, nowMs)
+    this.#isInFrame = isPart
     this.lastHeardMs = nowMs
-    this.standing.carried(bytes, nowMs)
     this.#clearSuspicion()
     if (wasFrozen && this.state === 'open') this.probe()
     else if (wasSuspected) this.#awaitProbeReply(PROBE_CHECKS)
@@ -363,7 +363,7 @@ export class Connection implements Target {
   /** Call when part of a long frame arrives. */
   #receiving(): void {
     if (this.state === 'closed') return
-    this.#heard(PART_BYTES)
+    this.#heard(true)
     this.lastPartMs = this.lastHeardMs
     this.#onlyRequest()?.arriving?.()
   }
@@ -393,7 +393,7 @@ export class Connection implements Target {
 
   #received(message: Uint8Array): void {
     if (this.state === 'closed') return
-    this.#heard(message.length)
+    this.#heard(false)
     try {
       this.#readFrame(message)
     } catch (error) {

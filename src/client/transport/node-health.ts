@@ -16,10 +16,8 @@ const SILENT_MS = 700
 export const FAIR_TIMEOUT_MS = 1_000
 /** A node that is cut off tells its watches so within this time. */
 const CUT_OFF_MS = 2_500
-/** A ping may wait behind the client's own data for as long as a line of 256 kbit/s would carry that. */
-const NARROWEST_BYTES_PER_MS = 32
-/** It may do so until this long after the last of that data. */
-const BUSY_MS = 1_000
+/** The first part of a long answer, and the one that is on its way, take time that cannot be measured. */
+const TIMES_EXCUSED = 3
 /** One good node is enough, so each is compared with the quickest. */
 const QUICKEST = 0
 
@@ -31,9 +29,8 @@ export class NodeStanding extends Standing {
   readonly writes = new LatencyTracker()
   #isDown = false
   #saysSickSinceMs: number | undefined
-  /** Until then a ping may wait behind this client's own data. */
-  #busyUntilMs = Number.NEGATIVE_INFINITY
-  #probedMs = 0
+  /** For how long parts of long answers have been arriving since its last probe was sent. */
+  #downloadMs = 0
   #forgetProbe: (() => void) | undefined
 
   /** Its last probe was lost, or a proxy could not deliver it. */
@@ -46,7 +43,7 @@ export class NodeStanding extends Standing {
   }
 
   override get excusedMs(): number {
-    return Math.max(0, this.#busyUntilMs - this.#probedMs)
+    return TIMES_EXCUSED * this.#downloadMs
   }
 
   saysSickForMs(nowMs: number): number {
@@ -58,14 +55,13 @@ export class NodeStanding extends Standing {
     this.#saysSickSinceMs = isSick ? (this.#saysSickSinceMs ?? nowMs) : undefined
   }
 
-  /** The connection that carries its pings has carried these bytes too. */
-  carried(bytes: number, nowMs: number): void {
-    const sinceMs = Math.max(this.#busyUntilMs, this.askedMs ?? nowMs)
-    this.#busyUntilMs = Math.min(sinceMs + bytes / NARROWEST_BYTES_PER_MS, nowMs + BUSY_MS)
+  /** Takes the time between two parts of a long answer. A line that is slow but wide delivers them together. */
+  downloaded(sinceMs: number, nowMs: number): void {
+    if (this.askedMs !== undefined) this.#downloadMs += nowMs - Math.max(sinceMs, this.askedMs)
   }
 
-  pinged(nowMs: number, forget: () => void): void {
-    this.#probedMs = nowMs
+  pinged(forget: () => void): void {
+    this.#downloadMs = 0
     this.#forgetProbe = forget
   }
 
@@ -129,7 +125,7 @@ export class NodeHealth {
         standing.reached()
         this.#judge.probed(standing, this.#platform.monotonicMs())
       })
-      standing.pinged(nowMs, forget)
+      standing.pinged(forget)
     }
   }
 

@@ -9,14 +9,15 @@ import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import { Prng } from '../sim/prng.js'
 import { FLOOR_BYTES } from '../verdicts/states.js'
-import { ClientNetwork } from './client-network.js'
+import { CLIENTS, ClientNetwork } from './client-network.js'
 
 const [BUCKET, KEY] = ['bucket', 'key']
 const ADD_ONE = { increment: { count: 1 } }
 
-function sceneOf(members: number) {
+function sceneOf(members: number, zones = '') {
   const options = { partitions: 16, minFreeBytes: FLOOR_BYTES, cacheBytes: 2 ** 20, documentOperations: 8 }
   const cluster = new ScriptedCluster(members, options, '1')
+  for (const [at, zone] of [...zones].entries()) cluster.zones.set(cluster.hosts[at]!.name, zone)
   cluster.start(cluster.hosts)
   cluster.settle()
   const { hosts, fabric } = cluster
@@ -123,5 +124,21 @@ test.serial('a write waits for two owners with slow disks, and is not sloppy', a
     }
     t.true(held.length >= 8)
     t.deepEqual(sloppy, [])
+  })
+})
+
+test.serial('a client with steady traffic leaves the node of its zone if its link turns slow', async (t) => {
+  const { hosts, fabric, network, open, play } = sceneOf(3, 'abc')
+  const home = hosts[0]!
+  await play(async () => {
+    const asked: SimHost[] = []
+    const db = open(hosts, { zone: 'a' }, (to, text) => text.startsWith('PUT') && asked.push(to))
+    const write = (key: number) => db.bucket(BUCKET).set(`${key}`, 'x'.repeat(12_000))
+    await write(0)
+    await network.sleep(1_000)
+    fabric.setClog(CLIENTS, home.identity.peerAddress, 300)
+    fabric.setClog(home.identity.peerAddress, CLIENTS, 300)
+    await Promise.all(Array.from({ length: 30 }, (_, at) => network.sleep(200 * at).then(() => write(at))))
+    t.deepEqual([asked[1] === home, asked.slice(-5).includes(home)], [true, false])
   })
 })

@@ -182,7 +182,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'downloads over a narrow line',
       {
         file: 'src/client/transport/connection.js',
-        find: 'this.standing.carried(bytes, nowMs);',
+        find: 'this.#isInFrame = isPart;',
         replace: '',
       },
     ),
