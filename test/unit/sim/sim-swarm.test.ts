@@ -85,7 +85,7 @@ test('old nodes speak the wire of a release that has the features of the seed', 
     return [...new Set(wires)].sort((one, other) => one - other)
   }
   t.deepEqual(wiresWith(), [...RELEASED_WIRES])
-  t.deepEqual(wiresWith('watches'), [10, 12, 13, 14, 15, 16, 17])
+  t.deepEqual(wiresWith('watches'), [10, 12, 13, 14, 15, 16, 17, 18])
 })
 
 test('a pair counts only for a run in which both took effect and all checks were on', (t) => {
