@@ -1,5 +1,6 @@
 /** How long the creation of an index waits, by what the nodes say of its build. */
 import test from 'ava'
+import { Closing } from '../../../src/client/closing.js'
 import { openIndex } from '../../../src/client/many-keys/indexes.js'
 import { Warnings } from '../../../src/client/options/option-places.js'
 
@@ -16,6 +17,7 @@ async function created(stateAt: (ms: number) => object | undefined, timeoutMs = 
     call: async () => ({ indexes: [{ field: 'other', ready: true }, stateAt(nowMs) ?? []].flat() }),
     deadline: () => ({ pause }),
     warnings: new Warnings(),
+    closing: new Closing({} as never),
   }
   const index = openIndex(caller as never, { fields: { bucket: 'b' } } as never, 'v')
   const end = await index.create({ timeoutMs }).then(
