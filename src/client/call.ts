@@ -63,6 +63,8 @@ const MAX_HEDGE_MS = 250
 const RACE_SHARE = 0.2
 /** A sloppy miss is checked at this many further nodes. Of five members, at most two are outside the majority. */
 const MISS_CHECKS = 2
+/** Two of five nodes may fall sick together. */
+const MAX_SHORT_ATTEMPTS = 2
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
@@ -124,8 +126,9 @@ export class Call {
   /** What the `token` function has thrown to say that the user has signed out. */
   #signOut: TokenSource['failure']
   #stopListeningToToken: (() => void) | undefined
-  /** The target of its short first attempt, until that has ended. */
+  /** The target of its short attempt, until that has ended. */
   #shortAt: Target | undefined
+  #shortTimeouts = 0
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   #wasHasty = false
   #isDone = false
@@ -238,8 +241,10 @@ export class Call {
 
   #sendNow(target: Target): void {
     const leftMs = this.#leftMs
+    // The first long attempt gets as much time as without the short ones: all nodes may have turned slow.
+    const spentMs = this.attempts.length === this.#shortTimeouts ? this.#shortTimeouts * SHORT_ATTEMPT_MS : 0
     const shareMs = Math.max(
-      Math.min(leftMs * SHARE_OF_TIME, LONGEST_TRY_MS),
+      Math.min((leftMs + spentMs) * SHARE_OF_TIME, leftMs, LONGEST_TRY_MS),
       this.#request.fields.wait ? WAIT_PROBE_MS : Math.min(leftMs, SHORTEST_TRY_MS),
     )
     const isShort = this.#beginsShort(target, shareMs)
@@ -266,7 +271,8 @@ export class Call {
 
   #beginsShort(target: Target, shareMs: number): boolean {
     const { fields, shortAttempts } = this.#request
-    if (this.attempts.length > 0 || shareMs < MAX_SILENT_MS) return false
+    const before = this.attempts.length
+    if (before > this.#shortTimeouts || before >= MAX_SHORT_ATTEMPTS || shareMs < MAX_SILENT_MS) return false
     if (shortAttempts.isPaused(this.#targets.sickNodes ?? 0, this.#platform.monotonicMs())) return false
     if (shortAttempts.begin(fields, target, () => this.#targets.isOwner?.(target, fields)))
       this.#shortAt = target
@@ -274,8 +280,9 @@ export class Call {
   }
 
   #endShort(hasTimedOut: boolean): void {
-    if (this.#shortAt)
-      this.#request.shortAttempts.ended(this.#shortAt, hasTimedOut, this.#platform.monotonicMs())
+    if (this.#shortAt === undefined) return
+    this.#request.shortAttempts.ended(this.#shortAt, hasTimedOut, this.#platform.monotonicMs())
+    if (hasTimedOut) this.#shortTimeouts++
     this.#shortAt = undefined
   }
 

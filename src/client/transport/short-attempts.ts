@@ -1,5 +1,5 @@
 /**
- * Decides which writes get a short first attempt. A node that has just fallen sick then holds a write for 400 ms, not
+ * Decides which writes begin with a short attempt. A node that has just fallen sick then holds a write for 400 ms, not
  * for its share of the timeout, and the retry goes to another. If all nodes have turned slow, retries only add to their
  * load. So a node gets short attempts only while its writes are quick, and those that time out are a small share of all.
  *

@@ -38,7 +38,9 @@ const LONGEST_AT_ONSET_MS: Record<string, number> = {
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
     const { broken, longAtOnset, slow, longestCutShortMs } = judge(await play(state))
-    t.deepEqual([...broken, ...longAtOnset, ...slow], [])
+    // Over HTTP these get no short attempt, so they may wait for two sick members in turn. `broken` bounds that.
+    const mayMeetBoth = (line: string) => state.faults.length > 1 && /: (set|delete) by http /.test(line)
+    t.deepEqual([...broken, ...longAtOnset.filter((line) => !mayMeetBoth(line)), ...slow], [])
     const mostMs = LONGEST_AT_ONSET_MS[`${state.faults}`] ?? Number.POSITIVE_INFINITY
     t.true(longestCutShortMs <= mostMs, `a call at the onset took ${longestCutShortMs} ms`)
   })
