@@ -5,7 +5,15 @@
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmdirSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmdirSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,7 +22,8 @@ import { ROOT } from '../releases/table.js'
 
 /** A node starts a process for each core of its machine. */
 export const CORES = 2
-export const NEEDS = 'root, two cores, namespaces, overlayfs, ip, curl and OpenSSL 3'
+export const NEEDS =
+  'root, two cores, namespaces, overlayfs, ip, curl, OpenSSL 3, and a checkout that all may read'
 
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 const SYSTEMCTL = fileURLToPath(new URL('systemctl.js', import.meta.url))
@@ -34,8 +43,8 @@ const BOOT = `${OUTER_PID}
   for folder; do
     mkdir -p "root$folder"
     above=$folder; while [ "$above" != / ]; do above=$(dirname "$above"); chmod a+x "root$above"; done
-    mount --bind -o ro "$folder" "root$folder"
   done
+  for folder; do mount --bind -o ro "$folder" "root$folder"; done
   mkdir -p root/setup
   exec chroot root bash --norc -c '${STAY}'`
 
@@ -45,6 +54,8 @@ export function canMakeMachines(): boolean {
   return (
     process.getuid?.() === 0 &&
     availableParallelism() >= CORES &&
+    // The nodes run as a user of their own.
+    (statSync(ROOT).mode & 0o005) === 0o005 &&
     spawnSync('unshare', ['--net', '--mount', '--pid', '--fork', 'sh', '-ec', probe]).status === 0
   )
 }

@@ -176,14 +176,18 @@ test('the test cluster finds the bug that its page shows, and the printed fix me
   t.is(passed.ending, 0, passed.output)
 })
 
-test('each start command of the operators’ pages has all that a new machine needs', (t) => {
-  const text = ['nodes', 'scaling', 'recovery'].map((name) => page(`docs/operate/${name}.md`)).join('')
-  const lines = blocks(text, 'sh|console').join('').replaceAll('\\\n', '').split('\n')
-  const commands = lines.filter((line) => line.includes('rotunda start'))
+test('each start command of the operators’ pages has all that a new machine needs, and opens no cluster', (t) => {
+  const pages = repositorySources().filter(({ path }) => path.startsWith('docs/operate/'))
+  const lines = pages
+    .flatMap(({ text }) => blocks(text, 'sh|console'))
+    .join('')
+    .replaceAll('\\\n', '')
+    .split('\n')
+  const commands = lines.filter((line) => /rotunda start/.test(line) && !line.includes('--listen 127.0.0.1'))
   t.true(commands.length >= 3)
   for (const command of commands)
-    for (const flag of ['--name', '--data', '--listen', '--peer-listen', '--secret-file'])
-      t.true(command.includes(` ${flag} `), `${flag} in ${command}`)
+    for (const flag of ['--name', '--data', '--config', '--require-auth'])
+      t.true(`${command} `.includes(` ${flag} `), `${flag} in ${command}`)
 })
 
 test.serial(
