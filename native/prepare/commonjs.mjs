@@ -83,8 +83,9 @@ export async function makeCommonJs() {
     format: 'cjs',
     platform: 'node',
     packages: 'external',
-    // This second copy of the client is a third of its package. Names stay, for stack traces.
-    minifyWhitespace: true,
+    // This second copy of the client is a third of its package. Functions and classes keep their names, for stack traces.
+    minify: true,
+    keepNames: true,
     lineLimit: 120,
     banner: { js: `${PRELUDE};` },
     plugins: [loadOutside],
