@@ -7,6 +7,7 @@ import { drawSickOwners, drawState, stateNamed } from './states.js'
 
 const NAMED = {
   'no call keeps failing or waiting beside a frozen member': stateNamed('aaa:long-pause'),
+  'no call keeps failing or waiting beside a member that keeps pausing': stateNamed('aaa:pause'),
   'no call keeps failing or waiting beside slow links': stateNamed('aaa:peer-delay-1500'),
   'no call keeps failing or waiting beside links of 400 ms': stateNamed('aaa:peer-delay-400'),
   'no call keeps failing or waiting beside a full disk and a cut link': stateNamed(
@@ -58,7 +59,8 @@ const HEALTHY = {
 
 for (const [title, name] of Object.entries(HEALTHY))
   test.serial(title, async (t) => {
-    t.deepEqual(judge(await play(stateNamed(name))).broken, [])
+    // This seed draws the longest downloads.
+    t.deepEqual(judge(await play({ ...stateNamed(name), seed: 3 })).broken, [])
   })
 
 const FOUND = [

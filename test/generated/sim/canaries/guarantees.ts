@@ -157,7 +157,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     besideSick(
       'failing-is-not-told',
       'A failing owner goes on ordering the updates of its own clients.',
-      'links of 400 ms',
+      'a member that keeps pausing',
       {
         file: 'src/node/health/health-probes.js',
         find: 'const isTold = (self || you) &&',

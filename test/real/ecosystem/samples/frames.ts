@@ -63,7 +63,7 @@ await checkLogin(await served(app))`,
     text: 'ca.pem',
     around: (code) => `import { writeFileSync } from 'node:fs'
 import { rootCertificates } from 'node:tls'
-writeFileSync('ca.pem', rootCertificates[0]!)
+writeFileSync('ca.pem', String(rootCertificates[0]))
 ${code}`,
   },
   {
