@@ -5,7 +5,7 @@ const SLOW_MS = 300
 /** For each attempt that meets a sick member. */
 const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
-/** The share of drawn states that may have a longer call at the onset. About 1 % do, for the causes that the promise names. */
+/** The share of drawn states that may have a longer call at the onset. Each needs a cause that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
 const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
 
