@@ -23,7 +23,7 @@ export const CLEARS = 2
 const BUILDS_ON = 4
 /** `add` compares elements with the stored ones. */
 const ADDS = 8
-/** The same, but the client can mend it: it reads the document, and looks for objects in another form. */
+/** Like ADDS, but the client reads the document first, and finds objects that are stored in another form. */
 export const MATCHES = 16
 
 /** Either the `uses` that a change makes of a field, or those that a difference makes unsafe. */

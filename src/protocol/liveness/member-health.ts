@@ -64,7 +64,7 @@ export class MemberHealth {
     return unless(this.isAvoided, unless(this.isSick, members))
   }
 
-  /** How long a sick member takes for so many round trips and a read, and perhaps a write. 0 for any other. */
+  /** The expected time of `trips` round trips, a read and an optional write at a sick member. 0 for others. */
   expectedMs(member: string, trips: number, writes: boolean): number {
     return this.isSick(member) ? this.of(member).expectedMs(trips, writes) : 0
   }

@@ -96,7 +96,7 @@ export class MemberStanding extends Standing {
     return Math.max(this.delayMs - this.#probe.readMs - this.#probe.writeMs, this.overdueMs(nowMs))
   }
 
-  /** How long it takes for so many round trips and a read, and perhaps a write. */
+  /** The expected time of `trips` round trips and a disk read, plus a disk write if `writes` is set. */
   expectedMs(trips: number, writes: boolean): number {
     const { readMs, writeMs } = this.#probe
     const tripMs = this.distanceMs + this.delayMs - readMs - writeMs
