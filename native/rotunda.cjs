@@ -20,7 +20,24 @@ process.on('SIGUSR1', () => {})
 /** Threads for blocking work: RocksDB calls, file I/O and DNS. Lookups take twelve (`readThreads` in src/io/resources.ts). */
 const POOL_THREADS = 18
 
-process.env.UV_THREADPOOL_SIZE ??= String(POOL_THREADS)
+/** False if the pool keeps Node's four threads: a module that ran earlier, such as one of `--import`, may have started it. */
+function poolTakesSize() {
+  const threads = '/proc/self/task'
+  if (process.platform === 'linux' && fs.existsSync(threads)) {
+    const before = fs.readdirSync(threads).length
+    fs.access(__filename, () => {})
+    return fs.readdirSync(threads).length >= before + POOL_THREADS
+  }
+  // On Windows, libuv before 1.52 sees only the environment that the process began with.
+  if (process.platform === 'win32' && Number(process.versions.uv.split('.')[1]) < 52) return false
+  return !/--import|-loader/.test([...process.execArgv, process.env.NODE_OPTIONS].join())
+}
+
+if (process.env.UV_THREADPOOL_SIZE === undefined) {
+  // It stays set in any case, for the processes that this one starts.
+  process.env.UV_THREADPOOL_SIZE = String(POOL_THREADS)
+  if (!poolTakesSize()) process[Symbol.for('rotunda.poolThreads')] = 4
+}
 
 /** A node allocates many small, short-lived buffers. Larger slabs save a measured 5% of a put's CPU time. */
 Buffer.poolSize = 64 * 1024

@@ -172,7 +172,9 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
 
 /** The threads of libuv's pool that lookups may take. Six stay free for syncs, scans and files, or two of Node's four. */
 export function readThreads(): number {
-  return Math.max(2, (Number.parseInt(process.env.UV_THREADPOOL_SIZE ?? '', 10) || 0) - 6)
+  // The command (native/rotunda.cjs) notes the real size if it has set the variable too late.
+  const size = Reflect.get(process, Symbol.for('rotunda.poolThreads')) ?? process.env.UV_THREADPOOL_SIZE
+  return Math.max(2, (Number.parseInt(size, 10) || 0) - 6)
 }
 
 /** The cores that a member can use, limited by CPU affinity, a CPU quota, and memory for one process each. */

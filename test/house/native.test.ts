@@ -11,6 +11,7 @@ import {
 } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { findBinary, type Runtime, thisRuntime, wouldAbort } from '#native'
 import { ROOT } from './repository.js'
@@ -241,6 +242,21 @@ onProc('the command sizes the thread pool before Node uses it, and leaves an ope
   t.is(askedSize, 2)
   t.true(ownSize > 4)
   t.is(ownThreads - askedThreads, ownSize - 2)
+})
+
+onProc('lookups leave threads free even if a preloaded module has started the pool', (t) => {
+  const folder = emptyCheckout()
+  const resources = pathToFileURL(path.join(ROOT, 'dist', 'src', 'io', 'resources.js'))
+  const main = `import { readThreads } from '${resources}'\nconsole.log(readThreads(), process.env.UV_THREADPOOL_SIZE)`
+  mkdirSync(path.join(folder, 'dist', 'src', 'bundle'), { recursive: true })
+  writeFileSync(path.join(folder, 'dist', 'src', 'bundle', 'main.js'), main)
+  writeFileSync(path.join(folder, 'idle.cjs'), '')
+  writeFileSync(path.join(folder, 'reads.mjs'), "await (await import('node:fs/promises')).stat('.')")
+  const lookups = (options: string[], env = {}) => node(folder, [...options, 'native/rotunda.cjs'], env).out
+  t.is(lookups([]), '12 18\n')
+  t.is(lookups(['--require', './idle.cjs']), '12 18\n')
+  t.is(lookups(['--import', './reads.mjs']), '2 18\n')
+  t.is(lookups(['--import', './reads.mjs'], { UV_THREADPOOL_SIZE: '18' }), '12 18\n')
 })
 
 test('the command and the sources change no flag of a running V8, except to reach gc', (t) => {
