@@ -16,12 +16,13 @@ import type { JobReport, Obstacle, Stall } from '../wire/standing.js'
 import { WIRE_OF_JOB_REPORTS } from '../wire/versions.js'
 import type { AntiEntropy, Requester } from './anti-entropy/anti-entropy.js'
 import type { MoveView } from './cluster-view.js'
+import { PeerReports } from './peer-reports.js'
 import type { Peers } from './peers/peers.js'
 import type { PartitionSizes } from './rebalance/partition-sizes.js'
 import type { Rebalancer } from './rebalance/rebalancer.js'
 import type { Demand, Room } from './rebalance/room.js'
 import type { Rebuilder } from './repair/rebuilder.js'
-import type { MessageHandlers, PeerUnavailable, Service } from './service.js'
+import type { MessageHandlers, Service } from './service.js'
 import type { StorageGuard } from './storage/index.js'
 import type { PageReceiver } from './streaming/page-receiver.js'
 
@@ -57,13 +58,18 @@ export interface JobMonitorDeps {
 }
 
 export class JobMonitor implements Service {
-  readonly handlers: MessageHandlers = { jobReport: (from, report) => this.#hear(from, report) }
+  readonly handlers: MessageHandlers = {
+    jobReport: (from, report) =>
+      this.peerReports.hear(from, { ...report, stalls: report.stalls.slice(0, limits.stallsReported) }),
+  }
+  readonly peerReports = new PeerReports<JobReport>(
+    (to, report) => this.#deps.send(to, report),
+    (told, { stalls, roomBytes }) =>
+      told.stalls === stalls && Math.abs(roomBytes - told.roomBytes) <= ROOM_STEP * told.roomBytes,
+  )
   /** This node's jobs that stand still. */
   own: readonly Stall[] = []
   readonly #deps: JobMonitorDeps
-  /** By connected peer. */
-  readonly #heard = new Map<string, JobReport>()
-  readonly #told = new Map<string, JobReport>()
   /** By job and member: since when it has been an obstacle. */
   #sinceMs = new Map<string, number>()
   #lookAtMs = 0
@@ -79,12 +85,13 @@ export class JobMonitor implements Service {
   get stalls(): (Omit<StallJson, 'of'> & { readonly of: string | undefined })[] {
     const { state, ring, self } = this.#deps.membership
     const nameOf = (id: string) => hostName(factsOf(state, id)?.name ?? id)
-    const all = [[self, { stalls: this.own }] as const, ...this.#heard].flatMap(([id, { stalls }]) =>
-      stalls
-        .filter(({ job }) => job !== 'move' || ring.moving.size > 0)
-        .map(({ job, member, reason }) => {
-          return { job, of: job === 'move' ? undefined : nameOf(id), waitsFor: nameOf(member), reason }
-        }),
+    const all = [[self, { stalls: this.own }] as const, ...this.peerReports.heard].flatMap(
+      ([id, { stalls }]) =>
+        stalls
+          .filter(({ job }) => job !== 'move' || ring.moving.size > 0)
+          .map(({ job, member, reason }) => {
+            return { job, of: job === 'move' ? undefined : nameOf(id), waitsFor: nameOf(member), reason }
+          }),
     )
     const byText = new Map(all.map((stall) => [JSON.stringify(stall), stall]))
     return [...byText.keys()].sort().map((text) => byText.get(text)!)
@@ -106,7 +113,7 @@ export class JobMonitor implements Service {
     const { room, membership } = this.#deps
     return room.demandsOf(
       after,
-      (id) => (id === membership.self ? room.bytes : this.#heard.get(id)?.roomBytes),
+      (id) => (id === membership.self ? room.bytes : this.peerReports.heard.get(id)?.roomBytes),
       this.#deps.partitionSizes.large,
     )
   }
@@ -121,43 +128,15 @@ export class JobMonitor implements Service {
     this.#lookAtMs = 0
   }
 
-  peerUp(peer: string): void {
-    this.#told.delete(peer)
-  }
-
-  away({ kind, to }: PeerUnavailable): void {
-    if (kind !== 'lost') return
-    this.#heard.delete(to)
-    this.#told.delete(to)
-  }
-
   tick(nowMs: number): void {
-    const { peers, room } = this.#deps
+    const { peers, room, wireWith } = this.#deps
     if (nowMs < this.#lookAtMs) return
     this.#lookAtMs = nowMs + Math.max(LOOK_EVERY_MS, peers.ids.length * LOOK_EVERY_MS_PER_PEER)
     room.measure()
     this.#look(nowMs)
     const report = { type: 'jobReport', id: 0, roomBytes: room.bytes, stalls: this.own } as const
-    for (const peer of peers.ids) this.#tell(peer, report)
-  }
-
-  /** A peer that was still joining has dropped what it was told. */
-  #hear(peer: string, report: JobReport): void {
-    if (!this.#heard.has(peer)) this.#told.delete(peer)
-    this.#heard.set(peer, { ...report, stalls: report.stalls.slice(0, limits.stallsReported) })
-  }
-
-  #tell(peer: string, report: JobReport): void {
-    const { peers, wireWith, send } = this.#deps
-    const told = this.#told.get(peer)
-    if (
-      told?.stalls === report.stalls &&
-      Math.abs(report.roomBytes - told.roomBytes) <= ROOM_STEP * told.roomBytes
-    )
-      return
-    if (peers.isStranger(peer) || wireWith(peer) < WIRE_OF_JOB_REPORTS) return
-    this.#told.set(peer, report)
-    send(peer, report)
+    for (const peer of peers.ids)
+      if (wireWith(peer) >= WIRE_OF_JOB_REPORTS) this.peerReports.tell(peer, report)
   }
 
   #look(nowMs: number): void {

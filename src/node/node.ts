@@ -59,12 +59,12 @@ import type {
 } from './administration.js'
 import { LockWaiters } from './atomic/lock-waiters.js'
 import { placedIn } from './backups/restorer.js'
-import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
+import type { ClusterView, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
 import { GATES, type GatedCall, type RequestOf, refusalAt } from './gates.js'
 import { mayHaveTooManyTerms, withinTermLimit } from './indexes/term-limit.js'
-import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js'
+import { Joiner, recoveryAdvice } from './joining/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, outlasts, RECORDS } from './records.js'
@@ -98,8 +98,9 @@ import {
 import { ClusterClock } from './time/cluster-clock.js'
 import type { TokenMonitor } from './tokens/token-monitor.js'
 import { NO_CLUSTER } from './view-codec.js'
-import { clusterView, conditionOf, explainPlacement, reasonsNotReady, ringView, warningsOf } from './views.js'
+import { clusterView, explainPlacement, ringView } from './views.js'
 import { type InnerPorts, type Lasting, lastingParts } from './wiring/base.js'
+import { textsOf } from './wiring/conditions.js'
 import type { NodeParts } from './wiring/parts.js'
 
 /** How long `stop` lets requests in flight finish. */
@@ -149,7 +150,6 @@ export class RotundaNode implements Database {
   #knownIn: string | undefined
   /** The id of the cluster that it has given up for that one. Its last members may still call. */
   #givenUp: string | undefined
-  readonly #foreignCluster: ForeignClusterCheck
   #startDone: (failure?: StartFailure) => void = () => {}
 
   constructor(ports: NodePorts, options: NodeOptions) {
@@ -157,8 +157,7 @@ export class RotundaNode implements Database {
     this.#ports = { ...ports, clock: this.clock }
     this.#options = options
     this.locks = new LockWaiters({ ...this.#ports, database: this })
-    this.#foreignCluster = new ForeignClusterCheck(ports)
-    this.#lasting = lastingParts(this.clock)
+    this.#lasting = lastingParts(this.#ports)
     this.#storagePorts = ports
     this.#guard = this.#newGuard()
     this.#restart = new Restart({
@@ -570,7 +569,7 @@ export class RotundaNode implements Database {
     if (this.#lastKnown !== undefined) return this.#lastKnown.cluster
     if (running === undefined)
       return { ...NO_CLUSTER, waitsFor: this.#reasons()[0], isUnknown: this.#life.phase !== 'joining' }
-    const view = clusterView(running.parts, () => this.#condition(running))
+    const view = clusterView(running.parts)
     return running.phase === 'lost' ? { ...view, waitsFor: running.refusal } : view
   }
 
@@ -592,15 +591,8 @@ export class RotundaNode implements Database {
 
   health(): Health {
     const reasons = this.#reasons()
-    const running = this.#running
-    const warnings =
-      running === undefined
-        ? []
-        : warningsOf(this.#guard, running.parts.membership, running.parts.rebuilder.suspectRows)
-    const { warning } = this.#foreignCluster
-    for (const one of [warning, running?.parts.rollback.warning]) if (one !== undefined) warnings.push(one)
-    for (const { why, reason } of running?.parts.identity.conflicts ?? [])
-      if (why === 'split') warnings.push(reason)
+    const [parts, { warning }] = [this.#running?.parts, this.#lasting.foreignCluster]
+    const warnings = parts ? textsOf('warning', parts) : warning ? [warning] : []
     return { live: true, ready: reasons.length === 0, reasons, warnings }
   }
 
@@ -618,17 +610,6 @@ export class RotundaNode implements Database {
     return Array.from({ length: trees.shape.partitions }, (_, partition) => root(partition))
   }
 
-  #condition(running: RunningNode): Condition {
-    return conditionOf({
-      running: running.parts,
-      guard: this.#guard,
-      ports: this.#ports,
-      options: this.#options,
-      reasons: this.#unready(),
-      knownElsewhere: this.#foreignCluster.warning,
-    })
-  }
-
   #unready(): string[] {
     return this.#isDraining ? ['the node is stopping'] : this.#reasons()
   }
@@ -637,7 +618,7 @@ export class RotundaNode implements Database {
     const running = this.#running
     if (running === undefined) return [this.#joinWaitsFor ?? this.#life.refusal(undefined)!]
     const { refusal } = running
-    return refusal === undefined ? reasonsNotReady(running.parts, this.#guard) : [refusal]
+    return refusal === undefined ? textsOf('unready', running.parts) : [refusal]
   }
 
   get #joinWaitsFor(): string | undefined {
@@ -709,7 +690,7 @@ export class RotundaNode implements Database {
     const fatal = (failure: StartFailure) => this.#fatal(failure)
     const coresChanged = (names: readonly string[]) => this.onCores(names)
     const unready = () => this.#unready()
-    const view = () => clusterView(running.parts, () => this.#condition(running))
+    const view = () => clusterView(running.parts)
     const activitySource = () => this.#activitySource
     const founders = this.#joiner?.founders ?? 1
     const inputs = {
@@ -724,6 +705,7 @@ export class RotundaNode implements Database {
       fatal,
       coresChanged,
       unready,
+      isStopping: () => this.#isDraining || this.#life.isOver,
       view,
       activitySource,
     })
@@ -826,7 +808,7 @@ export class RotundaNode implements Database {
     if (caller.clusterId === this.#givenUp) return
     if (this.#running === undefined) return this.#joiner?.sought(caller)
     if (this.#started!.isStandalone || this.#life.phase === 'switching') return
-    const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running.parts.membership)
+    const mistake = this.#lasting.foreignCluster.reasonToAbandon(caller, this.#running.parts.membership)
     if (mistake !== undefined) this.#abandonCluster(mistake, caller, this.#running)
   }
 

@@ -27,7 +27,7 @@ const WITH_WAITING_REQUESTS = [
 
 export type RunningListener = Pick<
   NodeHooks,
-  'fatal' | 'coresChanged' | 'unready' | 'view' | 'activitySource'
+  'fatal' | 'coresChanged' | 'unready' | 'isStopping' | 'view' | 'activitySource'
 >
 
 export class RunningNode implements Standing {

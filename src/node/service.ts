@@ -2,10 +2,12 @@
  * Background services and the dispatch of events to them. A service implements only the hooks that it needs.
  * wiring/parts.ts lists all services.
  */
+
 import type { Hello } from '../ports/network.js'
 import type { BackgroundTask } from '../protocol/background/governor.js'
 import type { Input } from '../protocol/effects.js'
 import type { Message, MessageType } from '../wire/messages.js'
+import type { PeerReports } from './peer-reports.js'
 import type { Slices } from './slices.js'
 import type { ReopenReport } from './storage/index.js'
 
@@ -27,6 +29,7 @@ export interface Service {
   readonly handlers?: MessageHandlers
   /** Handlers for replies that are not routed by conversation id. */
   readonly replyHandlers?: MessageHandlers
+  readonly peerReports?: Pick<PeerReports<unknown>, 'forget'>
   /** True if it wants the next tick soon. */
   readonly isBusy?: boolean
   /** All that it holds from `Conversations.nextId`. They are not issued again when ids wrap. */
@@ -91,7 +94,10 @@ export class Services {
   }
 
   away(input: PeerUnavailable): void {
-    for (const service of this.#all) service.away?.(input)
+    for (const service of this.#all) {
+      if (input.kind === 'lost') service.peerReports?.forget(input.to)
+      service.away?.(input)
+    }
   }
 
   adopted(ringChanged: boolean): void {

@@ -27,15 +27,12 @@ import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { unknownBacklogs } from './collect-metrics.js'
 import { misnamedCertificate } from './health/placement-warnings.js'
-import { partitionsWithoutMajority, reasonsForNoQuorum } from './health/quorum-reach.js'
+import { partitionsWithoutMajority } from './health/quorum-reach.js'
 import { unbuiltIndexes } from './indexes/cluster-indexes.js'
-import type { NodeOptions } from './options.js'
 import { isMeasured } from './rebalance/room.js'
-import type { StorageGuard } from './storage/index.js'
-import type { InnerPorts } from './wiring/base.js'
 import type { NodeParts } from './wiring/parts.js'
 
-export function clusterView(running: NodeParts, condition: () => Condition): ClusterView {
+export function clusterView(running: NodeParts): ClusterView {
   const { membership, transfers, tombstoneGc } = running
   const { replica } = running.requests
   const { versions } = running.membershipService
@@ -75,7 +72,7 @@ export function clusterView(running: NodeParts, condition: () => Condition): Clu
     },
     waitsFor: undefined,
     get condition() {
-      return condition()
+      return conditionOf(running)
     },
   }
 }
@@ -174,40 +171,6 @@ export function explainPlacement(
   }
 }
 
-/** Why this node cannot coordinate requests; empty if it can. */
-export function reasonsNotReady(
-  { membership, peers, membershipService, startupMembers }: NodeParts,
-  guard: StorageGuard,
-): string[] {
-  const storage = guard.state === 'open' ? [] : [`the storage is ${guard.state}`]
-  const seconds = Math.round(guard.stalledMs / 1000)
-  if (seconds > 0) storage.push(`the disk has not finished a ${guard.stalledIn} for ${seconds} s`)
-  const joining = membershipService.holdsWrites ? ['a node is joining'] : []
-  const small = startupMembers.isTooSmall
-    ? [`writes wait until ${startupMembers.awaitedMembers} members are there`]
-    : []
-  const cores = membershipService.addsCores ? ['its other processes have not started yet'] : []
-  return [...storage, ...joining, ...small, ...cores, ...reasonsForNoQuorum(membership, peers)]
-}
-
-/** Data problems that do not keep this node from coordinating. */
-export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRecover: number): string[] {
-  const warnings: string[] = []
-  if (guard.stats.tablesDamaged > 0)
-    warnings.push(
-      membership.ring.n === 1
-        ? 'a table of the database is damaged, and no other node has its keys: some reads, all listings and backups fail until "rotunda repair"; restore a backup after that'
-        : 'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, rebuild the node',
-    )
-  if (guard.refusal(false) === 'full')
-    warnings.push('free disk space is below --free-space-floor: this node takes no rows until there is more')
-  if (guard.isClogged) warnings.push('the database cannot compact: this node takes no rows until it can')
-  if (membership.own.incomplete)
-    warnings.push('this replica lost rows and is being refilled; it does not count for reads until then')
-  if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)
-  return warnings
-}
-
 function expiryOf({ expiryBacklog, membership, tombstoneGc }: NodeParts): Condition['expiry'] {
   if (!expiryBacklog.isUsed) return undefined
   const { keys, bytes, stoppedBy, growthBytesPerSecond } = expiryBacklog
@@ -222,35 +185,17 @@ function expiryOf({ expiryBacklog, membership, tombstoneGc }: NodeParts): Condit
   }
 }
 
-interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
-  readonly running: NodeParts
-  readonly guard: StorageGuard
-  readonly ports: Pick<InnerPorts, 'clock' | 'host' | 'certificate' | 'network'>
-  readonly options: Pick<
-    NodeOptions,
-    | 'name'
-    | 'build'
-    | 'exposure'
-    | 'requiresAuth'
-    | 'unmerged'
-    | 'hintBytes'
-    | 'minFreeBytes'
-    | 'transferRate'
-  >
-}
-
-export function conditionOf(deps: ConditionDeps): Condition {
-  const { running, guard, ports, options, reasons, knownElsewhere } = deps
-  const { trends } = running
+function conditionOf(running: NodeParts): Condition {
+  const { guard, ports, options, trends } = running
   const { build = '', exposure = [], hintBytes = limits.hintBytes, minFreeBytes } = options
   const { stats } = guard
   return {
     build,
     wallMs: ports.clock.hostMs(),
     time: ports.clock.report,
-    reasons,
+    reasons: running.hooks.unready(),
     unsettled: running.settling.reasons,
-    knownElsewhere,
+    knownElsewhere: running.foreignCluster.warning,
     exposure,
     requiresAuth: options.requiresAuth,
     unmerged: options.unmerged?.('second-cluster') ?? [],

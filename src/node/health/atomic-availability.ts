@@ -2,6 +2,7 @@
  * Tells the doctor and the metrics which atomic keys this node cannot serve, and why. The membership state has all
  * reasons but one: a member with durability `os` never votes, and says so once on each connection.
  */
+
 import type { AtomicBlocker, AtomicKeysJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import { unservedPartitions } from '../../protocol/atomic/availability.js'
@@ -11,6 +12,7 @@ import { factsOf, isAwaited, presentMembers } from '../../protocol/membership/st
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import { PeerReports } from '../peer-reports.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Durability } from '../storage/index.js'
 
@@ -27,11 +29,16 @@ interface AtomicAvailabilityDeps {
 }
 
 export class AtomicAvailability implements Service {
-  readonly handlers: MessageHandlers = { neverVotes: (from) => void this.#unsynced.add(from) }
+  readonly handlers: MessageHandlers = {
+    neverVotes: (from, message) => {
+      this.#unsynced.add(from)
+      this.peerReports.hear(from, message)
+    },
+  }
+  readonly peerReports = new PeerReports<Message>((to, message) => this.#deps.send(to, message))
   readonly #deps: AtomicAvailabilityDeps
   /** Members with durability `os`. */
   readonly #unsynced = new Set<string>()
-  readonly #told = new Set<string>()
   #askedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: AtomicAvailabilityDeps) {
@@ -47,17 +54,13 @@ export class AtomicAvailability implements Service {
   /** The peer may have restarted with another durability. */
   peerUp(peer: string): void {
     this.#unsynced.delete(peer)
-    this.#told.delete(peer)
   }
 
   tick(): void {
-    const { durability, membership, peers, wireWith, send } = this.#deps
+    const { durability, membership, peers, wireWith } = this.#deps
     if (durability !== 'os' || !usesAtomicKeys(membership.state)) return
-    for (const peer of peers.ids) {
-      if (this.#told.has(peer) || wireWith(peer) < WIRE_OF_ATOMIC_KEYS) continue
-      this.#told.add(peer)
-      send(peer, { type: 'neverVotes', id: 0 })
-    }
+    for (const peer of peers.ids)
+      if (wireWith(peer) >= WIRE_OF_ATOMIC_KEYS) this.peerReports.tell(peer, { type: 'neverVotes', id: 0 })
   }
 
   /** Undefined in a cluster that does not use atomic keys. */

@@ -15,12 +15,11 @@ export interface Trouble {
 }
 
 interface ConditionLogDeps {
-  readonly log: Pick<Log, 'warn'>
+  readonly ports: { readonly log: Pick<Log, 'warn'> }
   /** The conditions that have not ended, by condition and member. */
   readonly episodes: Map<string, Episode>
-  troubles(): readonly Trouble[]
   /** The clients' calls that have failed at this process since its start. */
-  failedCalls(): number
+  readonly clientOutcomes: { readonly failed: number }
 }
 
 export interface Episode extends Trouble {
@@ -31,21 +30,23 @@ export interface Episode extends Trouble {
 
 export class ConditionLog implements Service {
   readonly #deps: ConditionLogDeps
+  readonly #troubles: () => readonly Trouble[]
   #lookedMs = Number.NEGATIVE_INFINITY
   /** At the last look. A condition may have failed calls before it is seen. */
   #failed: number
 
-  constructor(deps: ConditionLogDeps) {
+  constructor(deps: ConditionLogDeps, troubles: () => readonly Trouble[]) {
+    this.#troubles = troubles
     this.#deps = deps
-    this.#failed = deps.failedCalls()
+    this.#failed = deps.clientOutcomes.failed
   }
 
   tick(nowMs: number): void {
     if (nowMs - this.#lookedMs < LOOK_MS) return
-    const { log, episodes, troubles, failedCalls } = this.#deps
-    const [before, failed] = [new Map(episodes), failedCalls()]
+    const { ports, episodes, clientOutcomes } = this.#deps
+    const [before, failed] = [new Map(episodes), clientOutcomes.failed]
     episodes.clear()
-    for (const trouble of troubles()) {
+    for (const trouble of this.#troubles()) {
       const key = `${trouble.condition} ${trouble.member}`
       const episode = before.get(key) ?? {
         ...trouble,
@@ -57,12 +58,12 @@ export class ConditionLog implements Service {
       if (episode.isLogged || (nowMs - episode.sinceMs < GRACE_MS && failed === episode.failedBefore))
         continue
       episode.isLogged = true
-      log.warn('condition-began', { ...trouble })
+      ports.log.warn('condition-began', { ...trouble })
     }
     for (const [key, { condition, member, sinceMs, failedBefore, isLogged }] of before) {
       if (!isLogged || episodes.has(key)) continue
       const seconds = Math.round((nowMs - sinceMs) / 1_000)
-      log.warn('condition-ended', { condition, member, seconds, failedCalls: failed - failedBefore })
+      ports.log.warn('condition-ended', { condition, member, seconds, failedCalls: failed - failedBefore })
     }
     this.#lookedMs = nowMs
     this.#failed = failed

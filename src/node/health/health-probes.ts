@@ -2,6 +2,7 @@
  * Sends and answers the probes of protocol/liveness/member-health.ts. A probe travels with the requests, and makes its
  * receiver read and write its disk. It also decides whether this node is sick.
  */
+
 import { isSlowBeside, PROBATION_MS } from '../../common/health-judge.js'
 import type { Clock } from '../../ports/clock.js'
 import { type MemberStanding, NO_OPINIONS } from '../../protocol/liveness/member-standing.js'
@@ -10,6 +11,7 @@ import { gone, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { HealthAnswer, HealthAsk, HealthMessage, Opinions } from '../../wire/health.js'
 import { WIRE_OF_FAILING_MEMBERS, WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -36,9 +38,11 @@ export class HealthProbes implements Service {
     healthAsk: (from, message) => this.#asked(from, message),
     healthAnswer: (from, message) => this.#answered(from, message),
   }
+  /** Every probe and answer carries the opinions too, so a peer that has dropped them soon hears them again. */
+  readonly peerReports = new PeerReports<Opinions>((to, opinions) =>
+    this.#deps.reply(to, { type: 'healthAsk', id: 0, ...opinions }),
+  )
   readonly #deps: HealthProbesDeps
-  /** What each peer was last told. */
-  readonly #told = new Map<string, Opinions>()
   #diskProbe = { sinceMs: Number.NEGATIVE_INFINITY, commits: 0 }
   /** How many answers in a row have shown that this node's disk is much slower than its only peer. */
   #lagCount = 0
@@ -68,9 +72,8 @@ export class HealthProbes implements Service {
     const { peers, clock } = this.#deps
     const standing = peers.health.of(to)
     const isPlanned = peers.absenceOf(to) === 'stopped' || peers.absenceOf(to) === undefined
-    if (kind === 'suspected') return standing.suspected(clock.monotonicMs(), isPlanned)
-    standing.disconnected(clock.monotonicMs(), isPlanned)
-    this.#told.delete(to)
+    if (kind === 'suspected') standing.suspected(clock.monotonicMs(), isPlanned)
+    else standing.disconnected(clock.monotonicMs(), isPlanned)
   }
 
   adopted(): void {
@@ -91,7 +94,7 @@ export class HealthProbes implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, guard, wireWith, reply } = this.#deps
+    const { peers, guard, wireWith } = this.#deps
     const { health } = peers
     const own = this.#own
     const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
@@ -105,8 +108,7 @@ export class HealthProbes implements Service {
     for (const one of probed) {
       // Its answers also show when it has dropped an opinion, as after a restart.
       if (one.findsUsSick || one.findsUsFailing || one.saysFailing) one.examine(nowMs)
-      if (!areSame(this.#told.get(one.id) ?? NO_OPINIONS, this.#opinionsFor(one.id)))
-        reply(one.id, { type: 'healthAsk', id: 0, ...this.#tell(one.id) })
+      this.peerReports.tell(one.id, this.#opinionsFor(one.id), NO_OPINIONS)
     }
   }
 
@@ -138,7 +140,7 @@ export class HealthProbes implements Service {
 
   #tell(peer: string): Opinions {
     const opinions = this.#opinionsFor(peer)
-    this.#told.set(peer, opinions)
+    this.peerReports.told.set(peer, opinions)
     return opinions
   }
 
@@ -201,15 +203,6 @@ export class HealthProbes implements Service {
     }
     return { readMs, writeMs, refuses }
   }
-}
-
-function areSame(one: Opinions, other: Opinions): boolean {
-  return (
-    one.isSick === other.isSick &&
-    one.findsYouSick === other.findsYouSick &&
-    one.failing?.self === other.failing?.self &&
-    one.failing?.you === other.failing?.you
-  )
 }
 
 /** A probe is named by its time. */

@@ -9,14 +9,16 @@
  *     n1 sick   n2 fit    n3 fit        n1 fails, so only n1 may be evicted
  *     n1 sick   n2 sick   n3 unlinked   n1 and n2 fail, so none may be evicted
  */
+
 import { hostName } from '../../common/core-names.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type MemberFacts, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { FITNESS, type FitnessReport, SYMPTOMS, type Symptom } from '../../wire/health.js'
 import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
-import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { MessageHandlers, Service } from '../service.js'
 import { MOST_NOT_READY } from './settling.js'
 
 const REVIEW_MS = 250
@@ -40,7 +42,7 @@ interface ReadinessDeps {
   readonly peers: Pick<Peers, 'ids' | 'isUp' | 'absenceOf'>
   /** Why this member fails the probe, however the others are. */
   unsettled(): readonly string[]
-  symptoms(): Readonly<Record<Symptom, boolean>>
+  symptoms(): readonly string[]
   /** True if it is sick, and the latest probes of its disk or of most of its links were slow. */
   isSlow(): boolean
   /** Peers that may count as up, but whose links fail calls. */
@@ -50,11 +52,11 @@ interface ReadinessDeps {
 }
 
 export class Readiness implements Service {
-  readonly handlers: MessageHandlers = { fitnessReport: (from, report) => this.#hear(from, report) }
+  readonly handlers: MessageHandlers = {
+    fitnessReport: (from, report) => this.peerReports.hear(from, report),
+  }
+  readonly peerReports = new PeerReports<FitnessReport>((to, report) => this.#deps.send(to, report))
   readonly #deps: ReadinessDeps
-  /** By connected peer. */
-  readonly #heard = new Map<string, FitnessReport>()
-  readonly #told = new Map<string, string>()
   readonly #startedMs: number
   #reviewedMs: number
   #slowMs = 0
@@ -77,15 +79,6 @@ export class Readiness implements Service {
     return refusals
   }
 
-  peerUp(peer: string): void {
-    this.#heard.delete(peer)
-    this.#told.delete(peer)
-  }
-
-  away({ kind, to }: PeerUnavailable): void {
-    if (kind === 'lost') this.peerUp(to)
-  }
-
   tick(nowMs: number): void {
     if (nowMs - this.#reviewedMs < REVIEW_MS) return
     const stepMs = Math.min(nowMs - this.#reviewedMs, 2 * REVIEW_MS)
@@ -94,21 +87,10 @@ export class Readiness implements Service {
     this.#reviewedMs = nowMs
     if (this.lastRefusal !== '') this.probe()
     const { report } = this.#review()
-    const text = JSON.stringify(report)
-    for (const peer of this.#deps.peers.ids) {
-      if (this.#told.get(peer) === text || !this.#reports(peer)) continue
-      this.#told.set(peer, text)
-      this.#deps.send(peer, report)
-    }
+    for (const peer of this.#deps.peers.ids) if (this.#takesReports(peer)) this.peerReports.tell(peer, report)
   }
 
-  /** A peer that was still joining has dropped what it was told. */
-  #hear(peer: string, report: FitnessReport): void {
-    if (!this.#heard.has(peer)) this.#told.delete(peer)
-    this.#heard.set(peer, report)
-  }
-
-  #reports(peer: string): boolean {
+  #takesReports(peer: string): boolean {
     return this.#deps.wireWith(peer) >= WIRE_OF_HEALTH_PROBES
   }
 
@@ -127,7 +109,7 @@ export class Readiness implements Service {
     const remote = others.filter(({ id }) => this.#hostOf(id) !== this.#hostOf(membership.self))
     const areAllPoor = remote.length > 0 && remote.every(({ id }) => peers.isUp(id) && poor.includes(id))
     const isSick = areAllPoor || this.#slowMs >= SLOWNESS.countsMs
-    const symptoms = SYMPTOMS.filter((one) => has[one] || (one === 'sick' && isSick))
+    const symptoms = SYMPTOMS.filter((one) => has.includes(one) || (one === 'sick' && isSick))
     const unfit = others.flatMap(({ id }) => (peers.isUp(id) && !this.#saysUnfit(id) ? [] : id))
     const as = (fitness: FitnessReport['fitness'], reasons: readonly string[]) => ({
       report: { type: 'fitnessReport', id: 0, fitness, symptoms, unfit } as const,
@@ -139,7 +121,9 @@ export class Readiness implements Service {
     const lacking = this.#lacksLinks(others, up, areAllPoor ? [] : poor)
     this.#isNew &&= lacking.length > 0
     // What all members have is no reason to prefer one, and would stop every rollout.
-    const own = symptoms.find((one) => up.some(({ id }) => !this.#heard.get(id)?.symptoms.includes(one)))
+    const own = symptoms.find((one) =>
+      up.some(({ id }) => !this.peerReports.heard.get(id)?.symptoms.includes(one)),
+    )
     if (own !== undefined) return as('sick', [TEXTS[own]])
     if (lacking.length > 0) return as(this.#isNew ? 'sick' : 'unlinked', lacking)
     if (this.#speaksForMinority(others, up)) return as('unlinked', ['it reaches no majority of the members'])
@@ -147,15 +131,15 @@ export class Readiness implements Service {
   }
 
   #saysUnfit(peer: string): boolean {
-    const fitness = this.#heard.get(peer)?.fitness
-    return fitness === undefined ? this.#reports(peer) : fitness === 'out' || fitness === 'sick'
+    const fitness = this.peerReports.heard.get(peer)?.fitness
+    return fitness === undefined ? this.#takesReports(peer) : fitness === 'out' || fitness === 'sick'
   }
 
   /** A member that is down or sick holds up evictions itself, so a link to it is not missed. */
   #lacksLinks(others: readonly MemberFacts[], up: readonly MemberFacts[], poor: readonly string[]): string[] {
     const { peers } = this.#deps
     const isFitFor = (peer: string, id: string) => {
-      const report = this.#heard.get(peer)
+      const report = this.peerReports.heard.get(peer)
       return report === undefined ? this.#isStarting : !report.unfit.includes(id)
     }
     const lacking = others.filter(
@@ -185,11 +169,15 @@ export class Readiness implements Service {
   /** A peer that tells nothing, as an earlier release, is relied on only just after the start. */
   #fitnessOf(id: string): FitnessReport['fitness'] {
     const { peers } = this.#deps
-    const said = peers.isUp(id) ? (this.#heard.get(id)?.fitness ?? (this.#isStarting && 'fit')) : false
+    const said = peers.isUp(id)
+      ? (this.peerReports.heard.get(id)?.fitness ?? (this.#isStarting && 'fit'))
+      : false
     if (said) return said
-    if (peers.isUp(id) && !this.#reports(id)) return 'out'
+    if (peers.isUp(id) && !this.#takesReports(id)) return 'out'
     // Its report may never come over a link that keeps breaking.
-    const servesOthers = [...this.#heard].some(([peer, { unfit }]) => peers.isUp(peer) && !unfit.includes(id))
+    const servesOthers = [...this.peerReports.heard].some(
+      ([peer, { unfit }]) => peers.isUp(peer) && !unfit.includes(id),
+    )
     return servesOthers ? 'unlinked' : 'out'
   }
 

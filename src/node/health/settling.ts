@@ -8,6 +8,7 @@
  * That is why hints count only after a start, and why few of the members that take over from a removed one tell it so.
  * Members also tell each other what they lack, so that all stay in service if they lack the same, or else the best one.
  */
+
 import { hostName } from '../../common/core-names.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import {
@@ -20,8 +21,9 @@ import {
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Standing } from '../../wire/standing.js'
 import { WIRE_OF_STANDING } from '../../wire/versions.js'
+import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
-import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { MessageHandlers, Service } from '../service.js'
 
 /** A disruption budget lets no pod go while one is not ready, except that pod itself. With two it lets none go. */
 export const MOST_NOT_READY = 2
@@ -40,7 +42,7 @@ export interface SettlingDeps {
   /** Why this process is not ready, or is about to stop. */
   unready(): readonly string[]
   /** What is damaged on its disk, and can be fetched from other owners. */
-  damage(): { readonly tables: number; readonly rows: number }
+  damage(): readonly string[]
   /** False while its disk is full. */
   takesRows(): boolean
   /** True if it is refilled after a crash, and has all that it had synced. */
@@ -51,11 +53,9 @@ export interface SettlingDeps {
 }
 
 export class Settling implements Service {
-  readonly handlers: MessageHandlers = { standing: (from, message) => this.#hear(from, message) }
+  readonly handlers: MessageHandlers = { standing: (from, message) => this.peerReports.hear(from, message) }
+  readonly peerReports = new PeerReports<Standing>((to, report) => this.#deps.send(to, report))
   readonly #deps: SettlingDeps
-  /** By connected peer. */
-  readonly #heard = new Map<string, Standing>()
-  readonly #told = new Map<string, Standing>()
   /** The other processes of this member. */
   #siblings: readonly MemberFacts[] = []
   #partitionsAwaited = 0
@@ -83,7 +83,9 @@ export class Settling implements Service {
     const ranks = new Map<string, number>()
     for (const { id } of presentMembers(membership.state)) {
       const member = hostOf(membership.state, id)
-      const said = peers.isUp(id) ? parsed(this.#heard.get(id)?.reason ?? '') : (['service', ''] as const)
+      const said = peers.isUp(id)
+        ? parsed(this.peerReports.heard.get(id)?.reason ?? '')
+        : (['service', ''] as const)
       if (member !== host) ranks.set(member, Math.max(rankOf([said]), ranks.get(member) ?? 0))
     }
     // An evicted pod may come back without its rows. If all such pods passed, a drain would empty one after the other.
@@ -115,7 +117,7 @@ export class Settling implements Service {
 
   #ofSiblings(): Reason[] {
     return this.#siblings.flatMap(({ id, name }): Reason[] => {
-      const reason = this.#deps.peers.isUp(id) ? this.#heard.get(id)?.reason : undefined
+      const reason = this.#deps.peers.isUp(id) ? this.peerReports.heard.get(id)?.reason : undefined
       if (reason === undefined) return [['service', `its process ${name} does not answer`]]
       const [lack, text] = parsed(reason)
       return text === '' ? [] : [[lack, `in its process ${name}, ${text}`]]
@@ -131,40 +133,22 @@ export class Settling implements Service {
   }
 
   peerUp(peer: string): void {
-    this.#heard.delete(peer)
-    this.#told.delete(peer)
     this.#tell([peer])
-  }
-
-  away({ kind, to }: PeerUnavailable): void {
-    if (kind !== 'lost') return
-    this.#heard.delete(to)
-    this.#told.delete(to)
   }
 
   tick(): void {
     this.#tell(this.#deps.peers.ids)
   }
 
-  /** A peer that was still joining has dropped what it was told. Its first word shows that it listens now. */
-  #hear(peer: string, message: Standing): void {
-    if (!this.#heard.has(peer)) this.#told.delete(peer)
-    this.#heard.set(peer, message)
-  }
-
   #tell(peers: readonly string[]): void {
-    const { hasHintsFor, send } = this.#deps
+    const { hasHintsFor } = this.#deps
     const lack = LACKS[rankOf(this.#ownForReadiness())]
     for (const peer of peers) {
       if (!this.#speaksOfStanding(peer)) continue
-      const told = this.#told.get(peer)
-      const hasHints = told?.hasHints !== false && hasHintsFor(peer)
+      const hasHints = this.peerReports.told.get(peer)?.hasHints !== false && hasHintsFor(peer)
       const text = this.#siblings.some(({ id }) => id === peer) ? (this.#ownReasons()[0]?.[1] ?? '') : ''
       const reason = lack === 'nothing' && text === '' ? '' : `${lack}:${text}`
-      if (told?.hasHints === hasHints && told.reason === reason) continue
-      const message = { type: 'standing', id: 0, hasHints, reason } as const
-      this.#told.set(peer, message)
-      send(peer, message)
+      this.peerReports.tell(peer, { type: 'standing', id: 0, hasHints, reason })
     }
   }
 
@@ -182,7 +166,6 @@ export class Settling implements Service {
     // Only a node that is ready has tried to reach all members. A full one gets no hints, and is judged by its disk.
     if (reasons.length === 0)
       for (const text of this.#catchUp()) reasons.push([takesRows() ? 'hints' : 'nothing', text])
-    const { tables, rows } = damage()
     // The end of a refill counts once it is on the disk.
     if (own.incomplete || factsOf(state, self)?.incomplete === true)
       reasons.push([hasOnlyCrashed() ? 'unsynced' : 'rows', 'it lost rows and is being refilled'])
@@ -191,9 +174,7 @@ export class Settling implements Service {
         'rows',
         `it is joining, and ${this.#partitionsAwaited} of its partitions have not arrived`,
       ])
-    if (tables > 0) reasons.push(['damage', 'a table of its database is damaged, and not repaired yet'])
-    if (rows > 0) reasons.push(['damage', `damaged rows are being fetched from other owners (${rows})`])
-    return reasons
+    return [...reasons, ...damage().map((text): Reason => ['damage', text])]
   }
 
   /**
@@ -204,7 +185,7 @@ export class Settling implements Service {
     if (this.#hasCaughtUp) return []
     const { peers, membership } = this.#deps
     const holders = peers.ids.filter(
-      (id) => this.#speaksOfStanding(id) && this.#heard.get(id)?.hasHints !== false,
+      (id) => this.#speaksOfStanding(id) && this.peerReports.heard.get(id)?.hasHints !== false,
     )
     this.#hasCaughtUp = holders.length === 0
     const names = new Set(holders.map((id) => hostName(factsOf(membership.state, id)?.name ?? id)))

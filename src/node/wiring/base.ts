@@ -11,6 +11,7 @@ import { ClientOutcomes } from '../health/client-outcomes.js'
 import type { Episode } from '../health/condition-log.js'
 import { PlacementWarnings } from '../health/placement-warnings.js'
 import { ReplicaAnswers } from '../health/replica-answers.js'
+import { ForeignClusterCheck } from '../joining/joiner.js'
 import { StartupMembers } from '../joining/startup-members.js'
 import { newCounts } from '../metrics.js'
 import type { NodeOptions, NodePorts, StartFailure } from '../options.js'
@@ -32,6 +33,7 @@ export interface NodeHooks {
   coresChanged(names: readonly string[]): void
   /** Why the node is not ready, or is about to stop. */
   unready(): readonly string[]
+  isStopping(): boolean
   view(): ClusterView
   activitySource(): ActivitySource | undefined
   /** The load of the main thread in the last seconds. */
@@ -50,10 +52,11 @@ export interface NodeHooks {
 }
 
 /** What belongs to the process, and outlasts the start that follows a loss of rows. None of it is derived from rows. */
-export function lastingParts(clock: ClusterClock) {
+export function lastingParts(ports: InnerPorts) {
   return {
     counts: newCounts(),
-    clientOutcomes: new ClientOutcomes(clock),
+    clientOutcomes: new ClientOutcomes(ports.clock),
+    foreignCluster: new ForeignClusterCheck(ports),
     episodes: new Map<string, Episode>(),
     repairHistory: new RepairHistory(),
   }

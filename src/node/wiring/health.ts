@@ -101,21 +101,16 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
 export function wireSettling(
   { guard, hooks, membership, peers, ports, replicaAnswers, send }: Base,
   { wireWith }: Cluster,
-  { healthProbes, poorLinks, sickness, slowDisk }: Health,
-  hintReplay: HintReplay,
-  rebuilder: Rebuilder,
+  { healthProbes, poorLinks }: Health,
+  { hintReplay, rebuilder }: { hintReplay: HintReplay; rebuilder: Rebuilder },
+  conditions: (column: 'damage' | 'symptom') => string[],
 ) {
-  const isFull = () => guard.refusal(false) === 'full' || guard.isClogged
   const settling = new Settling({
     membership,
     peers,
     unready: hooks.unready,
-    // With one replica there is nothing to wait for, and clients have no other node for its readable keys.
-    damage: () =>
-      membership.ring.n === 1
-        ? { tables: 0, rows: 0 }
-        : { tables: guard.stats.tablesDamaged, rows: rebuilder.suspectRows },
-    takesRows: () => !isFull(),
+    damage: () => conditions('damage'),
+    takesRows: () => !conditions('symptom').includes('full-disk'),
     hasOnlyCrashed: () => rebuilder.hasOnlyCrashed,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
     wireWith,
@@ -129,12 +124,7 @@ export function wireSettling(
     membership,
     peers,
     unsettled: () => settling.reasonsForReadiness,
-    symptoms: () => ({
-      'full-disk': isFull(),
-      'slow-disk': slowDisk.commitMs > 0,
-      'unmeasured-disk': guard.unmeasured !== undefined,
-      sick: (sickness.report?.pauses ?? 0) > 0,
-    }),
+    symptoms: () => conditions('symptom'),
     isSlow: () => healthProbes.isSick && (hasSlowDisk() || isInMinority(membership, hasQuickLink)),
     poorlyLinked: () => [...poorLinks.found, ...replicaAnswers.unanswered],
     wireWith,

@@ -12,10 +12,10 @@ import { wireBackups } from './backups.js'
 import { type Base, type Inputs, wireRequests, wireShared } from './base.js'
 import { type Atomic, type Settings, wireAtomic, wireListing, wireSettings } from './clients.js'
 import { type Cluster, type Identity, wireIdentity, wireMembership } from './cluster.js'
+import { textsOf, troublesOf } from './conditions.js'
 import { type Gc, wireGc } from './gc.js'
 import { type Health, wireHealth, wireSettling } from './health.js'
 import { type Handoff, type Repair, wireHandoff, wireRepair } from './repair.js'
-import { troublesOf } from './troubles.js'
 import { wireWatches } from './watches.js'
 
 export interface NodeParts
@@ -63,7 +63,8 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const health = wireHealth(base, cluster, settings)
   const handoff = wireHandoff(base, cluster, health)
   const repair = wireRepair(base, cluster, atomic, health, handoff)
-  const settling = wireSettling(base, cluster, health, handoff.hintReplay, repair.rebuilder)
+  const conditions = (column: 'damage' | 'symptom'): string[] => textsOf(column, parts)
+  const settling = wireSettling(base, cluster, health, { ...handoff, ...repair }, conditions)
   const gc = wireGc(base, cluster, identity, atomic, handoff, later)
   const parts = {
     ...base,
@@ -145,7 +146,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.expiryBacklog,
     parts.settling,
     parts.readiness,
-    conditionLogOf(parts),
+    new ConditionLog(parts, () => troublesOf(parts)),
     parts.backups,
     parts.spaceReports,
     parts.compaction,
@@ -158,13 +159,4 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]
-}
-
-function conditionLogOf(parts: Omit<NodeParts, 'services' | 'trends'>): ConditionLog {
-  return new ConditionLog({
-    log: parts.ports.log,
-    episodes: parts.episodes,
-    troubles: () => troublesOf(parts),
-    failedCalls: () => parts.clientOutcomes.failed,
-  })
 }

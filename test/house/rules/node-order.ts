@@ -15,7 +15,7 @@ export const NODE_ORDER: readonly string[] = [
   ['startup.ts', 'replica/', 'hints/', 'peers/'],
   ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts', 'refusals.ts', 'requests.ts'],
   ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],
-  ['slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
+  ['peer-reports.ts', 'slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
 ].flat()
 
 /** 'watch/' for src/node/watch/topic.ts; undefined outside src/node. */

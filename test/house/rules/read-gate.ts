@@ -17,7 +17,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'src/node/health/': 'shows it',
   'src/node/job-monitor.ts': 'shows it',
   'src/node/views.ts': 'shows it',
-  'src/node/wiring/troubles.ts': 'logs it',
+  'src/node/wiring/conditions.ts': 'shows it',
 }
 
 export function rawIncomplete(sources: readonly Source[]): Finding[] {

@@ -9,16 +9,16 @@ const FULL = { condition: 'disk-full', member: 'n1' }
 /** A letter for each second: the condition holds (`x`), holds while a call fails (`F`), or only a call fails (`f`). */
 function logged(seconds: string): object[] {
   const lines: object[] = []
-  let [troubles, failed] = [[] as Trouble[], 0]
-  const log = new ConditionLog({
-    episodes: new Map(),
-    log: { warn: (event, fields) => void lines.push({ event, ...fields }) },
-    troubles: () => troubles,
-    failedCalls: () => failed,
-  })
+  let troubles: Trouble[] = []
+  const clientOutcomes = { failed: 0 }
+  const warn = (event: string, fields?: object) => void lines.push({ event, ...fields })
+  const log = new ConditionLog(
+    { episodes: new Map(), ports: { log: { warn } }, clientOutcomes },
+    () => troubles,
+  )
   for (const [at, letter] of [...seconds].entries()) {
     troubles = 'xF'.includes(letter) ? [FULL] : []
-    failed += Number('fF'.includes(letter))
+    clientOutcomes.failed += Number('fF'.includes(letter))
     log.tick(1_000 * at)
   }
   return lines

@@ -44,8 +44,7 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
   const wires = new Map<string, number>()
   const world = {
     unready: [] as string[],
-    tables: 0,
-    rows: 0,
+    damage: [] as string[],
     isFull: false,
     hintsFor: '',
     sent: [] as Standing[],
@@ -61,7 +60,7 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
     membership,
     peers,
     unready: () => world.unready,
-    damage: () => world,
+    damage: () => world.damage,
     takesRows: () => !world.isFull,
     hasOnlyCrashed: () => false,
     hasHintsFor: (id) => id === idOf(world.hintsFor),
@@ -74,7 +73,7 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
   }
   const lose = (peer: string) => {
     wires.delete(idOf(peer))
-    settling.away({ kind: 'lost', to: idOf(peer) })
+    settling.peerReports.forget(idOf(peer))
   }
   const hear = (peer: string, said: Partial<Standing> = {}) =>
     settling.handlers.standing!(idOf(peer), { type: 'standing', id: 0, hasHints: false, reason: '', ...said })
@@ -92,8 +91,7 @@ test('a node is not settled while it is unready, unconfirmed, refilled or damage
     Object.assign(part, before)
   }
   during(world, { unready: ['the node is stopping'] }, /stopping/)
-  during(world, { tables: 1 }, /table/)
-  during(world, { rows: 2 }, /damaged rows/)
+  during(world, { damage: ['a table is damaged'] }, /table/)
   during(membership, { confirmed: false }, /confirmed/)
   during(membership, { own: { ...own, incomplete: true } }, /refilled/)
   during(membership, { state: withFacts(state, { ...own, revision: 1, incomplete: true }) }, /refilled/)
@@ -147,7 +145,7 @@ test('a member is settled when each of its processes has said so on its present 
   lose('a/2')
   connect('a/2')
   t.is(why(), 'its process a/2 does not answer')
-  world.tables = 1
+  world.damage = ['a table is damaged']
   settling.tick()
   t.regex(world.sent.at(-1)!.reason, /table/)
 })
@@ -176,7 +174,7 @@ test('an unsettled node passes the readiness probe if all lack the same, or if i
   const passes = (name: string, reasons: Record<string, string>, isRefilled = false) => {
     const { settling, membership, world, connect, hear } = processOf(name)
     if (isRefilled) membership.own = { ...membership.own, incomplete: true }
-    else world.tables = 1
+    else world.damage = ['a table is damaged']
     for (const [peer, reason] of Object.entries(reasons)) {
       connect(peer)
       hear(peer, { reason })
