@@ -1,4 +1,5 @@
 /** Files that are given for a node's certificate and its key: those that people have, and what they are told of others. */
+import { createPrivateKey } from 'node:crypto'
 import { appendFileSync, chmodSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import type { CertificateFiles } from '../../../src/io/certificate.js'
@@ -68,7 +69,8 @@ test('keys of all forms that openssl writes', (t) => {
   const rsa = made.make('rsa', { rsaBits: 2048 })
   const { certificate } = bytesOf(rsa)
   t.notThrows(() => taken(bytesOf(rsa)), 'PKCS#8')
-  t.notThrows(() => taken({ certificate, key: keyBy('rsa', '-in', rsa.key, '-traditional') }), 'PKCS#1')
+  const key = Buffer.from(createPrivateKey(bytesOf(rsa).key).export({ type: 'pkcs1', format: 'pem' }))
+  t.notThrows(() => taken({ certificate, key }), 'PKCS#1')
 })
 
 test('what is no certificate, or no key', (t) => {
