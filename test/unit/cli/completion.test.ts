@@ -16,7 +16,8 @@ inBash('commands, their second words and their flags (needs bash)', async (t) =>
   const completed = (...words: string[]) => {
     const line = words.map((word) => `'${word}'`).join(' ')
     const script = `${stdout}\nCOMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _rotunda; echo "\${COMPREPLY[*]}"`
-    return spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim().split(' ')
+    // Git's bash on Windows cuts an argument at 8 kB.
+    return spawnSync('bash', { input: script, encoding: 'utf8' }).stdout.trim().split(' ')
   }
   t.deepEqual(completed('rotunda', 'expl'), ['explain'])
   t.deepEqual(completed('rotunda', 'index', ''), ['create', 'list', 'drop'])

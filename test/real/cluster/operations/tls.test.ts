@@ -9,6 +9,7 @@ import {
   readFileSync,
   renameSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -74,7 +75,9 @@ class Mounted {
     mkdirSync(state)
     copyFileSync(certificate, join(state, 'tls.crt'))
     copyFileSync(key, join(state, 'tls.key'))
-    symlinkSync(state, join(this.#root, 'next'))
+    symlinkSync(state, join(this.#root, 'next'), 'junction')
+    // Windows renames nothing over a link to a directory.
+    if (process.platform === 'win32' && this.#states > 1) unlinkSync(join(this.#root, 'now'))
     renameSync(join(this.#root, 'next'), join(this.#root, 'now'))
   }
 }
