@@ -883,8 +883,9 @@ const TABLE: readonly Command[] = [
     summary: 'Print a shell completion script.',
     operands: [{ name: 'SHELL' }],
     settings: ['config'],
-    notes: ['SHELL is bash, zsh or fish. For bash, add to ~/.bashrc: source <(rotunda completion bash)'],
-    examples: ['source <(rotunda completion bash)', 'rotunda completion fish | source'],
+    // The bash of macOS reads nothing with `source <(…)`.
+    notes: ['SHELL is bash, zsh or fish. For bash, add to ~/.bashrc: eval "$(rotunda completion bash)"'],
+    examples: ['eval "$(rotunda completion bash)"', 'rotunda completion fish | source'],
     load: async () => (await import('./commands/completion.js')).completion,
   },
 ]

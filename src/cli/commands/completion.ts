@@ -37,7 +37,7 @@ function bash(): string {
     return `    ${pattern}) words='${[...secondWords(command.name), ...flagsOf(command)].join(' ')}' ;;`
   })
   for (const first of GROUPS) cases.push(`    "${first} "*) words='${secondWords(first).join(' ')}' ;;`)
-  return `# source <(rotunda completion bash)
+  return `# eval "$(rotunda completion bash)"
 _rotunda() {
   local words current="\${COMP_WORDS[COMP_CWORD]}"
   if [ "$COMP_CWORD" -eq 1 ]; then
