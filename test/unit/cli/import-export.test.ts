@@ -172,6 +172,25 @@ onPosix('no link leads an export out of its directory, and no key takes the plac
   t.is(readFileSync(join(to, 'a'), 'utf8'), 'newer')
 })
 
+test('keys that differ only in case get a file each, or the later one is reported', async (t) => {
+  const to = mkdtempSync(join(tmpdir(), 'rotunda-export-'))
+  t.teardown(() => rmSync(to, { recursive: true }))
+  // The second export finds the files of the first.
+  for (const round of [1, 2]) {
+    const sink = await toDirectory(to)
+    const written: string[] = []
+    for (const key of ['Ann', 'Dir/a', 'ann', 'dir/b'])
+      await sink.make({ key: bytes(key), versions: [{ value: bytes(key + round) }] }).then(
+        () => written.push(key),
+        ({ message }) =>
+          t.regex(message, /^"(Ann|Dir)" is there, and the file system does not tell them apart/),
+      )
+    t.deepEqual(written.slice(0, 2), ['Ann', 'Dir/a'])
+    t.is(written.length, readdirSync(to).length)
+    for (const key of written) t.is(readFileSync(join(to, key), 'utf8'), key + round)
+  }
+})
+
 test('an import writes siblings again while the clocks of the nodes mix up their order', async (t) => {
   async function imported(behindMs: number) {
     let stored: Version[] = []

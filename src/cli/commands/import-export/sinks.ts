@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
-import { lstat, mkdir, open, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { lstat, mkdir, open, readdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { PassThrough, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -147,6 +148,7 @@ const MAX_CACHED_DIRECTORIES = 1_000
 class Files {
   readonly #root: string
   readonly #known = new Map<string, Promise<string>>()
+  readonly #listings = new Map<string, Promise<Set<string>>>()
   /** Directories with new names that are not synced yet. */
   readonly #unsynced = new Set<string>()
 
@@ -218,11 +220,26 @@ class Files {
 
   /** Detects collisions on case-insensitive file systems. */
   async #isSame(path: string, name: string): Promise<void> {
-    const known = basename(await realpath(path))
+    let known = basename(await realpath(path))
+    if (known === name) known = await this.#listedAs(dirname(path), name)
     if (known !== name)
       throw new InvalidEntry(
         `${JSON.stringify(known)} is there, and the file system does not tell them apart`,
       )
+  }
+
+  /** On Linux `realpath` keeps the case that it was given, also on exFAT or in a folder that a Mac shares. */
+  async #listedAs(directory: string, name: string): Promise<string> {
+    const upper = name.toUpperCase()
+    const other = name === upper ? name.toLowerCase() : upper
+    if (other === name || !existsSync(join(directory, other))) return name
+    const cached = this.#listings.get(directory)
+    if (cached !== undefined && (await cached).has(name)) return name
+    if (this.#listings.size >= MAX_CACHED_DIRECTORIES) this.#listings.clear()
+    const listing = readdir(directory).then((names) => new Set(names))
+    this.#listings.set(directory, listing)
+    const names = await listing
+    return names.has(name) ? name : ([...names].find((one) => one.toUpperCase() === upper) ?? other)
   }
 }
 
