@@ -17,8 +17,8 @@ const path = require('node:path')
  */
 process.on('SIGUSR1', () => {})
 
-/** Threads for blocking work: RocksDB calls, file I/O and DNS. Lookups take twelve (`readThreads` in src/io/resources.ts). */
-const POOL_THREADS = 18
+/** Threads for blocking work: RocksDB calls, file I/O and DNS. Reads take eighteen (`readThreads` in src/io/resources.ts). */
+const POOL_THREADS = 24
 
 /** False if the pool keeps Node's four threads: a module that ran earlier, such as one of `--import`, may have started it. */
 function poolTakesSize() {

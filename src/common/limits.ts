@@ -447,19 +447,19 @@ export const limits = {
   gatheredReaders: 16,
   /** With more requests or writes in progress, a node is under load: they share syncs and frames without waiting. */
   fewRequests: 2,
-  /** Keys queued for a lookup. Further ones are reported as temporarily unreadable. */
+  /** Keys queued for a lookup, in each lane. Further ones are reported as temporarily unreadable. */
   storageQueueReads: 262_144,
   /** If a batch or a lookup takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */
   storageStallMs: 2_000,
   /** Rows of a full engine lookup, and the fewest that are worth waking another thread. */
   storageLookupRows: 512,
   storageLookupLeastRows: 4,
-  /** Bytes per lookup: if its rows are like recent ones, and if all are like the largest that the node has seen. */
+  /** Bytes per lookup: if its rows are like recent ones, and if all are like the largest of their bucket. */
   storageLookupBytes: 16 * MiB,
   storageLookupMostBytes: 32 * MiB,
   /** Full lookups in flight. An engine with more threads gets more and smaller ones. */
   storageLookups: 2,
-  /** Scan pages in flight and queued, of quick ones and of others, and the size of one page, which is verified in one event-loop turn. */
+  /** Scan pages in flight (more quick ones if threads are free) and queued, of quick ones and of others, and the size of one page, which is verified in one event-loop turn. */
   storageScans: 1,
   storageQueueScans: 1_024,
   storageScanRows: 4_096,

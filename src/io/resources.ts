@@ -170,7 +170,7 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
   return Math.max(LEAST_ENGINE_BYTES, Math.floor(most))
 }
 
-/** The threads of libuv's pool that lookups may take. Six stay free for syncs, scans and files, or two of Node's four. */
+/** The threads of libuv's pool that lookups and scans share. Six stay free for syncs, files and idle lanes, or two of Node's four. */
 export function readThreads(): number {
   // The command (native/rotunda.cjs) notes the real size if it has set the variable too late.
   const size = Reflect.get(process, Symbol.for('rotunda.poolThreads')) ?? process.env.UV_THREADPOOL_SIZE

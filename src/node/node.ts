@@ -278,7 +278,7 @@ export class RotundaNode implements Database {
   }
 
   get largestRowBytes(): number {
-    return this.#guard.largest.bytes
+    return this.#guard.bounds.seenBytes
   }
 
   admits(inProgress: number, headroom: number): boolean {

@@ -6,6 +6,7 @@ import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
 import { counted, flag, record, repeated, text, u53 } from '../wire/layout.js'
 import { readVersioned, unlessMalformed, writeVersioned } from '../wire/records.js'
 import type { Lost, OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
+import { ROW_BOUNDS_RECORD } from './storage/row-bounds.js'
 
 export interface OwnRecord {
   /** On the disk. A release ignores the names that it does not know, so no two records are ever merged. */
@@ -70,6 +71,8 @@ export const OWN_RECORDS = {
   tombstones: { name: 'tombstones', ...SAVES_WORK, until: 'next commit' },
   /** The keys and bytes of each bucket. */
   bucketCounts: { name: 'usage', ...SAVES_WORK, until: 'next commit' },
+  /** How large the rows of each bucket may be. */
+  rowBounds: { name: ROW_BOUNDS_RECORD, ...SAVES_WORK, until: 'next start' },
   /** How far this node has built each index. */
   indexBuilds: {
     name: 'index-builds',

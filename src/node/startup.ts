@@ -186,6 +186,7 @@ export class Startup {
 
   #decide(report: OpenReport): void {
     const records = this.#records
+    this.#guard.bounds.resume(records.get(RECORDS.rowBounds), validStamp('rowBounds', report), report)
     const [identity, membership] = [records.get(RECORDS.identity), records.get(RECORDS.membership)]
     this.#history = knownHistory(
       records.get(RECORDS.gcHistory),

@@ -123,7 +123,7 @@ export interface Engine {
   readonly name: string
   /** True if the open engine would show older data without an error, once its file or table was replaced. */
   readonly mayGoBack?: boolean
-  /** How many calls of `getMany` can wait for the disk at once. Default: 1. */
+  /** How many calls of `getMany` and `scan` can wait for the disk at once. Default: 1. */
   readonly readThreads?: number
   /** True if a batch asks each `mayReplace` within its transaction, and fails with `WENT_BACK` if one says no. */
   readonly comparesInBatch?: boolean

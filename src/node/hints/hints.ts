@@ -315,7 +315,7 @@ export class Hints {
     const countEntries = (page: RecordPage): WriteOperation[] => {
       for (const { target, rowKey, holdsRow, bytes } of entries(page)) {
         this.count.add(target, rowKey, holdsRow, bytes, 1)
-        this.#deps.guard.largest.saw(bytes)
+        this.#deps.guard.bounds.saw(bytes)
       }
       return []
     }
@@ -354,7 +354,7 @@ export class Hints {
         const record = decoded(value)
         if (typeof record !== 'object') return []
         this.count.replace(key, undefined, record)
-        guard.largest.saw(value.length)
+        guard.bounds.saw(value.length)
         return writesEntries ? hintWrites(key, record) : []
       })
     this.#walk('fallback', countRecords, () => this.#checkEntries(!writesEntries))

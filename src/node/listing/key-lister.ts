@@ -95,6 +95,7 @@ export class KeyLister implements Service {
       reverse,
       maxRows,
       isWanted: time.isAwaited,
+      isListing: true,
     }
     const scan = this.#scan(time)
     this.#deps.guard.scanIndex(range, (page) => {
@@ -134,7 +135,8 @@ export class KeyLister implements Service {
     readEachNow(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
-      isWanted: () => time.mayGrow(keys.length),
+      lane: rowKeys.length > limits.quickScanRows ? 'job' : 'page',
+      isWanted: (ahead = 0) => time.mayGrow(keys.length + ahead),
       each: (row, index) => {
         // A key with several terms is decided at its first entry.
         if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size) {
@@ -199,6 +201,7 @@ export class KeyLister implements Service {
     readEach(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
+      lane: 'page',
       // The asker lists the buckets whose first keys stay unknown.
       isWanted: () => time.mayGrow(buckets.length),
       each: (row, index) => {

@@ -23,6 +23,7 @@ import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
   IsWanted,
+  ReadLane,
   RecordRead,
   RowRead,
   ScannedRow,
@@ -181,14 +182,16 @@ export class Replica {
     rowKeys: readonly Uint8Array[],
     done: (rows: readonly LocalRow[]) => void,
     isWanted?: IsWanted,
+    lane: ReadLane = 'job',
   ): void {
-    if (rowKeys.length === 0) done([])
-    else
-      this.#guard.read(
-        rowKeys.slice(0, this.#guard.rowsAtOnce),
-        (rows) => done(rows.map((row, index) => this.#localRow(rowKeys[index]!, row))),
-        isWanted,
-      )
+    if (rowKeys.length === 0) return done([])
+    const count = this.#guard.bounds.rowsWithin(
+      rowKeys,
+      limits.storageLookups * limits.storageLookupMostBytes,
+    )
+    const read = (rows: readonly RowRead[]) =>
+      done(rows.map((row, index) => this.#localRow(rowKeys[index]!, row)))
+    this.#guard.read(rowKeys.slice(0, count), read, isWanted, lane)
   }
 
   get isRetired(): boolean {
@@ -380,6 +383,8 @@ const BYTES_AT_ONCE = 256 * 1024
 
 interface RowVisitor {
   readonly kind: SliceKind
+  /** Default: `job`. */
+  readonly lane?: ReadLane
   /** Default: 256 KiB. */
   readonly bytesAtOnce?: number
   /** Once it returns false, only the rows that have been read are still visited. */
@@ -390,7 +395,7 @@ interface RowVisitor {
 }
 
 interface ReadEachDeps {
-  readonly guard: Pick<StorageGuard, 'slices'>
+  readonly guard: Pick<StorageGuard, 'slices' | 'bounds'>
   readonly replica: Pick<Replica, 'readMany'>
 }
 
@@ -400,7 +405,9 @@ interface ReadEachDeps {
  */
 export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
   const { guard, replica } = deps
-  const { bytesAtOnce = BYTES_AT_ONCE, isWanted } = visitor
+  const { bytesAtOnce = BYTES_AT_ONCE, isWanted, lane } = visitor
+  // The first rows of a step are worth waiting for even where time is short.
+  const isRowWanted = isWanted && ((ahead = 0) => isWanted(ahead < FIRST_ROWS ? 0 : ahead))
   let read = 0
   const next = (count: number): void => {
     const first = read
@@ -418,9 +425,11 @@ export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], vis
         guard.slices.run(visitor.kind, visitor.done)
       else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(bytesAtOnce / largest))))
     }
-    replica.readMany(rowKeys.slice(first, first + count), visit, isWanted)
+    replica.readMany(rowKeys.slice(first, first + count), visit, isRowWanted, lane)
   }
-  next(FIRST_ROWS)
+  // A page has its rows in one step, if they are known to be small.
+  const known = lane === 'page' ? guard.bounds.rowsWithin(rowKeys.slice(0, MAX_ROWS), bytesAtOnce) : 0
+  next(Math.max(FIRST_ROWS, known))
 }
 
 /** Like `readEach`, for a client that waits. The first rows are visited at once, as far as they are in memory. */

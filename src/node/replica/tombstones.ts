@@ -266,7 +266,13 @@ export class Tombstones {
         this.#index.passed(page, taken, this.nowMs)
       }
       if (wanted.length === 0) take([], false)
-      else guard.read(wanted, (rows, isDamaged) => guard.slices.run('reaping', () => take(rows, isDamaged)))
+      else
+        guard.read(
+          wanted,
+          (rows, isDamaged) => guard.slices.run('reaping', () => take(rows, isDamaged)),
+          undefined,
+          'job',
+        )
     })
   }
 

@@ -272,12 +272,13 @@ export class TreeStore {
     })
   }
 
-  /** Scans page after page, as fast as the rate limit allows. */
+  /** Scans page after page, as fast as the rate limit allows: for the trees, the counts, and the bounds of rows. */
   #scan(): void {
     const { guard, trees, governor, tombstones, expiryIndex, bucketCounts, clock } = this.#deps
     if (this.#stopped || guard.state !== 'open') return
     const forTrees = trees.nextScan()
-    const request = forTrees ?? (bucketCounts.cursor && { from: bucketCounts.cursor, to: undefined })
+    const cursor = bucketCounts.cursor ?? guard.bounds.cursor
+    const request = forTrees ?? (cursor && { from: cursor, to: undefined })
     if (request === undefined || !governor.take('trees', UNITS)) return
     this.#scanning = true
     const { from, to } = request
@@ -290,6 +291,7 @@ export class TreeStore {
       const good = !failed && guard.stats.fences === fences && guard.state === 'open'
       guard.slices.run('trees', () => {
         count?.(good ? { rows, next } : undefined)
+        if (good) guard.bounds.scanned(from, rows, next ?? to)
         if (forTrees === undefined) return
         const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.observeScan(scanned, trees.shape.partitions)

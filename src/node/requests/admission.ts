@@ -79,7 +79,7 @@ export class Admission {
     const flooded =
       this.#behindMs > limits.diskBehindMs ||
       this.#operations() >= limits.replicaOperations ||
-      this.#stats.queuedReads >= limits.replicaReads
+      this.#stats.backlogReads >= limits.replicaReads
     if (flooded) this.counts.floods++
     return flooded
   }
@@ -96,8 +96,8 @@ export class Admission {
   }
 
   #sampleDisk(nowMs: number): void {
-    const { backlogWrites, queuedReads } = this.#stats
-    if (backlogWrites === 0 && queuedReads <= limits.storageLookupRows) this.#behindSinceMs = undefined
+    const { backlogWrites, backlogReads } = this.#stats
+    if (backlogWrites === 0 && backlogReads <= limits.storageLookupRows) this.#behindSinceMs = undefined
     else this.#behindSinceMs ??= nowMs
     this.#behindMs = this.#behindSinceMs === undefined ? 0 : nowMs - this.#behindSinceMs
   }

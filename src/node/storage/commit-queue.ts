@@ -27,6 +27,7 @@ import {
   type Position,
 } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { RowBounds } from './row-bounds.js'
 import type { GuardStats, Lost, StorageFault, Turn, WriteOperation } from './types.js'
 
 export interface QueuedWrite {
@@ -49,6 +50,7 @@ interface CommitQueueDeps {
   readonly stats: GuardStats
   readonly clock: Clock
   readonly scheduler: Scheduler
+  readonly bounds: RowBounds
   readonly sync: boolean
   /** Runs before each batch, whose mark would hide that the database has gone back. */
   checkMark(done: (error: EngineError | undefined) => void): void
@@ -250,6 +252,7 @@ export class CommitQueue {
       this.#hasRows ||= operations.some(holdsData)
       sync ||= operations.some(asksForSync)
     }
+    appendOperations(batch, this.#deps.bounds.writing(flight.writes), flight.commit)
     const { boot, incarnation } = this.#epoch
     const mark = { boot, incarnation, commit: flight.commit, hasRows: this.#hasRows }
     batch.push(markOperation(mark, { commit: this.#lastCommit }))
@@ -296,6 +299,7 @@ export class CommitQueue {
       for (const write of flight.writes) write.done(undefined)
       this.#passBarriers()
     } else {
+      this.#deps.bounds.notWritten()
       this.#deps.failed(error, flight)
     }
     for (const run of callbacks) run()

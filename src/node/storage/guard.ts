@@ -36,8 +36,10 @@ import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
 import { RangeCache } from './range-cache.js'
-import { DamageLog, LargestRow, ReadQueue, RecordReads, type RowsRead } from './read-queue.js'
+import { DamageLog, ReadQueue, RecordReads, type RowsRead } from './read-queue.js'
+import { ReadThreads } from './read-threads.js'
 import { type CommitState, checkMark, Recovery, TABLE_REPAIR } from './recovery.js'
+import { RowBounds } from './row-bounds.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
 import {
@@ -53,6 +55,7 @@ import {
   type Lost,
   type OpenFailure,
   type OpenReport,
+  type ReadLane,
   type RecordPage,
   type RecordRange,
   type RecordRead,
@@ -78,8 +81,8 @@ export class StorageGuard {
   readonly slices: Slices
   /** Bytes of admitted writes that have not finished yet. See `reserveBytes`. */
   reservedBytes = 0
-  /** Sizes lookups. Tell it of large rows and records that were stored before this start. */
-  readonly largest = new LargestRow()
+  /** Sizes lookups. Call its `resume` after `open`, and tell it of large records that were stored before this start. */
+  readonly bounds = new RowBounds()
   readonly size: DatabaseSize
   readonly #isUnsynced: boolean
   readonly #ports: GuardPorts
@@ -113,7 +116,7 @@ export class StorageGuard {
   /** `stats`: those of the spent guard that this one follows. */
   constructor(ports: GuardPorts, options: GuardOptions, listener: GuardListener, stats = newStats()) {
     const { scheduler, sideFile, space, log, random, clock } = ports
-    const { largest } = this
+    const { bounds } = this
     this.stats = stats
     this.#outlasts = options.outlasts ?? (() => false)
     this.#ports = ports
@@ -136,6 +139,7 @@ export class StorageGuard {
       stats,
       clock,
       scheduler,
+      bounds,
       sync: options.durability !== 'os',
       checkMark: ports.engine.comparesInBatch ? (done) => done(undefined) : (done) => this.#checkMark(done),
       committed: (flight, batch) => this.#committed(flight, batch),
@@ -149,9 +153,10 @@ export class StorageGuard {
     this.#ranges = ranges
     this.#buffer = buffer
     this.#commits = commits
-    this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead, damage, largest })
-    this.#scans = new ScanQueue({ engine, turn, slices, commits, ranges, mayRead, mayWrite, damage })
-    this.#records = new RecordReads({ engine, turn, commits, mayRead, largest })
+    const reading = { engine, threads: new ReadThreads(engine, turn), turn, commits, bounds, damage, mayRead }
+    this.#reads = new ReadQueue({ ...reading, cache, buffer, stats })
+    this.#scans = new ScanQueue({ ...reading, slices, ranges, mayWrite })
+    this.#records = new RecordReads(reading)
     this.#watermark = new WatermarkWriter({
       sideFile,
       scheduler,
@@ -317,14 +322,14 @@ export class StorageGuard {
   }
 
   /** Returns one result per key. The reads of a turn share lookups in the engine. */
-  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted): void {
-    this.#reads.read(rowKeys, done, isWanted)
+  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted, lane: ReadLane = 'get'): void {
+    this.#reads.read(rowKeys, done, isWanted, lane)
   }
 
-  /** The most keys for one `read`, which holds all its rows in memory. */
+  /** The most keys of any buckets for one `read`, which holds all its rows in memory. */
   get rowsAtOnce(): number {
     const bytes = limits.storageLookups * limits.storageLookupMostBytes
-    return Math.max(1, Math.floor(bytes / this.largest.bulkBytes))
+    return Math.max(1, Math.floor(bytes / this.bounds.inBulk()))
   }
 
   /**
@@ -566,13 +571,13 @@ export class StorageGuard {
   }
 
   #applyToCache(operation: WriteOperation): void {
-    if (operation.type === 'record' && holdsData(operation)) this.largest.saw(operation.value!.length)
+    if (operation.type === 'record' && holdsData(operation)) this.bounds.saw(operation.value!.length)
     if (operation.type !== 'row' && operation.type !== 'drop') return
     this.#reads.invalidate(operation.rowKey)
     if (operation.type === 'drop') this.#cache.delete(operation.rowKey)
     else {
       this.#cache.set(operation.rowKey, operation.row)
-      this.largest.saw(operation.row.length)
+      this.bounds.saw(operation.row.length)
       this.stats.rowsWritten++
     }
   }
@@ -742,6 +747,7 @@ export function newStats(): GuardStats {
     bufferedBytes: 0,
     bufferLost: 0,
     queuedReads: 0,
+    backlogReads: 0,
     cacheBytes: 0,
     freeBytes: -1,
   }

@@ -1,10 +1,10 @@
 /**
  * Point reads of rows and records, and the reporting of damage.
  *
- * An engine reads the keys of one getMany in turn, so the cache misses are divided among its threads. Together these
- * lookups hold a few megabytes, judged by recent row sizes. Large rows may follow small ones, so the largest row so far
- * bounds them too. Every row is verified against its key. If a lookup of many keys fails, each is retried alone, so
- * that a damaged block hides only its own rows.
+ * An engine reads the keys of one getMany in turn, so the cache misses are divided among its threads
+ * (read-threads.ts). Together these lookups hold a few megabytes, judged by recent row sizes. Large rows may follow
+ * small ones, so the largest row of each bucket bounds them too (row-bounds.ts). Every row is verified against its key.
+ * If a lookup of many keys fails, each is retried alone, so that a damaged block hides only its own rows.
  *
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
@@ -18,8 +18,10 @@ import type { Log } from '../../ports/log.js'
 import type { CommitQueue } from './commit-queue.js'
 import { engineToRowKey, isTreePage, openPayload, rowKeyToEngine } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { Lane, ReadThreads } from './read-threads.js'
+import { placeOf, type RowBounds } from './row-bounds.js'
 import { hashOf, type RowCache } from './row-cache.js'
-import type { GuardListener, GuardStats, IsWanted, RecordRead, RowRead, Turn } from './types.js'
+import type { GuardListener, GuardStats, IsWanted, ReadLane, RecordRead, RowRead, Turn } from './types.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 interface RowRequest {
@@ -29,6 +31,7 @@ interface RowRequest {
   isDamaged: boolean
   readonly done: RowsRead
   readonly isWanted: IsWanted | undefined
+  readonly lane: Lane<Miss>
 }
 
 /** `isDamaged`: a row is unreadable because it is corrupt, not for a reason that may pass. */
@@ -53,23 +56,10 @@ interface Lookup {
   invalidated: Set<string> | undefined
 }
 
-/** The size of the largest row or record that was read or written since the start. Engines cannot tell a size without reading. */
-export class LargestRow {
-  bytes = 1
-
-  saw(bytes: number): void {
-    if (bytes > this.bytes) this.bytes = bytes
-  }
-
-  /** What to expect in a read of many keys, which may be the first to reach the large rows of an earlier start. */
-  get bulkBytes(): number {
-    return Math.max(this.bytes, limits.valueBytes)
-  }
-}
-
 interface ReadQueueDeps {
-  readonly largest: LargestRow
+  readonly bounds: RowBounds
   readonly engine: OwnedEngine
+  readonly threads: ReadThreads
   readonly turn: Turn
   readonly cache: RowCache
   /** Rows acknowledged from memory, newer than what the disk has. */
@@ -85,22 +75,33 @@ interface ReadQueueDeps {
 const WEIGHT = 1 / 8
 /** The initial estimate is high, so the first lookups are small. */
 const FIRST_ROW_BYTES = 512 * 1024
+/** A lookup of a page or a job holds its thread for about this many reads of the disk at most. */
+const BULK_READS = 8
+const BLOCK_BYTES = 4096
+/** The share of the threads that jobs may take. */
+const JOB_SHARE = 1 / 2
 
 export class ReadQueue {
   readonly #deps: ReadQueueDeps
   /** Moving average of the row size. */
   #rowBytes = FIRST_ROW_BYTES
   readonly #lookups: Lookup[] = []
-  #misses: Miss[] = []
-  #due = false
+  readonly #lanes: Readonly<Record<ReadLane, Lane<Miss>>>
 
   constructor(deps: ReadQueueDeps) {
     this.#deps = deps
+    const start = (lane: Lane<Miss>) => this.#startNext(lane)
+    this.#lanes = {
+      get: deps.threads.lane(limits.storageLookups, 1, start),
+      page: deps.threads.lane(1, 1, start),
+      job: deps.threads.lane(1, JOB_SHARE, start),
+    }
   }
 
-  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted): void {
+  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted: IsWanted | undefined, kind: ReadLane): void {
     const rows = new Array<RowRead>(rowKeys.length)
-    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted }
+    const lane = this.#lanes[kind]
+    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted, lane }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const held = this.#deps.buffer?.get(rowKeys[slot]!)
       if (held === 'dropped') {
@@ -114,7 +115,7 @@ export class ReadQueue {
       else this.#deps.stats.cacheHits++
     }
     if (asked.left === 0) this.#deps.turn.after(() => done(rows, false))
-    else this.#scheduleFlush()
+    else this.#deps.threads.startSoon()
   }
 
   /** Keeps lookups in flight from caching an older row for a key that was just committed. */
@@ -128,30 +129,30 @@ export class ReadQueue {
 
   #miss(miss: Miss): void {
     miss.asked.left++
-    if (this.#misses.length < limits.storageQueueReads) this.#deps.stats.queuedReads = this.#misses.push(miss)
+    const { waiting } = miss.asked.lane
+    if (waiting.length < limits.storageQueueReads) waiting.push(miss)
     else this.#deps.turn.after(() => this.#answer(miss, 'unreadable'))
+    this.#count()
   }
 
-  #scheduleFlush(): void {
-    if (this.#due) return
-    this.#due = true
-    this.#deps.turn.after(() => {
-      this.#due = false
-      this.#flush()
-    })
+  #count(): void {
+    const { get, page, job } = this.#lanes
+    const inBulk = page.waiting.length + job.waiting.length
+    this.#deps.stats.queuedReads = get.waiting.length + inBulk
+    this.#deps.stats.backlogReads = get.waiting.length + Math.ceil(inBulk / BULK_READS)
   }
 
-  #flush(): void {
-    const most = Math.max(limits.storageLookups, this.#deps.engine.readThreads)
-    while (this.#misses.length > 0 && this.#lookups.length < most) {
-      const { count, load } = this.#nextLookup()
-      if (count === 0) break
-      const misses = this.#misses
-        .splice(0, count)
-        .filter((miss) => !this.#answerFromMemory(miss) && !this.#dropIfUnwanted(miss))
-      if (misses.length > 0) this.#start(misses, load)
-    }
-    this.#deps.stats.queuedReads = this.#misses.length
+  #startNext(lane: Lane<Miss>): boolean {
+    const { get, page, job } = this.#lanes
+    // A lane that waits for memory would never get enough of it, if the others took what is set free.
+    if (lane.inFlight > 0 && (isStarved(get) || isStarved(page) || isStarved(job))) return false
+    const { count, load } = this.#nextLookup(lane)
+    const misses = lane.waiting
+      .splice(0, count)
+      .filter((miss) => !this.#answerFromMemory(miss) && !this.#dropIfUnwanted(miss))
+    this.#count()
+    if (misses.length > 0) this.#start(lane, misses, load)
+    return count > 0
   }
 
   /** The row may have been fetched or written while this miss waited. */
@@ -164,32 +165,46 @@ export class ReadQueue {
   }
 
   #dropIfUnwanted(miss: Miss): boolean {
-    const isDropped = miss.asked.isWanted?.() === false
+    const isDropped = miss.asked.isWanted?.(miss.slot) === false
     if (isDropped) this.#answer(miss, 'unreadable')
     return isDropped
   }
 
   /** How many of the waiting misses the next getMany takes. None while those in flight take all the memory. */
-  #nextLookup(): { count: number; load: number } {
-    const { largest, engine } = this.#deps
-    const free = this.#lookups.reduce<number>((left, { load }) => left - load, limits.storageLookups)
-    const open = this.#lookups.reduce((sum, { misses }) => sum + misses.length, this.#misses.length)
-    const usual = Math.max(1 / limits.storageLookupRows, this.#rowBytes / limits.storageLookupBytes)
-    let [count, load] = [0, 0]
-    for (const { asked, alone } of this.#misses) {
-      const mostBytes = asked.rowKeys.length > 1 ? largest.bulkBytes : largest.bytes
-      const added = Math.min(1, Math.max(usual, mostBytes / limits.storageLookupMostBytes))
-      if (load + added > 1 || (alone && count > 0)) break
+  #nextLookup(lane: Lane<Miss>): { count: number; load: number } {
+    const { bounds, engine } = this.#deps
+    const isGet = lane === this.#lanes.get
+    let [free, open] = [limits.storageLookups as number, lane.waiting.length]
+    for (const { misses, load } of this.#lookups) {
+      free -= load
+      if (misses[0]!.asked.lane === lane) open += misses.length
+    }
+    const evenRows = Math.max(limits.storageLookupLeastRows, open / engine.readThreads)
+    const rows = isGet ? evenRows : Math.min(evenRows, BULK_READS)
+    let [count, load, reads, lastPlace] = [0, 0, 0, -1]
+    for (const { asked, slot, alone } of lane.waiting) {
+      const rowKey = asked.rowKeys[slot]!
+      const bound = bounds.of(rowKey) ?? Number.POSITIVE_INFINITY
+      const usualBytes = Math.min(bound, this.#rowBytes)
+      // A large row that nobody asks for must not slow the gets of its bucket.
+      const mostBytes = isGet ? Math.min(bound, bounds.seenBytes) : bounds.inBulk(rowKey)
+      const added = loadOf(usualBytes, mostBytes)
+      // Two threads would both read the block that neighbours share.
+      const isNeighbour = !isGet && placeOf(rowKey) === lastPlace
+      const isFull = isNeighbour ? reads >= BULK_READS : count >= rows
+      if (count > 0 && (isFull || alone || load + added > 1)) break
       if (load + added > free) return { count: 0, load: 0 }
       count++
       load += added
-      const hasShare = Math.max(count / open, load / limits.storageLookups) >= 1 / engine.readThreads
-      if (alone || (hasShare && count >= limits.storageLookupLeastRows)) break
+      reads += isNeighbour ? Math.min(1, Math.max(1 / BULK_READS, usualBytes / BLOCK_BYTES)) : 1
+      lastPlace = placeOf(rowKey)
+      // Few large rows fit into memory, so each needs a thread of its own.
+      if (alone || (load + added) * engine.readThreads > limits.storageLookups) break
     }
     return { count, load }
   }
 
-  #start(misses: readonly Miss[], load: number): void {
+  #start(lane: Lane<Miss>, misses: readonly Miss[], load: number): void {
     if (!this.#deps.mayRead()) {
       for (const miss of misses) this.#answer(miss, 'unreadable')
       return
@@ -198,18 +213,20 @@ export class ReadQueue {
     const places = placesOf(misses, keys)
     const lookup: Lookup = { misses, load, places, invalidated: undefined }
     this.#lookups.push(lookup)
+    lane.inFlight++
     this.#deps.engine.getMany(keys, (error, values) => {
       this.#lookups.splice(this.#lookups.indexOf(lookup), 1)
+      lane.inFlight--
       if (error === undefined) this.#found(lookup, values)
       else this.#lookupFailed(lookup, error)
-      this.#flush()
+      this.#deps.threads.start()
     })
   }
 
   #found(lookup: Lookup, values: readonly (Uint8Array | undefined)[]): void {
     for (const value of values) {
       this.#rowBytes += WEIGHT * ((value?.length ?? 0) - this.#rowBytes)
-      this.#deps.largest.saw(value?.length ?? 0)
+      this.#deps.bounds.saw(value?.length ?? 0)
     }
     for (let index = 0; index < lookup.misses.length; index++) {
       this.#check(lookup, lookup.misses[index]!, values[lookup.places[index]!])
@@ -218,7 +235,7 @@ export class ReadQueue {
 
   #lookupFailed(lookup: Lookup, error: EngineError): void {
     if (lookup.misses.length > 1 && error.kind !== 'closed') {
-      this.#misses.unshift(...lookup.misses.map((miss) => ({ ...miss, alone: true })))
+      lookup.misses[0]!.asked.lane.waiting.unshift(...lookup.misses.map((miss) => ({ ...miss, alone: true })))
       return
     }
     for (const miss of lookup.misses) {
@@ -257,8 +274,8 @@ export class ReadQueue {
       return
     }
     commits.afterBatch(() => {
-      this.#misses.push(miss)
-      this.#scheduleFlush()
+      miss.asked.lane.waiting.push(miss)
+      this.#deps.threads.startSoon()
     })
   }
 
@@ -268,6 +285,19 @@ export class ReadQueue {
     this.#deps.stats.rowsRead++
     if (--asked.left === 0) asked.done(asked.rows, asked.isDamaged)
   }
+}
+
+/** The share of a full lookup that a row takes. */
+function loadOf(usualBytes: number, mostBytes: number): number {
+  const { storageLookupRows, storageLookupBytes, storageLookupMostBytes } = limits
+  return Math.min(
+    1,
+    Math.max(1 / storageLookupRows, usualBytes / storageLookupBytes, mostBytes / storageLookupMostBytes),
+  )
+}
+
+function isStarved({ inFlight, waiting }: Lane<Miss>): boolean {
+  return inFlight === 0 && waiting.length > 0
 }
 
 /** Appends each distinct key to `keys`, and returns the index for each miss. */
@@ -340,7 +370,7 @@ export class DamageLog {
 }
 
 interface RecordReadsDeps {
-  readonly largest: LargestRow
+  readonly bounds: RowBounds
   readonly engine: OwnedEngine
   readonly commits: CommitQueue
   readonly turn: Turn
@@ -378,7 +408,7 @@ export class RecordReads {
   }
 
   #flush(): void {
-    const most = Math.max(1, Math.floor(limits.storageLookupMostBytes / this.#deps.largest.bytes))
+    const most = Math.max(1, Math.floor(limits.storageLookupMostBytes / this.#deps.bounds.seenBytes))
     const asked = this.#asked.splice(0, Math.max(0, most - this.#inFlight))
     for (let from = 0; from < asked.length; from += limits.storageLookupRows)
       this.#lookUp(asked.slice(from, from + limits.storageLookupRows))
@@ -414,7 +444,7 @@ export class RecordReads {
   }
 
   #show(one: RecordRequest, record: Uint8Array | undefined): void {
-    this.#deps.largest.saw(record?.length ?? 0)
+    this.#deps.bounds.saw(record?.length ?? 0)
     const payload = record === undefined ? undefined : openPayload(one.key, record)
     if (payload === undefined) this.#answer(one, undefined)
     else if (payload === 'damaged') this.#answer(one, 'damaged', 'its checksum is wrong')

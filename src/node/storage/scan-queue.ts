@@ -33,6 +33,7 @@ import {
 import type { OwnedEngine } from './owned-engine.js'
 import type { FoundKeys, RangeCache, TextRange } from './range-cache.js'
 import type { DamageLog } from './read-queue.js'
+import type { Lane, ReadThreads } from './read-threads.js'
 import type {
   FirstKey,
   IndexPage,
@@ -49,6 +50,7 @@ import type {
 
 interface ScanQueueDeps {
   readonly engine: OwnedEngine
+  readonly threads: ReadThreads
   readonly turn: Turn
   readonly slices: Slices
   readonly commits: CommitQueue
@@ -70,11 +72,8 @@ interface Waiting {
   readonly done: (result: ScanResult | undefined) => void
 }
 
-interface Lane {
-  readonly waiting: Waiting[]
-  inFlight: number
-}
-
+/** The share of the threads that quick scans may take. */
+const QUICK_SHARE = 1 / 2
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
 /** The read-ahead of a bucket listing, in index rows. It costs about as much as one more seek. */
@@ -86,11 +85,14 @@ const FAILED = { next: undefined, damaged: true, failed: true } as const
 export class ScanQueue {
   readonly #deps: ScanQueueDeps
   /** A client's page does not wait behind the megabytes of a backup or a refill. */
-  readonly #quick: Lane = { waiting: [], inFlight: 0 }
-  readonly #long: Lane = { waiting: [], inFlight: 0 }
+  readonly #quick: Lane<Waiting>
+  readonly #long: Lane<Waiting>
 
   constructor(deps: ScanQueueDeps) {
     this.#deps = deps
+    const start = (lane: Lane<Waiting>) => this.#start(lane)
+    this.#quick = deps.threads.lane(limits.storageScans, QUICK_SHARE, start)
+    this.#long = deps.threads.lane(limits.storageScans, 0, start)
   }
 
   /** `whole` says that all acknowledged writes are on disk. Otherwise the page fails. */
@@ -116,16 +118,18 @@ export class ScanQueue {
     // While the storage is fenced, the cache lacks the batch that has failed.
     if (!mayWrite()) return scan()
     // What a long scan finds would flood the cache. But most listings without a limit end after a few keys.
-    const isLong = asked.maxRows > limits.quickScanRows
-    if (isLong && asked.after !== undefined) return scan()
-    const isKept = ({ keys, done }: FoundKeys) => !isLong || (done && keys.length <= limits.quickScanRows)
+    if (asked.maxRows > limits.quickScanRows) {
+      if (!asked.isListing || asked.after !== undefined) return scan()
+      const tried = (page: IndexPage) => (page.next !== undefined || page.damaged ? scan() : done(page))
+      return this.index({ ...asked, maxRows: limits.quickScanRows }, tried, whole)
+    }
     const known = ranges.find(range)
-    if (known !== undefined && isKept(known)) return turn.after(() => done(cachedPage(head, known)), true)
-    const unknown = isLong ? range : ranges.unknownPart(range)
+    if (known !== undefined) return turn.after(() => done(cachedPage(head, known)), true)
+    const unknown = ranges.unknownPart(range)
     const remember = ranges.expect(unknown)
     this.#scanIndex(asked, unknown, (page) => {
       const scanned = { keys: page.keys.map((key) => head + latin1(key)), done: page.next === undefined }
-      remember(page.damaged || page.failed || !isKept(scanned) ? undefined : scanned)
+      remember(page.damaged || page.failed ? undefined : scanned)
       if (unknown === range) return done(page)
       const found = mayWrite() ? ranges.find(range) : undefined
       if (found === undefined) scan()
@@ -248,21 +252,17 @@ export class ScanQueue {
       return
     }
     lane.waiting.push({ range, done })
-    this.#deps.turn.after(() => this.#next(lane))
+    this.#deps.threads.startSoon()
   }
 
-  #next(lane: Lane): void {
-    while (lane.inFlight < limits.storageScans) {
-      const waiting = lane.waiting.shift()
-      if (waiting === undefined) return
-      this.#start(lane, waiting)
-    }
-  }
-
-  #start(lane: Lane, { range: { isWanted, ...range }, done }: Waiting): void {
+  #start(lane: Lane<Waiting>): true {
+    const {
+      range: { isWanted, ...range },
+      done,
+    } = lane.waiting.shift()!
     if (!this.#deps.mayRead() || isWanted?.() === false) {
       done(undefined)
-      return
+      return true
     }
     lane.inFlight++
     const maxRows = Math.min(range.maxRows, limits.storageScanRows)
@@ -271,8 +271,9 @@ export class ScanQueue {
       lane.inFlight--
       this.#deps.damage.scan(error, range.from)
       done(error === undefined ? result : undefined)
-      this.#next(lane)
+      this.#deps.threads.start()
     })
+    return true
   }
 
   #rowPage(range: Bounds, result: ScanResult, done: (page: ScanPage) => void): void {

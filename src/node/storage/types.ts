@@ -247,11 +247,19 @@ export interface RecordPage extends Page {
   readonly records: readonly { readonly key: Uint8Array; readonly value: Uint8Array | 'unreadable' }[]
 }
 
-/** Asked when a read leaves its queue. If it returns false the read fails without touching the disk. Once false, it stays so. */
-export type IsWanted = () => boolean
+/**
+ * Asked when a read leaves its queue. If it returns false the read fails without touching the disk. Once false, it
+ * stays so. `ahead` rows of the same read come before the one in question.
+ */
+export type IsWanted = (ahead?: number) => boolean
+
+/** Who waits for a read: a request for one key, a client's short listing, or background work and long listings. */
+export type ReadLane = 'get' | 'page' | 'job'
 
 export interface IndexRange {
   readonly isWanted?: IsWanted
+  /** A client waits for it, and its quorum makes up for a key that is missing here. */
+  readonly isListing?: boolean
   readonly bucket: Uint8Array
   /** The id of an index's build. The range and its page then have positions in the place of keys. */
   readonly build?: string | undefined
@@ -304,6 +312,8 @@ export interface GuardStats {
   bufferLost: number
   /** Keys that wait for a look-up. */
   queuedReads: number
+  /** The same as a sign of overload: keys of pages and jobs count less, since they hold up no get. */
+  backlogReads: number
   cacheBytes: number
   /** As last measured, less what is set aside for compaction; -1 before the first measurement. */
   freeBytes: number

@@ -417,7 +417,14 @@ export class Publisher implements Service {
     // Every release waits this long for the page of a watch.
     const time = new PageTime(this.#deps.clock, limits.defaultTimeoutMs)
     guard.scanIndex(
-      { bucket, prefix, ...start, maxRows: this.#deps.watchPageKeys, isWanted: time.isAwaited },
+      {
+        bucket,
+        prefix,
+        ...start,
+        maxRows: this.#deps.watchPageKeys,
+        isWanted: time.isAwaited,
+        isListing: true,
+      },
       ({ keys, next, ...page }) => {
         // A page that goes on but shows no key does not tell how far it reaches.
         if (page.failed || (next !== undefined && keys.length === 0))
@@ -427,7 +434,8 @@ export class Publisher implements Service {
         let [read, bytes, incomplete] = [0, 0, page.damaged]
         readEach(this.#deps, rowKeys, {
           kind: 'scan',
-          isWanted: () => time.mayGrow(read),
+          lane: next === undefined && after.length === 0 ? 'page' : 'job',
+          isWanted: (ahead = 0) => time.mayGrow(read + ahead),
           each: ({ object, known, ...row }, index) => {
             const rowKey = rowKeys[index]!
             if (object !== undefined) rows.push({ rowKey, object })

@@ -98,7 +98,7 @@ test('a token is named if its flood is spread over many subjects', (t) => {
 })
 
 test('requests from before a drop of the limit leave light callers their headroom', (t) => {
-  const admission = new Admission(0, { backlogWrites: 0, queuedReads: 0 } as GuardStats, () => 0)
+  const admission = new Admission(0, { backlogWrites: 0, backlogReads: 0 } as GuardStats, () => 0)
   t.true(admission.admits(2_999))
   for (let nowMs = 100; admission.limit > 1_800; nowMs += 100) admission.sample(1_000, nowMs)
   t.deepEqual(

@@ -15,6 +15,7 @@ import {
   type ScanPage,
   StorageFault,
 } from '../../../src/node/storage/index.js'
+import { RowBounds } from '../../../src/node/storage/row-bounds.js'
 import { StreamThrottle } from '../../../src/node/streaming/stream-throttle.js'
 import { Trees } from '../../../src/protocol/anti-entropy/trees.js'
 import { withFloor } from '../../../src/protocol/atomic/floor.js'
@@ -223,6 +224,7 @@ export class FakeNode {
     boot: 1,
     batchMs: 0,
     rowsAtOnce: 2,
+    bounds: new RowBounds(),
     stats: newStats(),
     slices: new Slices(this.clock, this.scheduler),
     whenDurable: (done: (isDurable: boolean) => void) => done(this.isDurable),

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { type LocalRow, readEach } from '../../../src/node/replica/replica.js'
 import { Slices } from '../../../src/node/slices.js'
+import { RowBounds } from '../../../src/node/storage/row-bounds.js'
 
 /** A clock that each item moves on, and turns that are run by hand. */
 function world(itemMs: number) {
@@ -76,7 +77,7 @@ test('large rows are read a few at a time, small ones many, and no more than wan
       sizes.push(keys.length)
       answer(keys.map(() => ({ object, known: true, incomplete: false })))
     }
-    const guard = { slices: world(0).slices }
+    const guard = { slices: world(0).slices, bounds: new RowBounds() }
     const keys = Array.from({ length: 100 }, () => new Uint8Array(1))
     readEach({ guard, replica: { readMany } }, keys, {
       kind: 'exchange',

@@ -125,7 +125,7 @@ test('a process that is short of CPU is a hot spot, although it gets little done
 })
 
 test('one pause of the process does not count as a lack of CPU, and a standing delay does', (t) => {
-  const admission = new Admission(0, { backlogWrites: 0, queuedReads: 0 } as GuardStats, () => 0)
+  const admission = new Admission(0, { backlogWrites: 0, backlogReads: 0 } as GuardStats, () => 0)
   admission.sample(5_000, 5_000)
   t.true(admission.meanLateMs < 1)
   for (let tick = 1; tick <= 100; tick++) admission.sample(10, 5_000 + 20 * tick)

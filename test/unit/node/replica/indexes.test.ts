@@ -199,7 +199,6 @@ test('Tombstones proposes each kind of row after its own time, and never prunes 
 
 function loadingHints() {
   const node = new FakeNode()
-  Object.assign(node.guard, { largest: { saw() {} } })
   const hints = new Hints(node.deps({}), new ActorSource('00'.repeat(8), 1), { hintEffect() {}, wake() {} })
   return { node, hints }
 }

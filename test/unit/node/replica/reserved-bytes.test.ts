@@ -76,7 +76,7 @@ test('lookups stay small after a large row, however many small rows follow', (t)
   t.deepEqual([answers, lookups(world)], [80, [32, 32, 16]])
 
   t.is(world.guard.rowsAtOnce, 64)
-  world.guard.largest.saw(8 * MiB)
+  world.guard.bounds.saw(8 * MiB)
   t.is(world.guard.rowsAtOnce, 8)
 })
 

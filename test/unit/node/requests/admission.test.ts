@@ -65,12 +65,12 @@ test('a replica counts as flooded when too many operations or lookups wait', (t)
   const stats = newStats()
   let operations = limits.replicaOperations - 1
   const admission = admissionOver(stats, () => operations)
-  stats.queuedReads = limits.replicaReads - 1
+  stats.backlogReads = limits.replicaReads - 1
   t.false(admission.isFlooded())
   operations++
   t.true(admission.isFlooded())
   operations = 0
-  stats.queuedReads++
+  stats.backlogReads++
   t.true(admission.isFlooded())
 })
 

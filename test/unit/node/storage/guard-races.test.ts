@@ -165,14 +165,15 @@ test('a listing is cached by what it returns, whatever its limit', (t) => {
   world.timeline.run()
   const scans = (prefix: string, keys: number) => {
     world.engine.calls.length = 0
-    t.is(pageOf(world, { prefix: bytesOf(prefix), maxRows: 501 }).keys.length, keys)
+    t.is(pageOf(world, { prefix: bytesOf(prefix), maxRows: 501, isListing: true }).keys.length, keys)
     return world.engine.calls.length
   }
   t.deepEqual([scans('few', 1), scans('few', 1)], [1, 0])
   world.put('few2', 'v')
   world.timeline.run()
   t.is(scans('few', 2), 0)
-  for (const _ of [1, 2]) t.is(scans('many', limits.quickScanRows + 1), 1)
+  // Only the keys of the quick first try are kept.
+  for (const count of [2, 1, 1]) t.is(scans('many', limits.quickScanRows + 1), count)
 })
 
 test('a page of keys that has failed is not remembered', (t) => {

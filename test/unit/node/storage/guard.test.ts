@@ -421,7 +421,7 @@ test("misses are divided among the engine's threads, within the memory of two fu
     [6, 3, 1, [3]],
     [6, 12, 1, [4, 4, 4]],
     [6, 30, 1, [5, 5, 5, 5, 5, 5]],
-    [6, 30, 4 * MiB, [4, 4, 4, 4]],
+    [6, 30, 4 * MiB, [2, 2, 2, 2, 2, 2]],
     [6, 30, 40 * MiB, [1, 1]],
   ] as const) {
     const world = new World()
@@ -430,7 +430,7 @@ test("misses are divided among the engine's threads, within the memory of two fu
     const getMany = engine.getMany.bind(engine)
     const held: Parameters<typeof getMany>[] = []
     Object.assign(engine, { readThreads, getMany: (...call: (typeof held)[0]) => held.push(call) })
-    guard.largest.saw(largestBytes)
+    guard.bounds.saw(largestBytes)
     let answers = 0
     for (let at = 0; at < reads; at++) guard.read([rowKeyOf(`k${at}`)], () => answers++)
     timeline.run()
