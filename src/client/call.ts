@@ -16,11 +16,11 @@ import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
-import { type Failure, isRepeatable, meaningOf, RETRYABLE } from './reply-meaning.js'
+import { type Failure, isBlind, isRepeatable, meaningOf, RETRYABLE } from './reply-meaning.js'
 import { MAX_SILENT_MS } from './transport/connection.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
 import { FAIR_TIMEOUT_MS } from './transport/node-health.js'
-import { mayBeginLate, SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
+import { SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
 import {
   asUpgradeError,
   type ErrorReply,
@@ -88,8 +88,8 @@ interface Try {
   isPing?: true
   /** The time that the node was given. */
   readonly timeout?: number
-  /** Of a short attempt: the time that a long one would have had. */
-  readonly longMs?: number | undefined
+  /** It is a blind write, and says that it is a retry. */
+  readonly isRetry?: boolean
   forget: () => void
 }
 
@@ -131,6 +131,8 @@ export class Call {
   #shortTimeouts = 0
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   #wasHasty = false
+  /** A node has refused the age of its blind write. */
+  #isAgeRefused = false
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -249,11 +251,12 @@ export class Call {
     )
     const isShort = this.#beginsShort(target, shareMs)
     const timeout = isShort ? SHORT_ATTEMPT_MS : Math.max(1, Math.floor(shareMs))
-    const longMs = isShort ? shareMs : undefined
-    const one: Try = { target, sinceMs: this.#platform.monotonicMs(), timeout, longMs, forget: () => {} }
+    const sinceMs = this.#platform.monotonicMs()
+    const fields = this.#fieldsAt(sinceMs)
+    const isRetry = fields.age !== undefined && isBlind(fields)
+    const one: Try = { target, sinceMs, timeout, isRetry, forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
-    const fields = this.#fieldsAt(one.sinceMs)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed = fields.op === 'ping' ? fields : { timeout, ...fields }
     const answered = (reply: Reply | Lost): void => this.#answered(one, asUpgradeError(fields, reply))
@@ -274,8 +277,7 @@ export class Call {
     const before = this.attempts.length
     if (before > this.#shortTimeouts || before >= MAX_SHORT_ATTEMPTS || shareMs < MAX_SILENT_MS) return false
     if (shortAttempts.isPaused(this.#targets.sickNodes ?? 0, this.#platform.monotonicMs())) return false
-    if (shortAttempts.begin(fields, target, () => this.#targets.isOwner?.(target, fields)))
-      this.#shortAt = target
+    if (shortAttempts.begin(fields, target)) this.#shortAt = target
     return this.#shortAt !== undefined
   }
 
@@ -286,15 +288,17 @@ export class Call {
     this.#shortAt = undefined
   }
 
-  /** A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice. */
+  /**
+   * A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice.
+   * With that of a blind write, the node marks the key, so that an earlier attempt that comes late undoes nothing.
+   */
   #fieldsAt(nowMs: number): Fields {
     const { fields } = this.#request
     if (fields.wait) return { ...fields, wait: Math.max(1, Math.ceil(this.#leftMs)) }
     // The program's own repeat comes with the age that it had at the start.
-    if (typeof fields.age === 'number')
-      return { ...fields, age: Math.ceil(fields.age + nowMs - this.#startMs) }
-    if (fields.op !== 'change' || this.#writtenSinceMs === undefined) return fields
-    return { age: Math.ceil(nowMs - this.#writtenSinceMs), ...fields }
+    const sinceMs = typeof fields.age === 'number' ? this.#startMs - fields.age : this.#writtenSinceMs
+    if (sinceMs === undefined || !(fields.op === 'change' || isBlind(fields))) return fields
+    return { ...fields, age: this.#isAgeRefused ? undefined : Math.ceil(nowMs - sinceMs) }
   }
 
   #wakeIn(ms: number): void {
@@ -360,12 +364,13 @@ export class Call {
     const { fields, isWrite, token, deadline, hedges } = this.#request
     const nowMs = this.#platform.monotonicMs()
     const ms = Math.round(nowMs - one.sinceMs)
+    if (one.isRetry && (reply as ErrorReply).code === 'BAD_PARAM') return this.#retryWithoutAge(nowMs)
     const hasTimedOut =
       reply.status === 'lost' ? ms >= one.timeout! : (reply as ErrorReply).code === 'TIMEOUT'
     this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
     this.#endShort(hasTimedOut)
     this.#request.shortAttempts.took(fields, one.target, ms)
-    if ((reply as Reply).sloppy) this.#request.shortAttempts.heardSloppy(nowMs)
+    if ((reply as Reply).sloppy) this.#request.shortAttempts.pause(nowMs)
     // The token was accepted at first, and has ended during a long wait.
     if (ms >= ACCEPTED_MS) this.#renewed = []
     const meaning = meaningOf(reply, {
@@ -395,9 +400,19 @@ export class Call {
         return this.#fail(meaning.error?.code ?? 'UNREACHABLE', said, this.attempts)
       }
       case 'retryable':
-        if (one.longMs && ms >= one.timeout! && mayBeginLate(fields, reply)) this.#pause(one.longMs - ms)
-        else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
+        if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
     }
+  }
+
+  /** A cluster with members before 0.10.0 marks no retry. So a short attempt gets the time of a long one to arrive. */
+  #retryWithoutAge(nowMs: number): void {
+    const { shortAttempts, deadline } = this.#request
+    this.#isAgeRefused = true
+    this.#endShort(false)
+    shortAttempts.pause(nowMs)
+    this.#tried.pop()
+    if (this.#shortTimeouts === 0) this.#ask()
+    else this.#pause(this.#startMs + deadline.timeoutMs * SHARE_OF_TIME - nowMs)
   }
 
   #noteFailure({ target, sinceMs }: Try, { error, reason, mayHaveBegun }: Failure, ms: number): void {

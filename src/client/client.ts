@@ -17,6 +17,7 @@ import { checkFields, checkOptions } from './options/arguments.js'
 import { Warnings } from './options/option-places.js'
 import type { Platform } from './platform.js'
 import { KeyQueue } from './queue/key-queue.js'
+import { isBlind } from './reply-meaning.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
@@ -242,11 +243,18 @@ export class Client implements Caller {
     checkFields(fields)
     const isAdmitted = deadline.heldBytes > 0
     if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
-    const outcome = await this.#outcome(this.#withQuorum(fields, isWrite), isWrite, deadline)
+    const outcome = await this.#outcome(this.#withQuorum(this.#withAge(fields), isWrite), isWrite, deadline)
     if (!isAdmitted) this.release(deadline)
     // The error is created here, so that its stack includes the caller.
     if ('reply' in outcome) return outcome.reply as CallReply
+    if (isBlind(fields) && ('aborted' in outcome || outcome.failure.isIndeterminate))
+      this.unsettled.add('', `${fields.operation}`, { sinceMs: this.#platform.wallMs() })
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
+  }
+
+  /** The program's repeat of a blind write is a retry too. */
+  #withAge(fields: Fields): Fields {
+    return isBlind(fields) && this.unsettled.has(`${fields.operation}`) ? { ...fields, age: 0 } : fields
   }
 
   #withQuorum(fields: Fields, isWrite: boolean): Fields {

@@ -50,6 +50,11 @@ export function isRepeatable({ op, unconditional }: Fields): boolean {
   return op !== 'atomic.increment' && !unconditional
 }
 
+/** It may replace whatever its coordinator reads. Begun after its retry, it would undo the next write. */
+export function isBlind({ op, context }: Fields): boolean {
+  return (op === 'put' || op === 'delete') && !context
+}
+
 export function meaningOf(reply: Reply | Lost, call: CallState): Meaning {
   if (reply.status === 'lost' || reply.status === 'error')
     return call.isCheckingMiss ? { is: 'doubtful-miss' } : (asRefusal(reply, call) ?? asFailure(reply, call))

@@ -244,6 +244,7 @@ export const REASONS = {
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'documents-need-upgrade': 'A member is too old for documents.',
   'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
+  'age-needs-upgrade': 'A member is too old for a put or delete with `age`.',
   'rerun-needs-upgrade':
     'A member is too old for `rerun`: the parameter `ordered`, and the `digest` of an update.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',

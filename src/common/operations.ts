@@ -51,7 +51,7 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen'],
+    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen', 'age'],
   },
   delete: {
     method: 'DELETE',
@@ -59,7 +59,7 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    parameters: ['w', 'timeout', 'ordered'],
+    parameters: ['w', 'timeout', 'ordered', 'age'],
   },
   touch: {
     method: 'PATCH',

@@ -404,6 +404,26 @@ export function emptyObject(clock: Uint8Array): Uint8Array {
   return Buffer.concat([Uint8Array.of(OBJECT_VERSION, 0), clock, encodeVarint(0)])
 }
 
+const NO_EXTENSIONS: ReadonlyMap<number, Uint8Array> = new Map()
+
+/** The object's own extensions, by type. */
+export function extensionsOf(object: Uint8Array): ReadonlyMap<number, Uint8Array> {
+  if ((object[1]! & OBJECT_EXTENSIONS) === 0) return NO_EXTENSIONS
+  const reader = pastClock(object, 0)
+  for (let left = countOf(reader); left > 0; left--) reader.skip(reader.varint())
+  const extensions = new Map<number, Uint8Array>()
+  for (reader.varint(); reader.left > 0; ) extensions.set(reader.varint(), reader.sized())
+  return extensions
+}
+
+/** The object merged with this extension: of two of one type, the greater stays. */
+export function withExtension(object: Uint8Array, type: number, bytes: Uint8Array): Uint8Array {
+  const extension = Buffer.concat([encodeVarint(type), encodeVarint(bytes.length), bytes])
+  const bare = Buffer.concat([emptyObject(EMPTY_CLOCK), encodeVarint(extension.length), extension])
+  bare[1] = OBJECT_EXTENSIONS
+  return joinObjects(object, bare)!
+}
+
 /** `bytes` begin with the sibling's length. Undefined drops it. */
 function mapSiblings(
   object: Uint8Array,

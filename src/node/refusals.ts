@@ -73,6 +73,14 @@ export const NO_DOCUMENTS: Failure = { status: 'error', ...upgrade.NO_DOCUMENTS 
 
 export const NO_RERUN: Failure = { status: 'error', ...upgrade.NO_RERUN }
 
+export const NO_AGE: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  reason: 'age-needs-upgrade',
+  message:
+    'A put or delete takes age once every member is upgraded, and one still runs an older build; nothing was written.',
+}
+
 export const NO_CREATE_OPTION: Failure = { status: 'error', ...upgrade.NO_CREATE_OPTION }
 
 export const NO_REPLACE: Failure = { status: 'error', ...upgrade.NO_REPLACE }

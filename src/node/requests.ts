@@ -62,6 +62,8 @@ export interface WriteRequest {
   readonly update?: { readonly seen: string; readonly maxValueBytes: number } | undefined
   /** Of a delete or a change: the key's first reachable owner coordinates it, in turn with the document's changes. */
   readonly isOrdered?: boolean | undefined
+  /** An earlier attempt with the same operation id may still be on its way. */
+  readonly isRetry?: boolean | undefined
   /** Also give the merged object as this coordinator now sees it. */
   readonly returnObject: boolean
 }

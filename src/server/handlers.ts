@@ -53,6 +53,7 @@ import {
 import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import {
+  AGE_WITHOUT_OPERATION,
   contextOf,
   expiryOf,
   latestExpiryMs,
@@ -83,7 +84,6 @@ export interface Arguments {
   touch: WriteArguments
   change: Omit<WriteArguments, 'value' | 'attributes' | 'context' | 'expiresAtMs'> & {
     readonly change: Change
-    readonly ageMs: number | undefined
     readonly mustExist: boolean
   }
   list: Paged &
@@ -260,7 +260,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   change(server, caller, given) {
     const { bucket, key, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
     if (ageMs !== undefined && operation === undefined)
-      throw new RotundaError('BAD_PARAM', AGE_WITHOUT_OPERATION)
+      throw new RotundaError('BAD_PARAM', `A change ${AGE_WITHOUT_OPERATION}`)
     if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket, key)
     const { change, readContext } = withOpenContext(server, given)
     const wallMs = server.clock.wallMs()
@@ -345,9 +345,6 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 /** Both say which versions to replace, and they may disagree. */
 const REPLACE_WITH_CONTEXT =
   'A put takes replace or a context, not both: replace overwrites the current versions, a context only those that the client has read. Nothing was written.'
-
-const AGE_WITHOUT_OPERATION =
-  'A change with an age is a repeat, so it needs its operation name. Nothing was written.'
 
 /** Counts and cursors tell which keys exist, so a clear is a read too. */
 export function authorizeClear(

@@ -73,6 +73,8 @@ export function contextOf(
 }
 
 const NO_BYTES = new Uint8Array(0)
+export const AGE_WITHOUT_OPERATION =
+  'with an age is a repeat, so it needs its operation name. Nothing was written.'
 
 /** What a client has said about a write, parsed and checked. */
 export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs'> {
@@ -84,6 +86,7 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly expiresAtMs?: number | undefined
   readonly returnObject?: boolean
   readonly isOrdered?: boolean
+  readonly ageMs?: number | undefined
 }
 
 /** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
@@ -92,6 +95,8 @@ export function writeRequest(
   kind: WriteRequest['kind'],
   given: WriteArguments,
 ): WriteRequest {
+  if (given.ageMs !== undefined && given.operation === undefined)
+    throw new RotundaError('BAD_PARAM', `A ${kind === 'delete' ? kind : 'put'} ${AGE_WITHOUT_OPERATION}`)
   const wallMs = clock.wallMs()
   // No spread: V8 would build the object's shape anew for every write.
   return {
@@ -110,6 +115,7 @@ export function writeRequest(
     preferred: given.context?.hint ?? '',
     returnObject: given.returnObject ?? kind === 'touch',
     isOrdered: given.isOrdered,
+    isRetry: given.ageMs !== undefined,
   }
 }
 

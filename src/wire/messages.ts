@@ -300,6 +300,7 @@ export interface ForwardWrite {
   readonly wallMs: number
   /** When the value expires, in wall milliseconds; absent or 0: never (from wire version 9 on). */
   readonly expiryMs?: number
+  /** Of a blind write: empty, or one byte if it is a retry. Builds before wire version 19 ignore that. */
   readonly context: Uint8Array
   readonly attributes: Uint8Array
   readonly operation: Uint8Array

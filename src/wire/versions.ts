@@ -81,6 +81,8 @@ export const WIRE_OF_HEALTH_PROBES = 18
 
 export const WIRE_OF_FAILING_MEMBERS = 19
 
+export const WIRE_OF_RETRY_MARKS = 19
+
 export const WIRE_OF_TOKEN_USES = 18
 
 /** From this wire version on members can place keys by their group (messages 226 to 228). */

@@ -194,6 +194,15 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
+    words: 'A late attempt undoes no later write',
+    simulated: [],
+    tests: {
+      'unit/node/late-attempts.test.ts': [
+        'an object keeps the marks of its last 16 retries, and a merge those of concurrent ones',
+      ],
+    },
+  },
+  {
     words: 'It stays one write',
     simulated: ['A2', 'A3', 'A7'],
     tests: {

@@ -11,7 +11,7 @@ export interface UnsettledChange {
   /** When its first attempt began, by the wall clock: the monotonic one stands still while a machine sleeps. */
   readonly sinceMs: number
   /** The JSON of a combination. */
-  readonly combined: string | undefined
+  readonly combined?: string | undefined
   /** The field `create` of a combination's request. */
   readonly create?: unknown
 }
@@ -43,6 +43,11 @@ export class UnsettledChanges {
       this.#changes.delete(oldest)
       this.#chars -= sizeOf(oldest, one)
     }
+  }
+
+  /** True for a blind write, which is added without a document. */
+  has(operation: string): boolean {
+    return this.#chars > 0 && this.#changes.has(`${operation} `)
   }
 
   /** Throws REPEAT_TOO_LATE for a combination that this client does not know. */

@@ -223,10 +223,6 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#choice.health.sickNodes
   }
 
-  isOwner(target: Target, fields: Fields): boolean {
-    return this.#ownersAmong([target as Connection], fields).length > 0
-  }
-
   wait(again: () => void): () => void {
     this.#waiting.add(again)
     this.#keepDialing()

@@ -6,7 +6,7 @@
  * A node gives up on sick owners that cannot answer within the attempt's time, and fallbacks stand in. So no attempt is
  * short where that may happen: the result would be sloppy, although the caller has time for an exact one.
  */
-import type { Fields, Lost, Reply, Target } from './target.js'
+import type { Fields, Target } from './target.js'
 
 export const SHORT_ATTEMPT_MS = 400
 /** A node's last write must have taken less. */
@@ -17,7 +17,7 @@ const SHARE = 0.05
 const MOST_SAVED = 10
 /** A node that has let one time out is avoided this long, in which its probes can show that it is sick. */
 const AVOIDED_MS = 2_000
-/** No attempt is short this long after a sloppy answer. */
+/** No attempt is short this long after a sloppy answer, or one of a cluster that cannot mark retries. */
 const PAUSE_MS = 60_000
 
 export class ShortAttempts {
@@ -31,19 +31,15 @@ export class ShortAttempts {
     return sickNodes > 1 || nowMs < this.#pausedUntilMs
   }
 
-  heardSloppy(nowMs: number): void {
+  pause(nowMs: number): void {
     this.#pausedUntilMs = nowMs + PAUSE_MS
   }
 
-  /**
-   * True if the first attempt of this request is short; call `ended` for it. A blind write is short only if the
-   * target `isOwner`, since others forward it.
-   */
-  begin(fields: Fields, target: Target, isOwner: () => boolean | undefined): boolean {
+  /** True if the first attempt of this request is short; call `ended` for it. */
+  begin(fields: Fields, target: Target): boolean {
     const isSmall = ((fields.value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
     if (!isPlainWrite(fields) || !isSmall || !this.#quick.has(target) || this.#open + 1 > this.#saved)
       return false
-    if (isBlind(fields) && !isOwner()) return false
     this.#open++
     return true
   }
@@ -62,19 +58,6 @@ export class ShortAttempts {
     if (ms < QUICK_MS) this.#quick.add(target)
     else this.#quick.delete(target)
   }
-}
-
-/**
- * True if a blind write that has timed out may still be on its way to a coordinator. An owner forwards it if it cannot
- * store it, or has just lost the key. Only a coordinator says how many answers it has `got`.
- */
-export function mayBeginLate(fields: Fields, reply: Reply | Lost): boolean {
-  return isBlind(fields) && reply.status === 'error' && reply.written === 'maybe' && !('got' in reply)
-}
-
-/** It replaces what its coordinator reads. Begun after its retry, it would undo the client's next write. */
-function isBlind({ op, replace, context }: Fields): boolean {
-  return !!replace || (op === 'delete' && !context)
 }
 
 /**

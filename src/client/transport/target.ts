@@ -208,8 +208,6 @@ export interface Targets {
   wait(again: () => void): () => void
   /** How many nodes are sick, as of the last choice. */
   readonly sickNodes?: number
-  /** True if the target's node is known to own the request's key. */
-  isOwner?(target: Target, fields: Fields): boolean
   /** The target's node cannot serve a watch. Tries in the background whether its address also leads to another node. */
   lookBehind?(target: Target): void
   /**

@@ -32,6 +32,7 @@ import {
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
   WIRE_OF_REPLACING,
+  WIRE_OF_RETRY_MARKS,
   WIRE_OF_SITES,
 } from '../../wire/versions.js'
 import { putUpdate } from '../documents/update-put.js'
@@ -39,6 +40,7 @@ import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
 import {
   isOutOfRange,
+  NO_AGE,
   NO_CREATE_OPTION,
   NO_DOCUMENTS,
   NO_EXPIRY,
@@ -135,6 +137,9 @@ export class Coordinator {
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     if (expiryMs > 0 && !this.#deps.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    const isRetry = request.isRetry && request.context === undefined && kind !== 'put'
+    if (isRetry && this.#deps.node.membershipService.versions.inUse.wire < WIRE_OF_RETRY_MARKS)
+      return done(NO_AGE)
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
@@ -160,6 +165,7 @@ export class Coordinator {
         deadlineMs: request.deadlineMs,
         forwarded: false,
         isOrdered: request.isOrdered,
+        isRetry,
       },
       request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )

@@ -167,6 +167,7 @@ export class ForwardHandler {
       deadlineMs: forward.deadlineMs,
       forwarded: true,
       isOrdered: message.isOrdered,
+      isRetry: message.blind && message.context.length > 0,
     }
     this.#deps.coordinator.route(order === undefined ? write : { ...write, order }, (outcome) => {
       forward.ended()

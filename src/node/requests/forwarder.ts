@@ -41,6 +41,7 @@ export interface ForwarderDeps {
 type Fallback = (() => void) | undefined
 
 const NOTHING = new Uint8Array(0)
+const RETRY = Uint8Array.of(1)
 /** An owner that has refused a forwarded write is avoided at least this long. */
 const REFUSED_MS = 1_000
 const OPERATION_BYTES = 8
@@ -188,6 +189,6 @@ function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined): 
     isOrdered: write.isOrdered,
     returnObject,
     strict: !write.sloppy,
-    context: context ?? NOTHING,
+    context: context ?? (write.isRetry ? RETRY : NOTHING),
   }
 }

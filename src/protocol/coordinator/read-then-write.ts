@@ -24,6 +24,7 @@ import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import { markedIf, type QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
+import { hasRetryMark } from './retry-marks.js'
 import { WriteMachine } from './write.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
 
@@ -174,7 +175,8 @@ export function noOwnerRead(n: number): Failure {
  * finds.
  *
  * If none of them is live, it mints no dot but still replicates the deleted state to W nodes. A single tombstone could
- * be lost with its node, which would undo an acknowledged delete.
+ * be lost with its node, which would undo an acknowledged delete. The retry of a blind delete does mint one: its mark
+ * needs a row that tombstone GC leaves alone for a while.
  *
  * A later version of a document still holds the fields that the context had seen, so such a delete is refused.
  */
@@ -182,15 +184,19 @@ export class DeleteMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | Failure | undefined {
     const { write } = this
     const { context } = write
-    if (object === undefined) return context === undefined ? undefined : this.#tombstone(context, [])
-    const removes = context === undefined ? liveCount(object) > 0 : this.#removes(object, context)
+    if (object === undefined) {
+      if (context !== undefined) return this.#tombstone(context, [])
+      return write.isRetry && this.ownersRead > 0 ? this.#tombstone(NOTHING, []) : undefined
+    }
+    const removes =
+      context === undefined ? liveCount(object) > 0 || write.isRetry : this.#removes(object, context)
     // A retry must not remove what a concurrent change has added to a document.
     const attempt = attemptIn(object, write.operation)
-    const isRetry = attempt !== undefined && hasRemains(attempt)
+    const isApplied = (attempt !== undefined && hasRemains(attempt)) || hasRetryMark(object, write.operation)
     const { newest = false } = this.firstRead
-    if (!isRetry && context !== undefined && hasUnseenChanges(object, context, write.wallMs, newest))
+    if (!isApplied && context !== undefined && hasUnseenChanges(object, context, write.wallMs, newest))
       return CHANGED_SINCE_READ
-    if (!removes || isRetry) return { kind: 'keep', object }
+    if (!removes || isApplied) return { kind: 'keep', object }
     const { clock, siblings } = decodeObject(object)
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     const seen = context ?? readContext(object)
@@ -227,7 +233,8 @@ export class ReplaceMachine extends ReadThenWriteMachine {
       this.firstRead.newest && object !== undefined ? stampedAbove(object, this.write) : this.write
     if (object === undefined) return { kind: 'write', write, context: NOTHING }
     const { operation } = write
-    if (attemptIn(object, operation) !== undefined) return { kind: 'keep', object, operation }
+    if (attemptIn(object, operation) !== undefined || hasRetryMark(object, operation))
+      return { kind: 'keep', object, operation }
     return { kind: 'write', write, context: readContext(object) }
   }
 }

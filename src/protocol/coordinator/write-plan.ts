@@ -49,6 +49,8 @@ export interface CoordinatedWrite extends WriteFields {
   readonly forwarded: boolean
   /** The first reachable owner coordinates it, even if that one is busy or slow. */
   readonly isOrdered?: boolean | undefined
+  /** Of a blind write: an earlier attempt may still be on its way (retry-marks.ts). */
+  readonly isRetry?: boolean | undefined
   /** Set when the write begins, since it may wait in a queue first. */
   prunable: WriteFields['prunable']
   /** Only a change has it. */

@@ -27,6 +27,7 @@ import { DurableCopy } from './durable-copy.js'
 import { LocalCopy } from './local-copy.js'
 import { markedIf, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
+import { withRetryMark } from './retry-marks.js'
 import { contextForClient, notApplied, notBegun, quorumUnmet } from './write-outcomes.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
 import { WriteSender } from './write-sender.js'
@@ -154,15 +155,24 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     }
     this.#durable.begin(nowMs)
     const { id: conversation, rowKey } = this
-    const hintFor = this.#local.isOwner ? undefined : this.#owners
+    const hintFor = this.#hintFor
     if (this.#task.kind === 'write') {
       const { write, context, base } = this.#task
       out.push({ kind: 'write', conversation, rowKey, write, context, base, hintFor })
     } else {
-      this.#sender.object = this.#task.object
-      out.push({ kind: 'merge', conversation, rowKey, object: this.#task.object, hintFor })
+      const object = this.#marked(this.#task.object)
+      this.#sender.object = object
+      out.push({ kind: 'merge', conversation, rowKey, object, hintFor })
       this.#replicate(nowMs, out)
     }
+  }
+
+  get #hintFor(): readonly string[] | undefined {
+    return this.#local.isOwner ? undefined : this.#owners
+  }
+
+  #marked(object: Uint8Array): Uint8Array {
+    return this.#write.isRetry ? withRetryMark(object, this.#write) : object
   }
 
   #applied({ code, object, actor }: Input & { kind: 'applied' }, nowMs: number, out: Effects): void {
@@ -170,7 +180,16 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#refuse(notApplied(code, object, this.#task), out)
       return
     }
-    this.#sender.object = object
+    const marked = this.#marked(object)
+    if (marked !== object)
+      out.push({
+        kind: 'merge',
+        conversation: 0,
+        rowKey: this.rowKey,
+        object: marked,
+        hintFor: this.#hintFor,
+      })
+    this.#sender.object = marked
     this.#actor = code === CODES.ALREADY ? undefined : actor
     this.#moveToOwnRow(out)
     this.#replicate(nowMs, out)

@@ -541,7 +541,7 @@ export const TOUCH_TTL: Parameter<number | undefined> = {
 }
 
 export const AGE = parameter(
-  'For a repeated change: milliseconds since its first attempt. If the document cannot tell any more whether that was applied, the answer is REPEAT_TOO_LATE.',
+  'For a repeated write: milliseconds since its first attempt. An earlier attempt of a put or delete that arrives late then undoes nothing. If a document cannot tell any more whether a change was applied, the answer is REPEAT_TOO_LATE.',
   COUNT,
   'a whole number of milliseconds',
   (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined),

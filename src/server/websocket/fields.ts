@@ -106,7 +106,7 @@ export function changeField(fields: Fields): Change {
   return changeParser(textField(fields, 'contentType') ?? CHANGE_TYPE)(valueField(fields, limits.changeBytes))
 }
 
-/** The age of a repeated change, in milliseconds. */
+/** The age of a repeated write, in milliseconds. */
 export function ageField(fields: Fields): number | undefined {
   return (fields.age ?? undefined) === undefined
     ? undefined

@@ -278,6 +278,7 @@ function put(call: OpContext): void {
     ttlMs: ttlField(fields),
     expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),
+    ageMs: ageField(fields),
     deadlineMs: startMs + timeoutField(fields),
     returnObject,
   }
@@ -296,6 +297,7 @@ function remove(call: OpContext): void {
     operation: operationField(fields),
     deadlineMs: startMs + timeoutField(fields),
     isOrdered: flagField(fields, 'ordered', false),
+    ageMs: ageField(fields),
   }
   ask(call, 'delete', given, (written) => writtenAnswer(server, bucket, key, written))
 }

@@ -9,9 +9,8 @@ export const QUICK_SHARE = 0.999
 export const LONG_ONSET_SHARE = 0.03
 const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
 
-/** The first attempt of a write without a context is short only at a known owner, and that of a document never. */
-const mayBeCutShort = ({ kind, way }: Call) =>
-  !/^(update|change)$/.test(kind) && (way === 'websocket' || !/^(set|delete)$/.test(kind))
+/** The write of a document gets no short attempt. */
+const mayBeCutShort = ({ kind }: Call) => !/^(update|change)$/.test(kind)
 
 const told = ({ kind, way, atMs, ms, error = '' }: Call) =>
   `${kind} by ${way} at ${Math.round(atMs)} ms took ${Math.round(ms)} ms ${error}`.trim()

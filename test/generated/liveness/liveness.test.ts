@@ -39,9 +39,7 @@ const LONGEST_AT_ONSET_MS: Record<string, number> = {
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
     const { broken, longAtOnset, slow, longestCutShortMs } = judge(await play(state))
-    // Over HTTP these get no short attempt, so they may wait for two sick members in turn. `broken` bounds that.
-    const mayMeetBoth = (line: string) => state.faults.length > 1 && /: (set|delete) by http /.test(line)
-    t.deepEqual([...broken, ...longAtOnset.filter((line) => !mayMeetBoth(line)), ...slow], [])
+    t.deepEqual([...broken, ...longAtOnset, ...slow], [])
     const mostMs = LONGEST_AT_ONSET_MS[`${state.faults}`] ?? Number.POSITIVE_INFINITY
     t.true(longestCutShortMs <= mostMs, `a call at the onset took ${longestCutShortMs} ms`)
   })
@@ -64,6 +62,8 @@ for (const [title, name] of Object.entries(HEALTHY))
   })
 
 const FOUND = [
+  // The first attempt of a write without a context arrives when a cut ends.
+  8000138,
   // Two owners are slow, and flap or lose packets.
   ...[2264, ...inFullRun(1095)],
   // Two members lack their links to two others, and all still reach a majority.

@@ -66,7 +66,7 @@ const longOnsets = sum((one) => Math.sign(one.longAtOnset.length))
 console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wrong, in ${Math.round(process.cpuUsage().user / 1e6)} s of processor time
   slow calls: ${slow} of ${timed}; with two sick owners ${sum((one) => one.slowAtSickOwners)} of ${sum((one) => one.atSickOwners)}
   the longest get, put, set, delete or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms
-  states in which none took over 0.6 s: ${sum((one) => Number(one.longestAtOnsetMs <= 600))}, or none but a change, or a set or delete that may be forwarded: ${sum((one) => Number(one.longestCutShortMs <= 600))}
+  states in which none took over 0.6 s: ${sum((one) => Number(one.longestAtOnsetMs <= 600))}, or none but a change: ${sum((one) => Number(one.longestCutShortMs <= 600))}
   states with a call of over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
   requests: ${sum((one) => one.requests)}; failed calls: ${sum((one) => one.failed)}; results marked sloppy or unordered: ${sum((one) => one.marked)}

@@ -220,6 +220,7 @@ export class Client {
       value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,
+      isRetry: withOperation && entry.attempts > 1 && !world.config.mixed,
       w: entry.w,
       sloppy: entry.sloppy,
       preferred: context?.fastest ?? '',

@@ -18,7 +18,7 @@ const error = (code: string, more: Fields = {}): Reply => ({
 })
 
 /** A call with a timeout of five seconds. Each letter is a target. */
-function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}) {
+function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}, isQuick = false) {
   const { time, platform } = playedPlatform()
   const tries: {
     to: string
@@ -56,6 +56,7 @@ function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}) {
     hedges: new HedgeBudget(),
     shortAttempts: new ShortAttempts(),
   }
+  if (isQuick) for (const target of all) request.shortAttempts.took(fields, target, 1)
   new Call(platform, targets, request, (outcome) => outcomes.push(outcome)).start()
   const answer = (reply: Reply | Lost) => tries.at(-1)!.answer(reply)
   return { time, tries, probes, outcomes, answer, asked: () => tries.map(({ to }) => to).join('') }
@@ -189,6 +190,56 @@ test('the repeat of a change tells its age since the first attempt that may have
     tries.map(({ fields }) => fields.age),
     [undefined, undefined, 20, 40],
   )
+})
+
+test('the retry of a put or delete tells its age only if it has no context', (t) => {
+  const agesOf = (fields: Fields) => {
+    const { time, tries, answer } = started(fields)
+    time.advance(20)
+    answer(LOST)
+    return tries.map(({ fields }) => fields.age)
+  }
+  for (const op of ['put', 'delete']) {
+    t.deepEqual(agesOf({ op }), [undefined, 20])
+    t.deepEqual(agesOf({ op, context: 'seen' }), [undefined, undefined])
+  }
+})
+
+for (const [isQuick, resentMs] of [
+  [false, 400],
+  [true, 2_250],
+] as const)
+  test(`an older cluster gets a retry without its age, ${resentMs} ms after a ${isQuick ? 'short' : 'long'} attempt`, (t) => {
+    const { time, tries, outcomes, answer } = started({ op: 'delete' }, 'ab', {}, isQuick)
+    time.advance(400)
+    answer(LOST)
+    answer(error('BAD_PARAM'))
+    while (tries.length < 3 && time.nowMs < 5_000) time.advance(10)
+    t.deepEqual(
+      tries.map(({ to, atMs, fields }) => [to, atMs, fields.age]),
+      [
+        ['a', 0, undefined],
+        ['b', 400, 400],
+        ['b', resentMs, undefined],
+      ],
+    )
+    answer(error('BAD_PARAM'))
+    t.like(outcomes, [{ failure: { code: 'BAD_PARAM', isIndeterminate: true } }])
+  })
+
+test("the program's repeat of a set that may have been written is a retry", async (t) => {
+  const ages: unknown[] = []
+  const replies = [error('INTERNAL', { written: 'maybe' }), { status: 'written' }, { status: 'written' }]
+  const ask = ({ age }: Fields, done: (reply: unknown) => void) => {
+    queueMicrotask(() => done(replies[ages.push(age) - 1]))
+    return () => {}
+  }
+  const targets = { choose: () => ({ address: 'a', lastHeardMs: 0, ask }), connectErrors: [] }
+  const bucket = new Client(playedPlatform().platform, targets as never, {}).bucket('b')
+  const { operation } = await bucket.set('key', 1).catch((error) => error)
+  await bucket.set('key', 1, { operation })
+  await bucket.set('key', 2, { operation: 'another' })
+  t.deepEqual(ages, [undefined, 0, undefined])
 })
 
 test('a call pauses after each round of failures, as long as a node asks, and not beyond its deadline', (t) => {

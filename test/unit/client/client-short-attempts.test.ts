@@ -8,12 +8,12 @@ const PUT = { op: 'put', context: 'seen' }
 function afterQuickWrite() {
   const [attempts, target] = [new ShortAttempts(), { standing: new NodeStanding() } as unknown as Target]
   attempts.took(PUT, target, 5)
-  const begins = (fields: Fields = PUT, isOwner = false) => attempts.begin(fields, target, () => isOwner)
+  const begins = (fields: Fields = PUT) => attempts.begin(fields, target)
   return { attempts, target, begins }
 }
 
 test('only a small, unordered write of a plain key gets a short attempt', (t) => {
-  const short = [PUT, { op: 'delete', context: 'seen' }]
+  const short = [PUT, { op: 'put', replace: true }, { op: 'delete' }]
   const large = { ...PUT, value: new Uint8Array(100_000) }
   const others = [large, { op: 'change' }, { ...PUT, ordered: true }, { op: 'get' }, { op: 'atomic.put' }]
   t.deepEqual(
@@ -22,16 +22,9 @@ test('only a small, unordered write of a plain key gets a short attempt', (t) =>
   )
 })
 
-test('a write without a context gets a short attempt only at an owner', (t) => {
-  for (const fields of [{ op: 'put', replace: true }, { op: 'delete' }]) {
-    const { begins } = afterQuickWrite()
-    t.deepEqual([begins(fields, false), begins(fields, true)], [false, true])
-  }
-})
-
 test('a node gets short attempts only after a quick write', (t) => {
   const { attempts, target, begins } = afterQuickWrite()
-  t.false(attempts.begin(PUT, {} as Target, () => true))
+  t.false(attempts.begin(PUT, {} as Target))
   attempts.took(PUT, target, 100)
   t.false(begins())
 })
@@ -39,7 +32,7 @@ test('a node gets short attempts only after a quick write', (t) => {
 test('no attempt is short beside two sick nodes, or for a minute after a sloppy answer', (t) => {
   const attempts = new ShortAttempts()
   t.deepEqual([attempts.isPaused(1, 0), attempts.isPaused(2, 0)], [false, true])
-  attempts.heardSloppy(0)
+  attempts.pause(0)
   t.deepEqual([attempts.isPaused(0, 59_000), attempts.isPaused(0, 60_000)], [true, false])
 })
 

@@ -24,6 +24,7 @@ import { canBuffer } from '../response-budget.js'
 import { ofOperation, type Route } from '../route.js'
 import { TEXT } from '../schema.js'
 import {
+  AGE,
   badParameter,
   bucketOf,
   EXPIRES_AT,
@@ -293,6 +294,7 @@ const PUT = ofOperation('put', {
   ttl: TTL,
   expiresAt: EXPIRES_AT,
   seen: SEEN,
+  age: AGE,
 })
 const PUT_QUERY = new Query(PUT.query)
 
@@ -328,7 +330,16 @@ function writeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, return: returned, replace: replaces, ttl, expiresAt, seen } = PUT_QUERY.read(target)
+  const {
+    w,
+    timeout,
+    return: returned,
+    replace: replaces,
+    ttl,
+    expiresAt,
+    seen,
+    age,
+  } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
   refuseWriteConditions(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
@@ -344,6 +355,7 @@ function writeValue(exchange: Exchange): void {
       attributes,
       context,
       operation,
+      ageMs: age,
       ttlMs: ttl,
       expiresAtMs: expiresAt,
       w,
@@ -393,7 +405,7 @@ export const ORDERED = flag(
   "For a change or a delete of a document. true: the key's first owner applies it, in turn with updates that have a digest.",
 )
 
-const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED })
+const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED, age: AGE })
 const DELETE_QUERY = new Query(DELETE.query)
 
 export const deleteValue: Route = {
@@ -414,14 +426,12 @@ function removeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ordered } = DELETE_QUERY.read(target)
+  const { w, timeout, ordered, age } = DELETE_QUERY.read(target)
   const deadlineMs = exchange.startMs + timeout
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const isOrdered = ordered === true
-  exchange.carryOut('delete', { bucket, key, context, operation, w, deadlineMs, isOrdered }, (written) =>
-    answerWritten(exchange, bucket, key, written),
-  )
+  const given = { bucket, key, context, operation, ageMs: age, w, deadlineMs, isOrdered: ordered === true }
+  exchange.carryOut('delete', given, (written) => answerWritten(exchange, bucket, key, written))
 }

@@ -239,16 +239,25 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         replace: ';',
       },
     ),
-  ],
-  'a `set`, or a `delete` without a context, that may be forwarded': [
     {
-      name: 'forwarded-set-is-cut-short',
-      description: 'A set is retried while its forward is on its way, which then undoes the next write.',
+      name: 'retries-leave-no-mark',
+      description: 'The first attempt of a set arrives after its retry, and undoes the next write.',
       test: {
-        file: 'unit/client/client-short-attempts',
-        title: 'a write without a context gets a short attempt only at an owner',
+        file: 'unit/node/late-attempts',
+        title: 'a late attempt of a blind write undoes no later write, among 3 members',
       },
-      patches: [{ file: SHORT_ATTEMPTS, find: '!isOwner()', replace: 'false' }],
+      patches: [
+        { file: 'src/protocol/coordinator/write.js', find: 'this.#write.isRetry ?', replace: 'false ?' },
+      ],
+    },
+    {
+      name: 'forwarded-retries-leave-no-mark',
+      description: 'As retries-leave-no-mark, if the retry goes to a node that does not own the key.',
+      test: {
+        file: 'unit/node/late-attempts',
+        title: 'a late attempt of a blind write undoes no later write, among 5 members',
+      },
+      patches: [{ file: 'src/node/requests/forwarder.js', find: 'write.isRetry ?', replace: 'false ?' }],
     },
   ],
   '`fsync` (default)': [
