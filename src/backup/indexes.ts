@@ -2,12 +2,12 @@
 
 import type { IndexDefinitionJson } from '../common/status/cluster-json.js'
 import { Fault, UsageError } from '../config/errors.js'
-import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_INDEXES } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import type { Members } from './members.js'
 
 /** Undefined if no member that may know some has told them. */
 export async function indexesIn(members: Members): Promise<readonly IndexDefinitionJson[] | undefined> {
-  if (!members.isUpgraded || members.all.every(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF_INDEXES))
+  if (!members.isUpgraded || members.all.every(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF.indexes))
     return []
   // Members take turns. One that was downgraded answers without them, or without the grouped ones.
   const isMixed = new Set(members.all.map(({ speaks }) => speaks?.wire[1])).size > 1
@@ -38,7 +38,7 @@ export async function restoreIndexes(
   for (const index of saved.filter((one) => !present.has(pathOf(one)))) {
     try {
       if (!members.supportsIndexes) throw new Fault('a member runs a release before 0.5.0')
-      if (index.grouped && members.all.some(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF_GROUPED_INDEXES))
+      if (index.grouped && members.all.some(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF.groupedIndexes))
         throw new Fault('a member runs a release before 0.6.0')
       if (!isDryRun) await members.askAny({ method: 'PUT', path: pathOf(index) })
       outcome.created.push(index)

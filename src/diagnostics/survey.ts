@@ -11,7 +11,7 @@ import type {
   StallJson,
   ViewJson,
 } from '../common/status/cluster-json.js'
-import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import { currentMembers, isAway } from './members.js'
 
 /** A member's report on itself. */
@@ -96,7 +96,7 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
 }
 
 export function supportsMemberProxy({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
-  return (speaks?.wire[1] ?? 1) >= WIRE_OF_MEMBER_PROXY
+  return (speaks?.wire[1] ?? 1) >= WIRE_OF.memberProxy
 }
 
 /** Adds the age of a cached view to the silence times in it, and to its clock, by which the last backup is judged. */

@@ -1,14 +1,23 @@
-/** What a request for keys must pass at a serving node, before any replica sees it. */
+/** What a request for keys, or for their bucket, must pass at a serving node, before any replica sees it. */
 
 import { isGroupedBucket } from '../common/groups.js'
+import { splitRowKey } from '../kernel/index.js'
 import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
-import type { DataRequests, Failure } from './requests.js'
+import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
+import type { Database } from './database.js'
+import { lacksAny, type Needs } from './features.js'
+import { mayHaveTooManyTerms, type Put, withinTermLimit } from './indexes/term-limit.js'
+import { needsRanges } from './listing/listing.js'
+import type { Failure } from './requests.js'
 import type { RunningNode } from './running.js'
 
-export type GatedCall = 'get' | 'write' | 'changeDocument' | 'atomic' | 'list' | 'bucketNames'
-export type RequestOf<Call extends GatedCall> = Parameters<DataRequests[Call]>[0]
+type KeyCall = 'get' | 'write' | 'changeDocument' | 'atomic' | 'list' | 'bucketNames' | 'watch'
+export type GatedCall = KeyCall | 'setBucket' | 'restore'
+export type RequestOf<Call extends GatedCall> = Parameters<Database[Call]>[0]
 
 interface Gates<Request> {
+  /** It is refused while the node restarts, instead of waiting. */
+  readonly neverWaits?: true
   isReserved?(request: Request): boolean
   /**
    * Its client may have sent it to another node during a pause of this one, and written newer values since. It does not
@@ -16,8 +25,12 @@ interface Gates<Request> {
    */
   isUnsafeLate?(request: Request): boolean
   needsTime?(request: Request, running: RunningNode): boolean
-  /** The bucket that it writes to, if that may be the cluster's first use of groups. */
-  bucketWritten?(request: Request): Uint8Array | undefined
+  /** What all members must speak. The coordinator checks what depends on a bucket's defaults or on a key's owners. */
+  readonly needs?: Needs<Request>
+  /** The buckets that it writes to, if that may be the cluster's first use of groups. */
+  bucketsWritten?(request: Request): readonly Uint8Array[]
+  /** The value that it stores, which may have too many terms for an index. */
+  put?(request: Request): Put | undefined
   /** Added to each refusal. */
   readonly refusal?: Partial<Failure>
 }
@@ -26,22 +39,64 @@ const OF_WRITES: Gates<RequestOf<'write' | 'changeDocument'>> = {
   isUnsafeLate: ({ operation }) => operation !== undefined,
   needsTime: ({ bucket, expiryMs }, { parts }) =>
     expiryMs !== 0 && (expiryMs ?? parts.buckets.view(bucket)?.ttlMs) !== undefined,
-  bucketWritten: ({ bucket }) => bucket,
+  bucketsWritten: ({ bucket }) => [bucket],
 }
 
 export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   get: {},
-  write: { ...OF_WRITES, isReserved: ({ bucket }) => isAtomicBucket(bucket) },
+  write: { ...OF_WRITES, isReserved: ({ bucket }) => isAtomicBucket(bucket), put: (request) => request },
   changeDocument: OF_WRITES,
   atomic: {
     isUnsafeLate: ({ operation }) => operation.kind !== 'get',
     needsTime: ({ operation }) => operation.kind !== 'get',
-    bucketWritten: ({ operation, bucket }) =>
-      operation.kind !== 'get' && isGroupedBucket(bucket) ? atomicBucket(bucket) : undefined,
+    bucketsWritten: ({ operation, bucket }) =>
+      operation.kind !== 'get' && isGroupedBucket(bucket) ? [atomicBucket(bucket)] : [],
+    put: ({ operation, bucket, key, deadlineMs }) =>
+      'value' in operation
+        ? { bucket: atomicBucket(bucket), key, value: operation.value, deadlineMs }
+        : undefined,
     refusal: { begun: false },
   },
-  list: { isUnsafeLate: ({ precedesWrites }) => precedesWrites === true },
-  bucketNames: {},
+  list: {
+    isUnsafeLate: ({ precedesWrites }) => precedesWrites === true,
+    needs: {
+      groupedIndexes: ({ query }) => query?.group,
+      indexes: ({ query }) => query,
+      ranges: needsRanges,
+      sites: ({ r, bucket }) => r === 'local' && !isAtomicBucket(bucket),
+    },
+  },
+  bucketNames: { needs: { bucketNames: () => true } },
+  watch: { needs: { watches: () => true } },
+  setBucket: {
+    neverWaits: true,
+    needs: {
+      expiry: ({ properties }) => properties?.newest === true || properties?.ttlMs !== undefined,
+      sites: ({ properties }) => isSiteQuorum(properties?.r) || isSiteQuorum(properties?.w),
+    },
+  },
+  restore: {
+    neverWaits: true,
+    bucketsWritten: ({ isDryRun, rows }) =>
+      isDryRun ? [] : rows.map(({ rowKey }) => splitRowKey(rowKey).bucket),
+  },
+}
+
+/** Refuses the request, has it made again later, or lets it `run`. */
+export function passGates<Request extends { readonly deadlineMs: number }>(
+  gates: Gates<Request>,
+  request: Request,
+  running: RunningNode,
+  { refuse, retry, run }: { refuse(failure: Failure): void; retry(): void; run(): void },
+): void {
+  const refusal = refusalAt(gates, request, running)
+  if (refusal !== undefined) return refuse({ ...refusal, ...gates.refusal })
+  const { groups, requests } = running.parts
+  const bucket = gates.bucketsWritten?.(request).find((one) => groups.mustHold(one))
+  if (bucket !== undefined) return groups.hold({ bucket, deadlineMs: request.deadlineMs, retry, refuse })
+  const put = gates.put?.(request)
+  if (put !== undefined && mayHaveTooManyTerms(put.value)) withinTermLimit(requests, put, refuse, run)
+  else run()
 }
 
 export function refusalAt<Request>(gates: Gates<Request>, request: Request, running: RunningNode) {
@@ -53,7 +108,7 @@ export function refusalAt<Request>(gates: Gates<Request>, request: Request, runn
       'NOT_READY',
       "The node's clock has just jumped, and it asks the other members for the time",
     )
-  return undefined
+  return gates.needs && lacksAny(gates.needs, request, running.parts.wireInUse())
 }
 
 function refused(code: Failure['code'], why: string): Failure {

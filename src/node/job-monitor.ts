@@ -13,7 +13,7 @@ import { type ClusterState, factsOf } from '../protocol/membership/state.js'
 import type { Table } from '../protocol/membership/table.js'
 import { waitsFor } from '../protocol/transfer/progress.js'
 import type { JobReport, Obstacle, Stall } from '../wire/standing.js'
-import { WIRE_OF_JOB_REPORTS } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import type { AntiEntropy, Requester } from './anti-entropy/anti-entropy.js'
 import type { MoveView } from './cluster-view.js'
 import { PeerReports } from './peer-reports.js'
@@ -136,7 +136,7 @@ export class JobMonitor implements Service {
     this.#look(nowMs)
     const report = { type: 'jobReport', id: 0, roomBytes: room.bytes, stalls: this.own } as const
     for (const peer of peers.ids)
-      if (wireWith(peer) >= WIRE_OF_JOB_REPORTS) this.peerReports.tell(peer, report)
+      if (wireWith(peer) >= WIRE_OF.jobReports) this.peerReports.tell(peer, report)
   }
 
   #look(nowMs: number): void {

@@ -4,12 +4,10 @@ import type { ErrorCode } from '../common/errors.js'
 import { groupOfKey } from '../common/groups.js'
 import { limits } from '../common/limits.js'
 import type { RequestKind, ShortageJson } from '../common/status/cluster-json.js'
-import { keyHash, splitRowKey } from '../kernel/index.js'
+import { keyHash } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
-import { atomicBucket } from '../protocol/atomic/key-space.js'
 import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.js'
 import { bucketProperties } from '../protocol/buckets/buckets.js'
-import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import { placesByGroup, rowKeyIn } from '../protocol/groups/layout.js'
 import type { IndexDefinition } from '../protocol/indexes/definitions.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'
@@ -18,7 +16,7 @@ import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { largestBuckets } from '../protocol/replica/bucket-tally.js'
 import type { TokenSet } from '../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../wire/space.js'
-import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
+import { announced, SPEAKS } from '../wire/versions.js'
 import type {
   Activity,
   ActivitySource,
@@ -62,13 +60,11 @@ import { placedIn } from './backups/restorer.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
-import { GATES, type GatedCall, type RequestOf, refusalAt } from './gates.js'
-import { mayHaveTooManyTerms, withinTermLimit } from './indexes/term-limit.js'
+import { GATES, type GatedCall, passGates, type RequestOf, refusalAt } from './gates.js'
 import { Joiner, recoveryAdvice } from './joining/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, outlasts, RECORDS } from './records.js'
-import { NO_EXPIRY, NO_SITES } from './refusals.js'
 import type {
   AtomicDone,
   AtomicRequest,
@@ -114,12 +110,6 @@ const NOT_READY: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The node is starting or stopping; nothing was done.',
-}
-
-const NO_WATCHES: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message: 'Watches work once every member is upgraded, and one still runs an older build.',
 }
 
 export class RotundaNode implements Database {
@@ -304,18 +294,29 @@ export class RotundaNode implements Database {
     this.#running?.parts.clientOutcomes.count(kind, error)
   }
 
-  /** Takes a request for keys through its gates (gates.ts). Undefined if it was refused, or will be made again later. */
-  #admit<Call extends GatedCall>(call: Call, request: RequestOf<Call>, done: (failure: Failure) => void) {
-    const [gates, running, { deadlineMs }] = [GATES[call], this.#serving(), request]
+  /**
+   * Takes a request through its gates (gates.ts). `timed` answers like `done`, and reports the latency of a success to
+   * the governor, which paces background work by it.
+   */
+  #admit<Call extends Exclude<GatedCall, 'watch'>, Outcome extends { readonly status: string }>(
+    call: Call,
+    request: RequestOf<Call>,
+    done: (outcome: Outcome | Failure) => void,
+    run: (parts: NodeParts, timed: typeof done) => void,
+  ): void {
+    const [gates, running] = [GATES[call], this.#serving()]
     const retry = (): void => this[call](request as never, done as never)
-    const refuse = (failure = this.#notReady) => done({ ...failure, ...gates.refusal })
-    if (running === undefined)
-      return void (gates.isUnsafeLate?.(request) ? refuse() : this.#restart.hold(deadlineMs, retry, refuse))
-    const refusal = refusalAt(gates, request, running)
-    if (refusal !== undefined) return void refuse(refusal)
-    const bucket = gates.bucketWritten?.(request)
-    if (bucket === undefined || !running.parts.groups.mustHold(bucket)) return running
-    return void running.parts.groups.hold({ bucket, deadlineMs, retry, refuse: done })
+    if (running === undefined) {
+      const refuse = () => done({ ...this.#notReady, ...gates.refusal })
+      if (gates.neverWaits || gates.isUnsafeLate?.(request)) return refuse()
+      return this.#restart.hold(request.deadlineMs, retry, refuse)
+    }
+    const [{ parts }, beganMs] = [running, running.enter()]
+    const timed: typeof done = (outcome) => {
+      if (outcome.status === 'ok') parts.governor.served(this.clock.monotonicMs() - beganMs)
+      done(outcome)
+    }
+    passGates(gates, request, running, { refuse: done, retry, run: () => run(parts, timed) })
   }
 
   /** The only gate of all other requests. Undefined unless the node serves. */
@@ -327,53 +328,39 @@ export class RotundaNode implements Database {
   }
 
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
-    const running = this.#admit('get', request, done)
-    running?.parts.requests.coordinator.get(request, this.#timed(running, done))
+    this.#admit('get', request, done, ({ requests }, timed) => requests.coordinator.get(request, timed))
   }
 
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
-    const running = this.#admit('write', request, done)
-    if (running === undefined) return
-    const [{ requests }, timed] = [running.parts, this.#timed(running, done)]
-    if (!mayHaveTooManyTerms(request.value)) requests.coordinator.write(request, timed)
-    else withinTermLimit(requests, request, done, () => requests.coordinator.write(request, timed))
+    this.#admit('write', request, done, ({ requests }, timed) => requests.coordinator.write(request, timed))
   }
 
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
-    const running = this.#admit('changeDocument', request, done)
-    running?.parts.requests.coordinator.changeDocument(request, this.#timed(running, done))
+    this.#admit('changeDocument', request, done, ({ requests }, timed) =>
+      requests.coordinator.changeDocument(request, timed),
+    )
   }
 
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
-    const running = this.#admit('atomic', request, done)
-    if (running === undefined) return
-    const [{ requests, atomicKeys }, timed] = [running.parts, this.#timed(running, done)]
-    const { operation } = request
-    if (!('value' in operation) || !mayHaveTooManyTerms(operation.value))
-      return atomicKeys.request(request, timed)
-    const put = { ...request, bucket: atomicBucket(request.bucket), value: operation.value }
-    withinTermLimit(requests, put, done, () => atomicKeys.request(request, timed))
+    this.#admit('atomic', request, done, ({ atomicKeys }, timed) => atomicKeys.request(request, timed))
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
-    const running = this.#admit('list', request, done)
-    if (running === undefined) return
     // Long pages are bulk work, as of an export. Their times would hide how long other clients wait.
     const isShort = request.limit <= limits.listPageKeysDefault
-    running.parts.listing.begin(request, running.enter(), isShort ? this.#timed(running, done) : done)
+    this.#admit('list', request, done, ({ listing }, timed) =>
+      listing.begin(request, this.clock.monotonicMs(), isShort ? timed : done),
+    )
   }
 
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {
-    const running = this.#admit('bucketNames', request, done)
-    running?.enter()
-    running?.parts.bucketNames.ask(request, done)
+    this.#admit('bucketNames', request, done, ({ bucketNames }) => bucketNames.ask(request, done))
   }
 
   watch(request: WatchRequest, wake: () => void): Watch | Failure {
     const parts = this.#enter()
     if (parts === undefined) return this.#notReady
-    const isUpgraded = parts.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
-    return isUpgraded ? parts.watches.begin(request, wake) : NO_WATCHES
+    return refusalAt(GATES.watch, request, this.#running!) ?? parts.watches.begin(request, wake)
   }
 
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void {
@@ -416,13 +403,9 @@ export class RotundaNode implements Database {
   }
 
   setBucket(request: BucketRequest, done: (outcome: BucketSet | Failure) => void): void {
-    const parts = this.#enter(done)
-    if (parts === undefined) return
-    const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
-    if (needsExpiry && !parts.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
-    const needsSites = isSiteQuorum(request.properties?.r) || isSiteQuorum(request.properties?.w)
-    if (needsSites && !parts.membershipService.versions.hasSites) return done(NO_SITES)
-    parts.buckets.put(request, parts.secondCopy.after('membership', request, done))
+    this.#admit('setBucket', request, done, ({ buckets, secondCopy }) =>
+      buckets.put(request, secondCopy.after('membership', request, done)),
+    )
   }
 
   changeIndex(request: IndexChange, done: (outcome: Recorded | Failure) => void): void {
@@ -500,14 +483,9 @@ export class RotundaNode implements Database {
   }
 
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void {
-    const parts = this.#enter(done)
-    if (parts === undefined) return
-    const { groups, membership, backups } = parts
-    const buckets = request.isDryRun ? [] : request.rows.map(({ rowKey }) => splitRowKey(rowKey).bucket)
-    const bucket = buckets.find((one) => groups.mustHold(one))
-    if (bucket !== undefined)
-      return groups.hold({ ...request, bucket, retry: () => this.restore(request, done), refuse: done })
-    backups.restore({ ...request, rows: placedIn(membership, request.rows) }, done)
+    this.#admit('restore', request, done, ({ backups, membership }) =>
+      backups.restore({ ...request, rows: placedIn(membership, request.rows) }, done),
+    )
   }
 
   recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void {
@@ -623,18 +601,6 @@ export class RotundaNode implements Database {
 
   get #joinWaitsFor(): string | undefined {
     return this.#life.phase === 'joining' ? this.#joiner?.waitsFor : undefined
-  }
-
-  /** Reports the latency of successful requests to the governor, which paces background work by it. */
-  #timed<Outcome extends { readonly status: string }>(
-    running: RunningNode,
-    done: (outcome: Outcome) => void,
-  ): (outcome: Outcome) => void {
-    const beganMs = running.enter()
-    return (outcome) => {
-      if (outcome.status === 'ok') running.parts.governor.served(this.#ports.clock.monotonicMs() - beganMs)
-      done(outcome)
-    }
   }
 
   #serving(): RunningNode | undefined {

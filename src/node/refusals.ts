@@ -1,6 +1,5 @@
 /** Failures of requests that were refused before they began. */
 
-import * as upgrade from '../common/needs-upgrade.js'
 import { resolveQuorum } from '../protocol/coordinator/quorum.js'
 import type { Failure, QuorumChoice } from './requests.js'
 
@@ -54,33 +53,3 @@ export const ONE_COPY: Failure = {
   code: 'BAD_PARAM',
   message: 'w=zones needs two copies of a key, and N is 1; nothing was written.',
 }
-
-export const NO_SITES: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message:
-    'The quorums local and zones work once every member is upgraded, and one still runs an older build.',
-}
-
-export const NO_EXPIRY: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message:
-    'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
-}
-
-export const NO_DOCUMENTS: Failure = { status: 'error', ...upgrade.NO_DOCUMENTS }
-
-export const NO_RERUN: Failure = { status: 'error', ...upgrade.NO_RERUN }
-
-export const NO_AGE: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  reason: 'age-needs-upgrade',
-  message:
-    'A put or delete takes age once every member is upgraded, and one still runs an older build; nothing was written.',
-}
-
-export const NO_CREATE_OPTION: Failure = { status: 'error', ...upgrade.NO_CREATE_OPTION }
-
-export const NO_REPLACE: Failure = { status: 'error', ...upgrade.NO_REPLACE }

@@ -16,13 +16,7 @@ import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import type { JoinAnswer } from '../wire/messages.js'
 import { unlessMalformed } from '../wire/records.js'
-import {
-  rangeText,
-  SPEAKS,
-  type SupportedVersions,
-  WIRE_OF_INDEXES,
-  WIRE_OF_SESSIONS,
-} from '../wire/versions.js'
+import { rangeText, SPEAKS, type SupportedVersions, WIRE_OF } from '../wire/versions.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import {
@@ -181,7 +175,7 @@ export class Startup {
   }
 
   get #remembersStarts(): boolean {
-    return this.#speaks.wire.max >= WIRE_OF_SESSIONS
+    return this.#speaks.wire.max >= WIRE_OF.sessions
   }
 
   #decide(report: OpenReport): void {
@@ -324,7 +318,7 @@ export class Startup {
     const { partitions } = tableOf(state.birth, state.changes)
     const earlier = this.#remembersStarts ? decodeStarts(this.#records.get(RECORDS.starts)) : []
     const starts = [...earlier, own].slice(-limits.startsRemembered)
-    const hasIndexes = this.#speaks.wire.max >= WIRE_OF_INDEXES
+    const hasIndexes = this.#speaks.wire.max >= WIRE_OF.indexes
     const treesRecord = report.lost === 'table' ? INDEX_HAS_GAPS : this.#records.get(RECORDS.trees)
     loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.

@@ -9,7 +9,7 @@ import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
-import { WIRE_OF_SITES } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import { badParameter } from './http/url.js'
 import type { Purpose } from './sealed-token.js'
@@ -91,7 +91,7 @@ export async function clearStep(server: ServerState, step: ClearStep): Promise<C
   // Like the read that each delete begins with.
   const { database } = server
   const properties = database.bucket(bucket)
-  const isLocal = (step.w ?? properties?.w) === 'local' && database.cluster().versions.wire >= WIRE_OF_SITES
+  const isLocal = (step.w ?? properties?.w) === 'local' && database.cluster().versions.wire >= WIRE_OF.sites
   const listing = {
     bucket,
     prefix,

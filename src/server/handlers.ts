@@ -12,7 +12,7 @@ import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../no
 import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
-import { WIRE_OF_NARROW_TOKENS } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
@@ -321,7 +321,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   narrow({ access, database }, caller, request) {
     const { token, endsMs } = access.narrow(caller, request)
-    if (database.cluster().versions.wire < WIRE_OF_NARROW_TOKENS)
+    if (database.cluster().versions.wire < WIRE_OF.narrowTokens)
       throw new RotundaError('NOT_READY', 'Narrow tokens work once every member is upgraded.')
     return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
   },

@@ -13,7 +13,7 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
-import { WIRE_OF_ENCRYPTED_CURSORS } from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import { Access, type Caller, Hosts } from './access.js'
 import { ActivityRecorder } from './activity.js'
 import { Connections } from './connections.js'
@@ -202,7 +202,7 @@ export class ServerState {
     if (this.#encryptsCursors || this.clock.monotonicMs() < this.#nextVersionCheckMs)
       return this.#encryptsCursors
     this.#nextVersionCheckMs = this.clock.monotonicMs() + VERSION_CHECK_MS
-    this.#encryptsCursors = this.database.cluster().versions.wire >= WIRE_OF_ENCRYPTED_CURSORS
+    this.#encryptsCursors = this.database.cluster().versions.wire >= WIRE_OF.encryptedCursors
     return this.#encryptsCursors
   }
 

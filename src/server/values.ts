@@ -21,19 +21,7 @@ import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { isTouch } from '../protocol/documents/deletes/tombstone.js'
 import { hasRemains } from '../protocol/documents/origins.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
-import {
-  WIRE_OF_ATOMIC_KEYS,
-  WIRE_OF_DOCUMENT_CONDITIONS,
-  WIRE_OF_DOCUMENT_LIVES,
-  WIRE_OF_DOCUMENT_REMOVALS,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_EXPIRY,
-  WIRE_OF_GROUPS,
-  WIRE_OF_INDEXES,
-  WIRE_OF_NARROW_TOKENS,
-  WIRE_OF_SITES,
-  WIRE_OF_WATCHES,
-} from '../wire/versions.js'
+import { WIRE_OF } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -232,21 +220,22 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
   return Number.isFinite(lastMs) ? lastMs : undefined
 }
 
-const FEATURES = [
-  { name: 'expiry', wire: WIRE_OF_EXPIRY },
-  { name: 'documents', wire: WIRE_OF_DOCUMENTS },
-  { name: 'watch', wire: WIRE_OF_WATCHES },
-  { name: 'atomic', wire: WIRE_OF_ATOMIC_KEYS },
-  { name: 'document-replace', wire: WIRE_OF_DOCUMENT_REMOVALS },
-  { name: 'sites', wire: WIRE_OF_SITES },
-  { name: 'narrow', wire: WIRE_OF_NARROW_TOKENS },
-  { name: 'document-conditions', wire: WIRE_OF_DOCUMENT_CONDITIONS },
-  { name: 'document-rerun', wire: WIRE_OF_DOCUMENT_LIVES },
-  { name: 'indexes', wire: WIRE_OF_INDEXES },
-  { name: 'groups', wire: WIRE_OF_GROUPS },
-]
+/** By their names in the API. */
+const FEATURES = Object.entries({
+  expiry: WIRE_OF.expiry,
+  documents: WIRE_OF.documents,
+  watch: WIRE_OF.watches,
+  atomic: WIRE_OF.atomicKeys,
+  'document-replace': WIRE_OF.documentRemovals,
+  sites: WIRE_OF.sites,
+  narrow: WIRE_OF.narrowTokens,
+  'document-conditions': WIRE_OF.documentConditions,
+  'document-rerun': WIRE_OF.documentLives,
+  indexes: WIRE_OF.indexes,
+  groups: WIRE_OF.groups,
+})
 
 /** The features that every member supports. */
 export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
-  return [...new Set(FEATURES.filter(({ wire }) => versions.wire >= wire).map(({ name }) => name))]
+  return FEATURES.flatMap(([name, wire]) => (versions.wire >= wire ? name : []))
 }

@@ -75,7 +75,7 @@ export interface ForwardAtomic {
   readonly leftMs: number
   readonly rowKey: Uint8Array
   readonly operation: AtomicOperation
-  /** From WIRE_OF_STREAKS on. With a get it asks for the outcome of the write that had this ticket. */
+  /** From WIRE_OF.streaks on. With a get it asks for the outcome of the write that had this ticket. */
   readonly ticket?: Ticket
 }
 

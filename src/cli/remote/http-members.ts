@@ -7,12 +7,7 @@ import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
 import type { ClusterJson, LastBackupJson, RingJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
-import {
-  WIRE_OF_ATOMIC_KEYS,
-  WIRE_OF_DRY_RESTORES,
-  WIRE_OF_INDEXES,
-  WIRE_OF_RECOVERY,
-} from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from './http.js'
 import { MemberRoutes, type Route } from './member-routes.js'
 
@@ -66,19 +61,19 @@ export class HttpMembers implements Members {
   }
 
   get supportsAtomicKeys(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_ATOMIC_KEYS
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.atomicKeys
   }
 
   get isUpgraded(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_DRY_RESTORES
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.dryRestores
   }
 
   get supportsRecovery(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_RECOVERY
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.recovery
   }
 
   get supportsIndexes(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_INDEXES
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.indexes
   }
 
   get lastBackup(): LastBackupJson | undefined {

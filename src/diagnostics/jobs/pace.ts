@@ -1,6 +1,6 @@
 /** Says how fast data may move, and why. */
 import type { Pace, PaceInEffectJson, PaceJson } from '../../common/status/cluster-json.js'
-import { WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { bytesText } from '../amounts.js'
 import { isUp, processesByHost } from '../members.js'
 import { timeText } from '../storage/replicas.js'
@@ -47,7 +47,7 @@ export function pacesOf({ members }: Survey): readonly MemberPace[] {
 
 function whyUnknown(member: SurveyedMember): MemberPace['unknown'] {
   // A replacement that has not joined yet has no address and no versions.
-  if (member.address !== '' && (member.speaks?.wire[1] ?? 1) < WIRE_OF_REGISTER) return 'earlier-release'
+  if (member.address !== '' && (member.speaks?.wire[1] ?? 1) < WIRE_OF.register) return 'earlier-release'
   return isUp(member) ? 'no-answer' : 'down'
 }
 

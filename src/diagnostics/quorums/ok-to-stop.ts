@@ -13,7 +13,7 @@ import {
   type StopVerdictJson,
   sicknessText,
 } from '../../common/status/cluster-json.js'
-import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from '../survey.js'
@@ -97,7 +97,7 @@ function warningsOf({ staying }: Stop): string[] {
   const older = staying.filter(
     (member) =>
       isUp(member) &&
-      (member.report?.condition?.sickness === undefined || member.speaks!.wire[1] < WIRE_OF_HEALTH_PROBES),
+      (member.report?.condition?.sickness === undefined || member.speaks!.wire[1] < WIRE_OF.healthProbes),
   )
   const names = joinNames([...new Set(older.map(({ name }) => hostName(name)))])
   if (older.length > 0)

@@ -3,7 +3,7 @@ import type { ActivitySummary } from '../../common/status/activity-json.js'
 import type { HotSpotJson } from '../../common/status/cluster-json.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { WIRE_OF_ACTIVITY } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Activity, ActivitySource, ThreadLoad } from '../administration.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
@@ -67,7 +67,7 @@ export class ClusterActivity {
   #ask(id: string, deadlineMs: number, done: (report: Report | string) => void): void {
     const { peers, memberProxy, wireWith } = this.#deps
     if (!peers.isConnected(id)) done('is down')
-    else if (wireWith(id) < WIRE_OF_ACTIVITY) done('runs a release before 0.6.0')
+    else if (wireWith(id) < WIRE_OF.activity) done('runs a release before 0.6.0')
     else
       memberProxy.pass(id, { kind: 'activity' }, deadlineMs, (outcome) =>
         done(outcome.status === 'ok' ? reportIn(outcome.body) : 'does not answer'),

@@ -36,7 +36,7 @@ import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
 import type { Obstacle } from '../../wire/standing.js'
-import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { NodeOptions } from '../options.js'
 import type { Conversations } from '../peers/conversations.js'
@@ -192,7 +192,7 @@ export class AntiEntropy implements Service {
       shared: (peer) => this.#shared.get(peer) ?? [],
       waits: (peer, chunk) => this.#waitsForHints(peer, chunk),
       isCopying: (peer, partition) =>
-        deps.wireWith(peer) >= WIRE_OF_PARTITION_READS && deps.isCopying(partition),
+        deps.wireWith(peer) >= WIRE_OF.partitionReads && deps.isCopying(partition),
       isDropping: deps.isDropping,
       reply: (to, message) => this.#reply(to, message),
       scanFailed: deps.scanFailed,

@@ -24,7 +24,8 @@ import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS, WIRE_OF_STREAKS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
+import { lacks, wireAmong } from '../features.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
@@ -76,12 +77,6 @@ interface KeyQueue {
   waiting: Waiting[]
 }
 
-const NOT_UPGRADED: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message: 'Atomic keys work once every member is upgraded, and one still runs an older build.',
-  begun: false,
-}
 const TIMEOUT: Failure = { status: 'error', code: 'TIMEOUT' }
 const FORGOTTEN: Failure = {
   status: 'error',
@@ -157,7 +152,8 @@ export class AtomicKeys implements Service {
   /** For restores. Records the first use and raises the floor. Call it until it returns true or a failure. */
   advanceFloor(wanted: number): boolean | Failure {
     const { wireInUse, electorates, raiseFloor } = this.#deps
-    if (wireInUse() < WIRE_OF_ATOMIC_KEYS) return NOT_UPGRADED
+    const tooOld = lacks('atomicKeys', wireInUse())
+    if (tooOld) return tooOld
     if (electorates.floor < IN_USE) return advanceFirstUse(this.#deps) ?? false
     raiseFloor(wanted)
     return electorates.floor >= wanted
@@ -200,11 +196,10 @@ export class AtomicKeys implements Service {
     done: Done,
     forwarded?: Pick<ForwardAtomic, 'ticket'>,
   ): void {
-    const { wireInUse, electorates } = this.#deps
-    const { holders } = electorates.of(rowKey)
-    if (wireInUse() < WIRE_OF_ATOMIC_KEYS || holders.some(this.#isOlder)) {
+    const tooOld = lacks('atomicKeys', this.#wireOf(rowKey))
+    if (tooOld) {
       this.#deps.refusedForUpgrade()
-      return done(NOT_UPGRADED)
+      return done(tooOld)
     }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
     const request = this.#open(rowKey, operation, forwarded?.ticket, deadlineMs, done)
@@ -251,14 +246,9 @@ export class AtomicKeys implements Service {
     else this.#forward(request)
   }
 
-  /** A member may have gone back to an older build before gossip has told so. */
-  readonly #isOlder = (node: string): boolean =>
-    this.#deps.peers.isConnected(node) && this.#deps.wireWith(node) < WIRE_OF_ATOMIC_KEYS
-
-  #hasStreaks(rowKey: Uint8Array): boolean {
+  #wireOf(rowKey: Uint8Array): number {
     const { wireInUse, wireWith, electorates, peers } = this.#deps
-    const isOlder = (node: string) => peers.isConnected(node) && wireWith(node) < WIRE_OF_STREAKS
-    return wireInUse() >= WIRE_OF_STREAKS && !electorates.of(rowKey).holders.some(isOlder)
+    return wireAmong(electorates.of(rowKey).holders, (node) => peers.isConnected(node), wireWith, wireInUse())
   }
 
   /** The owners before this node in the preference list that are reachable, neither stopping nor sick, and know the operation. A sick node comes last. */
@@ -267,7 +257,7 @@ export class AtomicKeys implements Service {
     const owners = membership.ring.ownersOf(rowKey)
     const place = peers.health.isSick(membership.self) ? -1 : owners.indexOf(membership.self)
     if (place === 0) return NONE
-    const wire = needsWireOfLocks(operation) ? WIRE_OF_LOCKS : 0
+    const wire = needsWireOfLocks(operation) ? WIRE_OF.locks : 0
     const isAble = (owner: string) =>
       peers.isUp(owner) && !peers.isStopping(owner) && wireWith(owner) >= wire && peers.health.mayLead(owner)
     return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
@@ -281,7 +271,7 @@ export class AtomicKeys implements Service {
     const targets = this.#ownersAhead(request).map((id) => {
       return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
     })
-    const hasReceipts = this.#hasStreaks(rowKey)
+    const hasReceipts = this.#wireOf(rowKey) >= WIRE_OF.streaks
     if (request.ticket !== undefined && !hasReceipts) return this.#answer(request, FENCED)
     const issued = takesTicket && hasReceipts ? this.#tickets.issue() : undefined
     const ticket = issued ?? request.ticket
@@ -527,7 +517,7 @@ export class AtomicKeys implements Service {
       late: peers.health.avoided === 0 ? NONE : able.filter(peers.health.isAvoided),
       floor: electorates.floor,
       lateAfterMs,
-      hasStreaks: this.#hasStreaks(rowKey),
+      hasStreaks: this.#wireOf(rowKey) >= WIRE_OF.streaks,
     }
   }
 }

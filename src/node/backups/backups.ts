@@ -2,6 +2,7 @@
  * The node's side of backup and restore. It serves pages of rows, accepts restored rows, proxies requests that name
  * another member, and records when a backup has ended.
  */
+
 import { limits } from '../../common/limits.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { knowsBackupOf, withBackup } from '../../protocol/backups/last-backup.js'
@@ -17,7 +18,7 @@ import {
   RESTORED,
 } from '../../wire/member-proxy.js'
 import type { MemberRequest } from '../../wire/messages.js'
-import { WIRE_OF_DRY_RESTORES, WIRE_OF_REPAIR_REQUESTS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type {
   BackupRecord,
   CopiedRange,
@@ -33,6 +34,7 @@ import type {
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { ClusterView } from '../cluster-view.js'
 import type { Database } from '../database.js'
+import { lacks } from '../features.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { NodePorts } from '../options.js'
 import type { Answered, MemberProxy } from '../peers/member-proxy.js'
@@ -50,11 +52,6 @@ const NO_MEMBER: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The node does not know yet whether it still is a member; nothing was done.',
-}
-const NO_DRY_RUN: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message: 'A dry run of a restore works once every member is upgraded, and one still runs an older build.',
 }
 const NO_REPAIR: Failure = {
   status: 'error',
@@ -149,7 +146,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     this.#deps.enter()
     const other = this.#other(member)
     if (other === undefined) tableRepair.begin(deadlineMs, done)
-    else if (membershipService.versions.wireWith(other) < WIRE_OF_REPAIR_REQUESTS) done(NO_REPAIR)
+    else if (membershipService.versions.wireWith(other) < WIRE_OF.repairRequests) done(NO_REPAIR)
     else
       this.#memberProxy.pass(other, { kind: 'repair' }, deadlineMs, (outcome) =>
         done(read(outcome, decodeRepaired)),
@@ -170,9 +167,10 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   restore(request: RestoreRequest, done: Done<Restored>): void {
     this.#busyUntilMs = this.#deps.enter() + BUSY_MS
     const other = this.#other(request.member)
-    if (other === undefined) this.#restore(request, done)
-    else if (request.isDryRun && this.#deps.membershipService.versions.wireWith(other) < WIRE_OF_DRY_RESTORES)
-      done(NO_DRY_RUN)
+    if (other === undefined) return this.#restore(request, done)
+    const tooOld =
+      request.isDryRun && lacks('dryRestores', this.#deps.membershipService.versions.wireWith(other))
+    if (tooOld) done(tooOld)
     else this.#forwardRows(other, request, done)
   }
 

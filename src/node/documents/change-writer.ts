@@ -1,4 +1,5 @@
 /** Coordinates the changes of documents: one state machine for the changes that the queue has gathered. */
+
 import { decodeObject, readContext, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { markedIf, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
@@ -11,6 +12,7 @@ import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
 import { excessOfTerms, termsOfDocument } from '../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
@@ -124,8 +126,8 @@ export class ChangeWriter extends ChangeQueue {
       ttlMs: bucket?.ttlMs,
       keptNames: documentOperations,
       prunable: node.prunable.at(nowMs),
-      hasExtensions: node.membershipService.versions.hasDocumentRemovals,
-      hasConditions: node.membershipService.versions.hasDocumentConditions,
+      hasExtensions: node.membershipService.versions.inUse.wire >= WIRE_OF.documentRemovals,
+      hasConditions: node.membershipService.versions.inUse.wire >= WIRE_OF.documentConditions,
       refusalOf: (changed, before) =>
         excessOfTerms(
           paths,

@@ -1,7 +1,9 @@
 /** Reads the key for the put of an update, and turns that into an ordinary put (protocol/documents/conditional-put.ts). */
+
 import { coversContext } from '../../kernel/index.js'
 import { markedIf } from '../../protocol/coordinator/quorum.js'
 import { conditionalContent } from '../../protocol/documents/conditional-put.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Failure, Found, GetRequest, WriteRequest, Written } from '../requests.js'
 
 interface Keys {
@@ -12,17 +14,17 @@ interface Keys {
 /** The request has `update` and a context. Fails with DOCUMENT_CHANGED if the read shows a delete. */
 export function putUpdate(
   keys: Keys,
-  versions: { readonly hasDocumentConditions: boolean; readonly hasDocumentLives: boolean },
+  wireInUse: () => number,
   { update, ...put }: WriteRequest,
   done: (outcome: Written | Failure) => void,
 ): void {
   const { bucket, key, w, sloppy, deadlineMs } = put
   const context = put.context!
   const write = (found: Found): void => {
-    const facts = { hasLives: versions.hasDocumentLives, isSloppy: found.sloppy === true }
+    const facts = { hasLives: wireInUse() >= WIRE_OF.documentLives, isSloppy: found.sloppy === true }
     const content = conditionalContent({ ...put, ...update!, context }, found.object, facts)
     if ('status' in content) return done(content)
-    const { value, attributes } = versions.hasDocumentConditions ? content : put
+    const { value, attributes } = wireInUse() >= WIRE_OF.documentConditions ? content : put
     keys.write({ ...put, value, attributes }, (outcome) =>
       done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
     )

@@ -20,7 +20,7 @@ import {
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type ClusterState, factsOf, isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_GROUPS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -159,7 +159,7 @@ export class GroupsFirstUse implements Service {
     const { membership, peers, wireWith } = this.#deps
     return presentMembers(membership.latest).some((facts) => {
       if (facts.id === membership.self || isAwaited(facts)) return false
-      return peers.isConnected(facts.id) ? wireWith(facts.id) < WIRE_OF_GROUPS : !knowsGroups(facts)
+      return peers.isConnected(facts.id) ? wireWith(facts.id) < WIRE_OF.groups : !knowsGroups(facts)
     })
   }
 
@@ -215,7 +215,7 @@ export class GroupsFirstUse implements Service {
     if (stage === this.#asked.stage && nowMs < this.#asked.againMs) return
     this.#asked = { stage, againMs: nowMs + RETRY_MS }
     for (const member of members)
-      if (member !== membership.self && wireWith(member) >= WIRE_OF_GROUPS)
+      if (member !== membership.self && wireWith(member) >= WIRE_OF.groups)
         send(member, { type: 'groupsAsk', id: 0, state: membership.encoded })
   }
 }

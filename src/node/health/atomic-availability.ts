@@ -11,7 +11,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Durability } from '../storage/index.js'
@@ -60,7 +60,7 @@ export class AtomicAvailability implements Service {
     const { durability, membership, peers, wireWith } = this.#deps
     if (durability !== 'os' || !usesAtomicKeys(membership.state)) return
     for (const peer of peers.ids)
-      if (wireWith(peer) >= WIRE_OF_ATOMIC_KEYS) this.peerReports.tell(peer, { type: 'neverVotes', id: 0 })
+      if (wireWith(peer) >= WIRE_OF.atomicKeys) this.peerReports.tell(peer, { type: 'neverVotes', id: 0 })
   }
 
   /** Undefined in a cluster that does not use atomic keys. */
@@ -78,7 +78,7 @@ export class AtomicAvailability implements Service {
     }
     const present = presentMembers(state)
     const older = present.filter(
-      (facts) => !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF_ATOMIC_KEYS,
+      (facts) => !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF.atomicKeys,
     )
     if (older.length > 0)
       return report(

@@ -10,7 +10,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { gone, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { HealthAnswer, HealthAsk, HealthMessage, Opinions } from '../../wire/health.js'
-import { WIRE_OF_FAILING_MEMBERS, WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
@@ -98,7 +98,7 @@ export class HealthProbes implements Service {
     const { health } = peers
     const own = this.#own
     const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
-    const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF_HEALTH_PROBES
+    const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF.healthProbes
     const probed = up.filter(isProbed)
     for (const one of up) if (!isProbed(one)) one.presumeWell(nowMs)
     if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
@@ -134,7 +134,7 @@ export class HealthProbes implements Service {
   #opinionsFor(peer: string): Opinions {
     const { isOnProbation, state } = this.#deps.peers.health.of(peer)
     const [self, you] = [this.#own.saysFailing, state === 'failing']
-    const isTold = (self || you) && this.#deps.wireWith(peer) >= WIRE_OF_FAILING_MEMBERS
+    const isTold = (self || you) && this.#deps.wireWith(peer) >= WIRE_OF.failingMembers
     return { isSick: this.isSick, findsYouSick: isOnProbation, failing: isTold ? { self, you } : undefined }
   }
 

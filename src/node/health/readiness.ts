@@ -15,7 +15,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type MemberFacts, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { FITNESS, type FitnessReport, SYMPTOMS, type Symptom } from '../../wire/health.js'
-import { WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -91,7 +91,7 @@ export class Readiness implements Service {
   }
 
   #takesReports(peer: string): boolean {
-    return this.#deps.wireWith(peer) >= WIRE_OF_HEALTH_PROBES
+    return this.#deps.wireWith(peer) >= WIRE_OF.healthProbes
   }
 
   #hostOf(id: string): string {

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Standing } from '../../wire/standing.js'
-import { WIRE_OF_STANDING } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -154,7 +154,7 @@ export class Settling implements Service {
 
   #speaksOfStanding(peer: string): boolean {
     const { peers, wireWith } = this.#deps
-    return !peers.isStranger(peer) && wireWith(peer) >= WIRE_OF_STANDING
+    return !peers.isStranger(peer) && wireWith(peer) >= WIRE_OF.standing
   }
 
   #ownReasons(): Reason[] {

@@ -23,7 +23,7 @@ import {
   removedBy,
 } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
-import { WIRE_OF_SESSIONS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import type { Peers } from '../peers/peers.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -188,7 +188,7 @@ export class IdentityService implements Service {
   }
 
   get #sendsSessions(): boolean {
-    return speaksOf(this.#deps.membership.own).wire.max >= WIRE_OF_SESSIONS
+    return speaksOf(this.#deps.membership.own).wire.max >= WIRE_OF.sessions
   }
 
   /** An objection waits only a moment for the answers of removed members. */

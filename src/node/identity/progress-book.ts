@@ -20,7 +20,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, isSoleMember, presentMembers } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
 import { unlessMalformed } from '../../wire/records.js'
-import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
@@ -137,7 +137,7 @@ export class ProgressBook implements Service {
     if (this.#unsavedAfter !== undefined) return
     const progress = { ...this.#mark, boot: membership.own.boot, commit: guard.lastCommit }
     for (const peer of peers)
-      if (wireWith(peer) >= WIRE_OF_PROGRESS) reply(peer, { type: 'progressMade', id: 0, progress })
+      if (wireWith(peer) >= WIRE_OF.progress) reply(peer, { type: 'progressMade', id: 0, progress })
   }
 
   /** For a node that joins: it must be able to refuse an old copy from its first handshake on. */

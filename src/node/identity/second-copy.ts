@@ -12,7 +12,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_INDEXES, WIRE_OF_REGISTER, WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
@@ -28,8 +28,8 @@ const MARGIN_MS = 300
 const BARRIERS = 4
 
 const WIRE_OF_RECORD: Readonly<Record<string, number>> = {
-  register: WIRE_OF_REGISTER,
-  indexes: WIRE_OF_INDEXES,
+  register: WIRE_OF.register,
+  indexes: WIRE_OF.indexes,
 }
 
 const UNCONFIRMED =
@@ -87,7 +87,7 @@ export class SecondCopy implements Service {
         done(
           isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
         )
-      const wire = WIRE_OF_RECORD[record] ?? WIRE_OF_SECOND_COPIES
+      const wire = WIRE_OF_RECORD[record] ?? WIRE_OF.secondCopies
       const able = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire)
       const asked = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
       if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)

@@ -1,7 +1,6 @@
 /** Creates and drops indexes, and asks all processes how far they have built them. */
 
 import { limits } from '../../common/limits.js'
-import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
 import type { IndexBuildJson, IndexJson } from '../../common/status/cluster-json.js'
 import { keyHash } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -18,9 +17,10 @@ import { hasMajorities } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { IndexReport } from '../../wire/space.js'
-import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_INDEXES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../administration.js'
 import type { Condition } from '../cluster-view.js'
+import { lacks } from '../features.js'
 import type { RegisterService } from '../membership/register-service.js'
 import type { Failure } from '../requests.js'
 import { REPORT, type Reported, type SpaceReports } from '../space/space-reports.js'
@@ -56,10 +56,9 @@ export class ClusterIndexes {
     const { bucket, grouped, kind, deadlineMs } = change
     const defined = this.#definitionsOf(bucket)
     const exists = defined.map(indexName).includes(indexName(change))
-    const [wire, tooOld, created] = grouped
-      ? [WIRE_OF_GROUPED_INDEXES, NO_GROUPED_INDEXES, CREATED_GROUPED]
-      : [WIRE_OF_INDEXES, NO_INDEXES, CREATED]
-    if (wireInUse() < wire && (kind === 'create' || !exists)) return done({ status: 'error', ...tooOld })
+    const created = grouped ? CREATED_GROUPED : CREATED
+    const tooOld = lacks(grouped ? 'groupedIndexes' : 'indexes', wireInUse())
+    if (tooOld && (kind === 'create' || !exists)) return done(tooOld)
     if (kind === 'create' && !exists) {
       if (defined.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
       if ((this.definitions?.length ?? 0) >= limits.indexes) return done(tooMany('cluster', limits.indexes))
@@ -84,7 +83,7 @@ export class ClusterIndexes {
     const { state, ring } = this.#deps.membership
     const { field, grouped } = definition
     const named = { field, ...(grouped && { grouped }) }
-    const isOff = grouped && this.#deps.wireInUse() < WIRE_OF_GROUPED_INDEXES
+    const isOff = grouped && this.#deps.wireInUse() < WIRE_OF.groupedIndexes
     const isBuilt = (id: string) => reportOn(definition, answers.get(id))?.isBuilt === true
     const building = [...answers]
       .filter(([id]) => !isBuilt(id))

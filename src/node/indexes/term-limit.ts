@@ -5,6 +5,8 @@ import type { Replica } from '../replica/replica.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, WriteRequest } from '../requests.js'
 
+export type Put = Pick<WriteRequest, 'bucket' | 'key' | 'value' | 'deadlineMs'>
+
 /** A term takes at least a digit and a comma. */
 export function mayHaveTooManyTerms(value: Uint8Array): boolean {
   return value.length > 2 * limits.indexTerms
@@ -13,7 +15,7 @@ export function mayHaveTooManyTerms(value: Uint8Array): boolean {
 /** Calls `write` at once unless the value is beyond the limit. Then the stored one is read, since it may be larger still. */
 export function withinTermLimit(
   { replica, coordinator }: { readonly replica: Replica; readonly coordinator: Coordinator },
-  { bucket, key, value, deadlineMs }: Pick<WriteRequest, 'bucket' | 'key' | 'value' | 'deadlineMs'>,
+  { bucket, key, value, deadlineMs }: Put,
   refuse: (failure: Failure) => void,
   write: () => void,
 ): void {

@@ -18,7 +18,7 @@ import {
   withFacts,
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
-import { WIRE_OF_CORE_ADDRESSES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { StartupMembers } from './startup-members.js'
 
 interface OwnCoresDeps {
@@ -53,7 +53,7 @@ export class OwnCores {
     if (further === undefined || further.length + 1 === wanted) return
     // A new process does not know the founders, and would take writes without them. Their joins would wait for it too.
     if (further.length + 1 < wanted && startupMembers.isTooSmall) return
-    if (wireInUse() >= WIRE_OF_CORE_ADDRESSES) this.#record(further, wanted)
+    if (wireInUse() >= WIRE_OF.coreAddresses) this.#record(further, wanted)
     else this.#warn()
   }
 
@@ -63,7 +63,7 @@ export class OwnCores {
     // Without another member's confirmation nothing is added, and that member may stay away for long.
     if (wanted === 1 || (!membership.confirmed && membership.ring.hosts > 1)) return false
     const further = this.#further
-    return further !== undefined && further.length + 1 < wanted && wireInUse() >= WIRE_OF_CORE_ADDRESSES
+    return further !== undefined && further.length + 1 < wanted && wireInUse() >= WIRE_OF.coreAddresses
   }
 
   /** The extra processes in the ring. Undefined if this member is not in it, or leaves. */

@@ -12,7 +12,8 @@ import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { KeyState } from '../../wire/messages.js'
-import { WIRE_OF_BUCKET_NAMES, WIRE_OF_RANGES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
+import { wireAmong } from '../features.js'
 import { timed } from '../replica/page-time.js'
 import type { BucketNamesRequest, BucketsFound, Failure } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
@@ -36,12 +37,6 @@ interface Question {
   readonly buckets: Map<string, Map<string, KeyState>>
 }
 
-const OLD_MEMBERS: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message: 'Buckets can be listed once all members are upgraded to this version.',
-}
-
 export class BucketNames implements Service {
   readonly #deps: BucketNamesDeps
   readonly #questions = new Map<number, Question>()
@@ -52,7 +47,6 @@ export class BucketNames implements Service {
 
   ask(request: BucketNamesRequest, done: Question['done']): void {
     const { membership, conversations, perform, wireInUse, wireWith } = this.#deps
-    if (wireInUse() < WIRE_OF_BUCKET_NAMES) return done(OLD_MEMBERS)
     const { ring, self } = membership
     const id = conversations.nextId()
     const awaited = new Set(ring.members)
@@ -68,13 +62,12 @@ export class BucketNames implements Service {
     })
     const range = { id, from: request.from, to: request.to, limit: request.limit }
     for (const to of ring.members) {
-      // A member may just have gone back to an earlier build, which hangs up on messages that it does not know.
-      const wire = to === self ? wireInUse() : Math.min(wireInUse(), wireWith(to))
+      const wire = wireAmong([to], (member) => member !== self, wireWith, wireInUse())
       const message =
-        wire < WIRE_OF_RANGES
+        wire < WIRE_OF.ranges
           ? ({ type: 'listBuckets', ...range } as const)
           : ({ type: 'listFirstKeys', ring: ring.digest, ...range } as const)
-      if (wire < WIRE_OF_BUCKET_NAMES) this.#heard(id, to)
+      if (wire < WIRE_OF.bucketNames) this.#heard(id, to)
       else
         perform({
           kind: 'send',

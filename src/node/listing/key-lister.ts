@@ -23,7 +23,7 @@ import {
   type Message,
   ReplicaStatus,
 } from '../../wire/messages.js'
-import { WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Build } from '../replica/index-builds.js'
 import { PageTime } from '../replica/page-time.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
@@ -235,7 +235,7 @@ export class KeyLister implements Service {
     return !mayScan(
       membership.ring,
       ring,
-      asker === membership.self || wireWith(asker) >= WIRE_OF_SCANS_IN_MOVES,
+      asker === membership.self || wireWith(asker) >= WIRE_OF.scansInMoves,
     )
   }
 

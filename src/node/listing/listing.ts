@@ -5,7 +5,6 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
@@ -25,19 +24,12 @@ import { type Count, countedOwners, digestToAsk } from '../../protocol/membershi
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { isMoving, type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
-import {
-  WIRE_OF_CONFLICT_MARKS,
-  WIRE_OF_GROUPED_INDEXES,
-  WIRE_OF_INDEXES,
-  WIRE_OF_RANGES,
-  WIRE_OF_SCANS_IN_MOVES,
-  WIRE_OF_SITES,
-} from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
-import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
+import { OVERLOADED, outOfRange } from '../refusals.js'
 import { timed } from '../replica/page-time.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
@@ -120,7 +112,7 @@ const NO_ATOMIC_R: Failure = {
 }
 
 /** True if members of earlier releases cannot answer it. */
-function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
+export function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
   return Boolean(start?.length || end?.length || reverse || values)
 }
 
@@ -154,15 +146,10 @@ export class Listing implements Service {
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
     const { membership, wireInUse } = this.#deps
     const { n } = membership.ring
-    if (request.query?.group && wireInUse() < WIRE_OF_GROUPED_INDEXES)
-      return done({ status: 'error', ...NO_GROUPED_INDEXES })
-    if (request.query && wireInUse() < WIRE_OF_INDEXES) return done({ status: 'error', ...NO_INDEXES })
-    if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done({ status: 'error', ...NO_RANGES })
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
-    const hasSites = wireInUse() >= WIRE_OF_SITES
+    const hasSites = wireInUse() >= WIRE_OF.sites
     const r = request.r ?? (isLocal && hasSites ? 'local' : scanQuorumOf(membership, request.bucket))
-    if (r === 'local' && !hasSites) return done(NO_SITES)
     if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
     const { after, deadlineMs } = request
     const halfTimeMs = (nowMs + deadlineMs) / 2
@@ -276,7 +263,7 @@ export class Listing implements Service {
         const voters = counted(page.borrows ? 'quorum' : page.r)
         return voters && { voters, halfOf: needsHalf ? counted('local') : undefined }
       },
-      conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF_CONFLICT_MARKS } : undefined,
+      conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF.conflictMarks } : undefined,
       query: query && { place: placerOf(query, reverse), after: startOf(page) },
       visible: needsValues(page.request)
         ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
@@ -342,7 +329,7 @@ export class Listing implements Service {
     const expected = placesByGroup(membership, bucket) ? wanted : wanted * share
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
-    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF_SCANS_IN_MOVES)
+    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF.scansInMoves)
     const common = { id, ring: digest, bucket, prefix, after, limit }
     if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
@@ -387,7 +374,7 @@ export class Listing implements Service {
   /** A member that has just gone back to an earlier build would hang up on a newer question. */
   #understands({ to, message }: ListEffect & { kind: 'send' }): boolean {
     const { membership, wireWith } = this.#deps
-    const wire = message.type === 'listIndex' ? wireOfQuery(message) : WIRE_OF_RANGES
+    const wire = message.type === 'listIndex' ? wireOfQuery(message) : WIRE_OF.ranges
     return message.type === 'listKeys' || to === membership.self || wireWith(to) >= wire
   }
 
@@ -455,7 +442,7 @@ function lacksOwners({ code, reason }: Failure): boolean {
 }
 
 function wireOfQuery({ prefix }: ListIndex): number {
-  return isGroupedPosition(prefix) ? WIRE_OF_GROUPED_INDEXES : WIRE_OF_INDEXES
+  return isGroupedPosition(prefix) ? WIRE_OF.groupedIndexes : WIRE_OF.indexes
 }
 
 function needsValues({ values, query }: ListRequest): boolean {

@@ -33,12 +33,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type Change, factsOf, movesOf, removedBy } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import {
-  WIRE_OF_DISK_LOSSES,
-  WIRE_OF_LOSSES,
-  WIRE_OF_MAJORITY_LOSSES,
-  WIRE_OF_UNSYNCED_LOSSES,
-} from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { LossAcknowledgement } from '../administration.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
@@ -49,9 +44,9 @@ const TELL_EVERY_MS = 2_000
 
 /** A build refuses a list with a cause that it does not know, so each later cause has a list of its own. */
 const DISK_LISTS = [
-  { name: RECORDS.diskLosses, wire: WIRE_OF_DISK_LOSSES, causes: ['disks', 'damage'] },
-  { name: RECORDS.unsyncedLosses, wire: WIRE_OF_UNSYNCED_LOSSES, causes: ['unsynced'] },
-  { name: RECORDS.majorityLosses, wire: WIRE_OF_MAJORITY_LOSSES, causes: ['majority'] },
+  { name: RECORDS.diskLosses, wire: WIRE_OF.diskLosses, causes: ['disks', 'damage'] },
+  { name: RECORDS.unsyncedLosses, wire: WIRE_OF.unsyncedLosses, causes: ['unsynced'] },
+  { name: RECORDS.majorityLosses, wire: WIRE_OF.majorityLosses, causes: ['majority'] },
 ]
 
 const EVENTS = {
@@ -303,7 +298,7 @@ export class LossRegister implements Service {
 
   #tell(peers: readonly string[]): void {
     if (this.#losses.size > 0)
-      this.#send(peers, WIRE_OF_LOSSES, {
+      this.#send(peers, WIRE_OF.losses, {
         type: 'lossesKnown',
         id: 0,
         losses: encodeLosses([...this.#losses.values()]),

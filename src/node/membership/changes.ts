@@ -12,7 +12,6 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { NO_CANCEL } from '../../common/needs-upgrade.js'
 import type { LossForecastJson, PlacementWarning } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -47,8 +46,8 @@ import {
 } from '../../protocol/membership/state.js'
 import { hostOf, type Table, tableOf } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
-import { WIRE_OF_CANCELLED_LEAVES } from '../../wire/versions.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
+import { lacks } from '../features.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
 
@@ -132,9 +131,8 @@ export class MembershipChanges {
   #cancel(request: ChangeRequest, done: Waiting['done']): void {
     const { membership, peers, wireInUse } = this.#deps
     const { state } = membership
-    const refusal = this.#isBusy() ?? this.#unconfirmed()
+    const refusal = this.#isBusy() ?? this.#unconfirmed() ?? lacks('cancelledLeaves', wireInUse())
     if (refusal !== undefined) return done(refusal)
-    if (wireInUse() < WIRE_OF_CANCELLED_LEAVES) return done({ status: 'error', ...NO_CANCEL })
     const acts = new Map<string, readonly Act[]>()
     for (const name of namesIn(request)) {
       const member = resolveMember({ kind: 'leave', member: name }, membership, peers)

@@ -14,7 +14,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
-import { WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { PaceRequest, PaceSet, Recorded } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
@@ -58,7 +58,7 @@ export class PaceService implements Service {
       (facts) =>
         hostOf(state, facts.id) === facts.id &&
         !isAwaited(facts) &&
-        speaksOf(facts).wire.max < WIRE_OF_REGISTER,
+        speaksOf(facts).wire.max < WIRE_OF.register,
     )
     return { ...recorded, ...this.inEffect, notFollowing: older.map(({ name }) => name).sort() }
   }

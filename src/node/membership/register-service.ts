@@ -10,7 +10,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { CLUSTER_REGISTER, type Register, type RegisterFormat } from '../../protocol/membership/register.js'
 import type { RegisterKnown } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_INDEXES, WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -23,13 +23,13 @@ export const REGISTERS = {
     format: CLUSTER_REGISTER,
     record: RECORDS.register,
     message: 'registerKnown',
-    wire: WIRE_OF_REGISTER,
+    wire: WIRE_OF.register,
   },
   indexes: {
     format: INDEX_REGISTER,
     record: RECORDS.indexes,
     message: 'indexesKnown',
-    wire: WIRE_OF_INDEXES,
+    wire: WIRE_OF.indexes,
   },
 } as const
 

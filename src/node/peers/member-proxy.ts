@@ -22,7 +22,7 @@ import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest } from '../../wire/messages.js'
-import { WIRE_OF_MEMBER_PROXY, WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -134,7 +134,7 @@ export class MemberProxy implements Service {
   }
 
   #largestFor(peer: string): number {
-    return this.#deps.wireWith(peer) >= WIRE_OF_MESSAGE_PARTS ? limits.peerMessageBytes : LARGEST_BYTES
+    return this.#deps.wireWith(peer) >= WIRE_OF.messageParts ? limits.peerMessageBytes : LARGEST_BYTES
   }
 
   #refusal(to: string): Failure | undefined {
@@ -143,7 +143,7 @@ export class MemberProxy implements Service {
       const isMember = presentMembers(membership.state).some(({ id }) => id === to)
       return isMember ? this.#away(to) : notPassedOn('This node knows no member with that id')
     }
-    if (wireWith(to) < WIRE_OF_MEMBER_PROXY)
+    if (wireWith(to) < WIRE_OF.memberProxy)
       return notPassedOn(`${this.#nameOf(to)} runs a build that has to be asked at its own address`)
     let underWay = 0
     for (const asked of this.#asked.values()) if (asked.to === to) underWay++

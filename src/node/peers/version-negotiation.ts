@@ -15,16 +15,7 @@ import {
   type VersionsInUse,
   versionsInUse,
 } from '../../protocol/membership/versions.js'
-import {
-  highestCommon,
-  type SupportedVersions,
-  WIRE_OF_DOCUMENT_CONDITIONS,
-  WIRE_OF_DOCUMENT_LIVES,
-  WIRE_OF_DOCUMENT_REMOVALS,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_EXPIRY,
-  WIRE_OF_SITES,
-} from '../../wire/versions.js'
+import { highestCommon, type SupportedVersions } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -63,31 +54,6 @@ export class VersionNegotiation {
 
   get inUse(): VersionsInUse {
     return this.#inUse
-  }
-
-  get hasDocumentRemovals(): boolean {
-    return this.#inUse.wire >= WIRE_OF_DOCUMENT_REMOVALS
-  }
-
-  get hasDocumentConditions(): boolean {
-    return this.#inUse.wire >= WIRE_OF_DOCUMENT_CONDITIONS
-  }
-
-  get hasDocumentLives(): boolean {
-    return this.#inUse.wire >= WIRE_OF_DOCUMENT_LIVES
-  }
-
-  get hasSites(): boolean {
-    return this.#inUse.wire >= WIRE_OF_SITES
-  }
-
-  get hasDocuments(): boolean {
-    return this.#inUse.wire >= WIRE_OF_DOCUMENTS
-  }
-
-  /** True if all members hide and remove expired values. */
-  get hasExpiry(): boolean {
-    return this.#inUse.wire >= WIRE_OF_EXPIRY
   }
 
   get #own(): SupportedVersions {

@@ -10,7 +10,7 @@ import type { Governor } from '../../protocol/background/governor.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { HandOver, type Unowned } from '../../protocol/transfer/hand-over.js'
 import { RowTransferMachine } from '../../protocol/transfer/row-transfer.js'
-import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
@@ -108,7 +108,7 @@ export class Cleanup {
     const others: number[] = []
     for (let p = 0; p < ring.partitions; p++) if (!ring.holders[p]!.includes(self)) others.push(p)
     const roots = trees.roots(others)
-    const isOlder = (peer: string) => isConnected(peer) && wireWith(peer) < WIRE_OF_PARTITION_READS
+    const isOlder = (peer: string) => isConnected(peer) && wireWith(peer) < WIRE_OF.partitionReads
     for (const [index, partition] of others.entries()) {
       const hasRows = roots.subarray(index * ROOT_BYTES, (index + 1) * ROOT_BYTES).some((byte) => byte !== 0)
       const holders = ring.holders[partition]!

@@ -7,7 +7,7 @@ import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { usesGroups } from '../../protocol/groups/layout.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { LargePartitions, PartitionSize } from '../../wire/standing.js'
-import { WIRE_OF_GROUPS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { MessageHandlers, Service } from '../service.js'
 
 export interface PartitionSizesDeps {
@@ -64,7 +64,7 @@ export class PartitionSizes implements Service {
     const told = { type: 'largePartitions', id: 0, partitions: ring.partitions, sizes: this.#own() } as const
     if (told.sizes.length === 0 && !this.#told.get(self)?.sizes.length) return
     this.#told.set(self, told)
-    for (const peer of peers.ids) if (wireWith(peer) >= WIRE_OF_GROUPS) send(peer, told)
+    for (const peer of peers.ids) if (wireWith(peer) >= WIRE_OF.groups) send(peer, told)
   }
 
   #own(): PartitionSize[] {

@@ -20,7 +20,7 @@ import { BY_TREES, decodeCovered, encodeCovered, isByTrees, Rebuild } from '../.
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Message } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
-import { WIRE_OF_MAJORITY_LOSSES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
@@ -149,7 +149,7 @@ export class Rebuilder implements Service {
 
   #tellOfCrash(peer: string, isSo: boolean): void {
     const { send, wireWith } = this.#deps
-    if (wireWith(peer) >= WIRE_OF_MAJORITY_LOSSES) send(peer, { type: 'onlyCrashed', id: 0, isSo })
+    if (wireWith(peer) >= WIRE_OF.majorityLosses) send(peer, { type: 'onlyCrashed', id: 0, isSo })
   }
 
   /** Other members know of writes that this directory lacks. Starts a refill. */

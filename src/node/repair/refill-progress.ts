@@ -7,7 +7,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
 import type { RefillEstimate } from '../../wire/standing.js'
-import { WIRE_OF_REFILL_PROGRESS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Rebuilder } from './rebuilder.js'
 
@@ -59,7 +59,7 @@ export class RefillProgress implements Service {
 
   /** True until a member reports that it copies from no owner. False for a build that does not report. */
   isCopying(member: string): boolean {
-    return this.#known.get(member)?.isCopying ?? this.#deps.wireWith(member) >= WIRE_OF_REFILL_PROGRESS
+    return this.#known.get(member)?.isCopying ?? this.#deps.wireWith(member) >= WIRE_OF.refillProgress
   }
 
   away({ to }: PeerUnavailable): void {
@@ -81,7 +81,7 @@ export class RefillProgress implements Service {
     const estimate = this.#deps.isStalled() ? { ...sampled, secondsLeft: undefined } : sampled
     this.#note(self, estimate, isCopying)
     for (const peer of peers.ids)
-      if (wireWith(peer) >= WIRE_OF_REFILL_PROGRESS)
+      if (wireWith(peer) >= WIRE_OF.refillProgress)
         send(peer, { type: 'refillProgress', id: 0, isCopying, ...estimate })
   }
 

@@ -2,7 +2,7 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_LIST_DEADLINES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 
 interface Asker {
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -12,7 +12,7 @@ interface Asker {
 
 /** Adds the time that is left to a question for a page, if its member can read that. */
 export function timed(asker: Asker, to: string, question: Message, deadlineMs: number): Message {
-  if (to !== asker.membership.self && asker.wireWith(to) < WIRE_OF_LIST_DEADLINES) return question
+  if (to !== asker.membership.self && asker.wireWith(to) < WIRE_OF.listDeadlines) return question
   // The spread comes last: V8 is slow to add a field after one.
   return { leftMs: Math.max(0, Math.ceil(deadlineMs - asker.clock.monotonicMs())), ...question } as Message
 }

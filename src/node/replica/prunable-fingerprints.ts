@@ -10,7 +10,7 @@
 import { limits } from '../../common/limits.js'
 import { notePrunable, type Prunable } from '../../kernel/index.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { Service } from '../service.js'
 
@@ -53,7 +53,7 @@ export class PrunableFingerprints implements Service {
 
   /** The fingerprints that a write accepted now can prune. Undefined while a member does not support fingerprints. */
   at(wallMs: number): Prunable | undefined {
-    if (this.#deps.wireInUse() < WIRE_OF_FINGERPRINTS) return undefined
+    if (this.#deps.wireInUse() < WIRE_OF.fingerprints) return undefined
     const beforeMs = this.#allUp ? Math.max(0, wallMs - this.#deps.afterMs) : 0
     return { beforeMs, table: this.#table }
   }

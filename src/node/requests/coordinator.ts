@@ -24,35 +24,12 @@ import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
-import {
-  WIRE_OF_DEFAULTS,
-  WIRE_OF_DOCUMENT_CONDITIONS,
-  WIRE_OF_DOCUMENT_LIVES,
-  WIRE_OF_DOCUMENT_REMOVALS,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_EXPIRY,
-  WIRE_OF_REPLACING,
-  WIRE_OF_RETRY_MARKS,
-  WIRE_OF_SITES,
-} from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { putUpdate } from '../documents/update-put.js'
+import { lacks, lacksAny, type Needs } from '../features.js'
 import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
-import {
-  isOutOfRange,
-  NO_AGE,
-  NO_CREATE_OPTION,
-  NO_DOCUMENTS,
-  NO_EXPIRY,
-  NO_REPLACE,
-  NO_RERUN,
-  NO_SITES,
-  noSecondZone,
-  ONE_COPY,
-  OVERLOADED,
-  outOfRange,
-  unreachable,
-} from '../refusals.js'
+import { isOutOfRange, noSecondZone, ONE_COPY, OVERLOADED, outOfRange, unreachable } from '../refusals.js'
 import type { Replica } from '../replica/replica.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
@@ -72,6 +49,12 @@ export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
 }
 
 const NOTHING = new Uint8Array(0)
+
+const NEEDS_OF_CHANGES: Needs<Pick<DocumentRequest, 'change' | 'mustExist'>> = {
+  documents: () => true,
+  documentRemovals: ({ change }) => replacesFields(change),
+  documentConditions: ({ mustExist }) => mustExist,
+}
 
 const PASSED_OVER: Failure = {
   status: 'error',
@@ -126,8 +109,7 @@ export class Coordinator {
   }
 
   write(request: WriteRequest, done: WriteDone): void {
-    if (request.update !== undefined)
-      return putUpdate(this, this.#deps.node.membershipService.versions, request, done)
+    if (request.update !== undefined) return putUpdate(this, () => this.#wire, request, done)
     const { wallMs, operation = NOTHING } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
@@ -136,10 +118,10 @@ export class Coordinator {
     const mayReplace = request.context === undefined && (newest || request.kind === 'replace')
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    if (expiryMs > 0 && !this.#deps.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const isRetry = request.isRetry && request.context === undefined && kind !== 'put'
-    if (isRetry && this.#deps.node.membershipService.versions.inUse.wire < WIRE_OF_RETRY_MARKS)
-      return done(NO_AGE)
+    const tooOld =
+      (expiryMs > 0 && lacks('expiry', this.#wire)) || (isRetry && lacks('retryMarks', this.#wire))
+    if (tooOld) return done(tooOld)
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
@@ -174,10 +156,8 @@ export class Coordinator {
   changeDocument(request: DocumentRequest, done: WriteDone): void {
     const { change, wallMs, expiryMs, maxValueBytes, ageMs, mustExist, operation = NOTHING } = request
     const { membership } = this.#deps
-    const { versions } = this.#deps.node.membershipService
-    if (!versions.hasDocuments) return done(NO_DOCUMENTS)
-    if (replacesFields(change) && !versions.hasDocumentRemovals) return done(NO_REPLACE)
-    if (mustExist && !versions.hasDocumentConditions) return done(NO_CREATE_OPTION)
+    const tooOld = lacksAny(NEEDS_OF_CHANGES, request, this.#wire)
+    if (tooOld) return done(tooOld)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = rowKeyIn(membership, request.bucket, request.key)
     const placement = this.placement(rowKey)
@@ -190,7 +170,8 @@ export class Coordinator {
       ageMs,
       mustExist,
       purges: request.purges,
-      readContext: request.readContext && this.#hasLives(placement) ? request.readContext : undefined,
+      readContext:
+        request.readContext && !this.#lacks('documentLives', placement) ? request.readContext : undefined,
     }
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const zone = this.zoneFor(w)
@@ -226,8 +207,7 @@ export class Coordinator {
 
   /** A bucket's R or W, as far as this cluster can follow it now. */
   #defaultOf(choice: QuorumChoice | undefined): QuorumChoice | undefined {
-    const { membership, node } = this.#deps
-    return clampQuorum(node.membershipService.versions.hasSites ? choice : standIn(choice), membership.ring.n)
+    return clampQuorum(this.#wire >= WIRE_OF.sites ? choice : standIn(choice), this.#deps.membership.ring.n)
   }
 
   /** For `local`: the zone of the node that the client asked. */
@@ -236,21 +216,13 @@ export class Coordinator {
     return choice === 'local' ? ring.zones.of(asked ?? self) : undefined
   }
 
-  /** An owner may have gone back to an older build before gossip has told so. */
-  #lacksSites(
-    choice: QuorumChoice | undefined,
-    { forwarded }: { forwarded: boolean },
-    { owners }: Placement,
-  ): boolean {
-    if (!isSiteQuorum(choice) || forwarded) return false
-    return (
-      !this.#deps.node.membershipService.versions.hasSites || !this.forwarder.allSpeak(owners, WIRE_OF_SITES)
-    )
+  get #wire(): number {
+    return this.#deps.node.membershipService.versions.inUse.wire
   }
 
-  #hasLives({ owners }: Placement): boolean {
-    const { versions } = this.#deps.node.membershipService
-    return versions.hasDocumentLives && this.forwarder.allSpeak(owners, WIRE_OF_DOCUMENT_LIVES)
+  /** The refusal if the cluster or one of the key's owners is too old for the feature. */
+  #lacks(feature: 'sites' | 'documentLives', { owners }: Placement): Failure | undefined {
+    return lacks(feature, this.forwarder.wireOf(owners, this.#wire))
   }
 
   read(order: CoordinatedRead, done: ReadDone): void {
@@ -258,7 +230,8 @@ export class Coordinator {
     if (isOutOfRange(order.r, order, membership.ring.n)) return done(outOfRange('r', membership.ring.n))
     if (this.#isFull) return done(OVERLOADED)
     const placement = this.placement(order.rowKey)
-    if (this.#lacksSites(order.r, order, placement)) return done(NO_SITES)
+    const tooOld = isSiteQuorum(order.r) && !order.forwarded && this.#lacks('sites', placement)
+    if (tooOld) return done(tooOld)
     const r = quorumOf(order.r, withinZone(placement, order.zone).owners.length)
     // Never forward twice: the sender may know different owners.
     if (placement.owners.includes(membership.self) || order.forwarded)
@@ -364,8 +337,10 @@ export class Coordinator {
     const placement = this.placement(write.rowKey)
     const seeksFirstOwner = write.isOrdered && !write.forwarded
     const done = seeksFirstOwner ? markingUnordered(placement, answer) : answer
-    if (this.#lacksSites(write.w, write, placement)) return done(NO_SITES)
-    if (seeksFirstOwner && !this.#hasLives(placement)) return done(NO_RERUN)
+    const tooOld =
+      (isSiteQuorum(write.w) && !write.forwarded && this.#lacks('sites', placement)) ||
+      (seeksFirstOwner && this.#lacks('documentLives', placement))
+    if (tooOld) return done(tooOld)
     if (write.w === 'zones' && n === 1 && membership.ring.hasZones) return done(ONE_COPY)
     const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
@@ -410,24 +385,16 @@ export class Coordinator {
    * a fallback.
    */
   #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
-    // An owner may have gone back to an older build before gossip has told so.
-    if (write.expiryMs && !this.forwarder.allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
-    if (write.kind === 'change' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENTS))
-      return done(NO_DOCUMENTS)
-    const replaces = write.order !== undefined && replacesFields(write.order.change)
-    if (replaces && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_REMOVALS))
-      return done(NO_REPLACE)
-    if (write.order?.mustExist && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_CONDITIONS))
-      return done(NO_CREATE_OPTION)
-    if (
-      write.order?.change.update?.defaults &&
-      !this.forwarder.allSpeak(placement.owners, WIRE_OF_DEFAULTS)
-    ) {
+    const wire = this.forwarder.wireOf(placement.owners)
+    const tooOld =
+      (write.expiryMs && lacks('expiry', wire)) ||
+      (write.order && lacksAny(NEEDS_OF_CHANGES, write.order, wire))
+    if (tooOld) return done(tooOld)
+    if (write.order?.change.update?.defaults && wire < WIRE_OF.defaults) {
       const order = { ...write.order, change: withoutDefaults(write.order.change) }
       return this.#forwardWrite({ ...write, order, value: encodeOrder(order) }, w, placement, done)
     }
-    if (write.kind === 'replace' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_REPLACING))
-      return this.#replaceRead(write, done)
+    if (write.kind === 'replace' && wire < WIRE_OF.replacing) return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)
     const fallback = write.sloppy || isMine ? () => this.#writes.run(write, w, placement, done) : undefined
     this.forwarder.write(write, placement, done, fallback)

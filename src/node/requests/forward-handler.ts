@@ -10,7 +10,7 @@ import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
-import { WIRE_OF_SLOPPY_ANSWERS, WIRE_OF_STALE_READS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure, Found } from '../requests.js'
@@ -187,13 +187,13 @@ export class ForwardHandler {
   }
 
   #tellsSloppy(to: string, { sloppy }: Found): boolean {
-    return sloppy === true && this.#deps.coordinator.forwarder.speaks(to, WIRE_OF_SLOPPY_ANSWERS)
+    return sloppy === true && this.#deps.coordinator.forwarder.wireWith(to) >= WIRE_OF.sloppyAnswers
   }
 
   /** An older node would answer a code that it lacks as INTERNAL. This one has the same status, and the message stays. */
   #knownTo(peer: string, failure: Failure): Failure {
     const { forwarder } = this.#deps.coordinator
-    const isUnknown = failure.code === 'DOCUMENT_CHANGED' && !forwarder.speaks(peer, WIRE_OF_STALE_READS)
+    const isUnknown = failure.code === 'DOCUMENT_CHANGED' && forwarder.wireWith(peer) < WIRE_OF.staleReads
     return isUnknown ? { ...failure, code: 'WRONG_TYPE' } : failure
   }
 

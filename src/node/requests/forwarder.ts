@@ -20,7 +20,8 @@ import type { Placement } from '../../protocol/effects.js'
 import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
-import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
+import { wireAmong } from '../features.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Counts } from '../metrics.js'
 import type { Conversations } from '../peers/conversations.js'
@@ -94,20 +95,18 @@ export class Forwarder {
     else peers.health.doubt(from, clock.monotonicMs(), REFUSED_MS)
   }
 
-  /** True if each of the nodes that is up speaks this wire version. */
-  allSpeak(nodes: readonly string[], wire: number): boolean {
+  /** The highest wire version up to `most` that each of the nodes that is up speaks. */
+  wireOf(nodes: readonly string[], most = Number.POSITIVE_INFINITY): number {
     const { peers, membership } = this.#deps
-    return nodes.every((node) => node === membership.self || !peers.isUp(node) || this.speaks(node, wire))
+    return wireAmong(nodes, (node) => node !== membership.self && peers.isUp(node), this.wireWith, most)
   }
 
-  speaks(peer: string, wire: number): boolean {
-    return this.#deps.node.membershipService.versions.wireWith(peer) >= wire
-  }
+  readonly wireWith = (peer: string): number => this.#deps.node.membershipService.versions.wireWith(peer)
 
   /** Strips the fingerprints from a context if one of the nodes understands only version vectors. */
   contextFor(nodes: readonly string[], context: Uint8Array): Uint8Array {
     const clockAt = fingerprintBytes(context)
-    return clockAt === 0 || this.allSpeak(nodes, WIRE_OF_FINGERPRINTS) ? context : context.subarray(clockAt)
+    return clockAt === 0 || this.wireOf(nodes) >= WIRE_OF.fingerprints ? context : context.subarray(clockAt)
   }
 
   /**

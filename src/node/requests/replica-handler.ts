@@ -16,7 +16,7 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
-import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { PeerLatencySampler } from '../peers/peer-latency-sampler.js'
@@ -109,7 +109,7 @@ export class ReplicaHandler {
   #passOn(origin: string, { onward = 0, ...message }: ReplicaWrite, owners: readonly string[]): void {
     const { outbox, reply, wireWith } = this.#deps
     for (const [at, owner] of owners.entries())
-      if ((onward & (1 << at)) !== 0 && wireWith(owner) >= WIRE_OF_SITES && !outbox.isCongested(owner))
+      if ((onward & (1 << at)) !== 0 && wireWith(owner) >= WIRE_OF.sites && !outbox.isCongested(owner))
         reply(owner, { ...message, origin })
   }
 
@@ -207,7 +207,7 @@ export class ReplicaHandler {
     const tell = (row: LocalRow): void => {
       const counts = membership.gate.counts(ticket, rowKey)
       const answer = this.#readReply(id, row, digest, counts)
-      const tells = row.isDamaged && this.#deps.wireWith(from) >= WIRE_OF_DISK_LOSSES
+      const tells = row.isDamaged && this.#deps.wireWith(from) >= WIRE_OF.diskLosses
       // With the new ring, the peer can ask those that count now.
       if (!counts && !this.#isCurrent(ring, rowKey))
         reply({ ...answer, status: ReplicaStatus.stale, object: NOTHING, state: membership.encoded })

@@ -15,7 +15,7 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_SPARE_OWNERS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 
 /** Timers are no more exact than this. */
@@ -96,7 +96,7 @@ export class SpareOwners {
     const isFrequent = this.#areCommitsFrequent(nowMs)
     if (!isFrequent || nowMs < this.#pausedUntilMs || this.#usual.lateAfterMs >= limits.gatherMs)
       return NO_NODES
-    if (!rest.every((owner) => peers.isUp(owner) && wireWith(owner) >= WIRE_OF_SPARE_OWNERS)) return NO_NODES
+    if (!rest.every((owner) => peers.isUp(owner) && wireWith(owner) >= WIRE_OF.spareOwners)) return NO_NODES
     if (owners.some(peers.health.isAvoided)) return NO_NODES
     const near = peers.near(rest)
     const from = this.#turn++ % near.length

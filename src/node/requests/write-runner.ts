@@ -20,7 +20,7 @@ import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import { resolvesNewest } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_SITES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { ChangeWriter, type ChangeWriterDeps } from '../documents/change-writer.js'
 import type { Counts } from '../metrics.js'
 import type { Peers } from '../peers/peers.js'
@@ -135,7 +135,7 @@ export class WriteRunner {
   readonly #canRelay = (owner: string): boolean =>
     this.#deps.peers.isUp(owner) &&
     !this.#deps.peers.health.isSick(owner) &&
-    this.#deps.node.membershipService.versions.wireWith(owner) >= WIRE_OF_SITES
+    this.#deps.node.membershipService.versions.wireWith(owner) >= WIRE_OF.sites
 
   /**
    * Under load, and in the buffered modes, writes share syncs anyway. Where zones count, any owner may be needed. Writes
@@ -197,8 +197,7 @@ export class WriteRunner {
     const majority = quorum(read.owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
-    const { versions } = this.#deps.node.membershipService
-    const { hasDocumentRemovals: keepsRemains, hasDocumentConditions: deleteWins } = versions
+    const { wire } = this.#deps.node.membershipService.versions.inUse
     // A replacing put goes to all owners next, so none of them needs the read's repair.
     const skipped =
       kind === 'replace'
@@ -210,8 +209,8 @@ export class WriteRunner {
       readChoice: r === majority ? 'quorum' : r,
       zone,
       newest,
-      keepsRemains,
-      deleteWins,
+      keepsRemains: wire >= WIRE_OF.documentRemovals,
+      deleteWins: wire >= WIRE_OF.documentConditions,
       skipped,
       lateAfterMs,
     }

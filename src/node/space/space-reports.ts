@@ -16,7 +16,7 @@ import {
   type SpaceReport,
   type SpaceRequest,
 } from '../../wire/space.js'
-import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_SPACE } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
 import type { BucketCounts } from '../replica/bucket-counts.js'
@@ -98,7 +98,7 @@ export class SpaceReports implements Service {
         hasHints: hasHintsFor(asker),
         // 0.5.0 would misread the name of a grouped index.
         indexes: this.#deps.indexBuilder.reports.filter(
-          ({ name }) => !definitionOf(name).grouped || this.#deps.wireInUse() >= WIRE_OF_GROUPED_INDEXES,
+          ({ name }) => !definitionOf(name).grouped || this.#deps.wireInUse() >= WIRE_OF.groupedIndexes,
         ),
       })
     })
@@ -108,7 +108,7 @@ export class SpaceReports implements Service {
     const { membership, peers, memberProxy, wireWith } = this.#deps
     if (id === membership.self) this.answer(request, done)
     else if (!peers.isUp(id)) done('is down')
-    else if (wireWith(id) < WIRE_OF_SPACE) done('runs a release before 0.5.0')
+    else if (wireWith(id) < WIRE_OF.space) done('runs a release before 0.5.0')
     else
       memberProxy.pass(id, { kind: 'space', ...request }, deadlineMs, (outcome) => {
         const report =

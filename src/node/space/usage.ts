@@ -13,8 +13,8 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { largestBuckets } from '../../protocol/replica/bucket-tally.js'
 import { type BucketAmount, type Counter, RING_PLACES, type SpaceReport } from '../../wire/space.js'
-import { WIRE_OF_SPACE } from '../../wire/versions.js'
 import type { Compacting, CompactRequest, Usage, UsageRequest } from '../administration.js'
+import { lacks } from '../features.js'
 import type { Failure } from '../requests.js'
 import { countersByPartition, REPORT, type Reported, type SpaceReports } from './space-reports.js'
 
@@ -30,13 +30,6 @@ type Reports = ReadonlyMap<string, Reported>
 type Done = (usage: Usage) => void
 
 const RETRY_MS = 250
-
-const OLD_MEMBERS: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message:
-    'Compaction works once every member is upgraded to 0.5.0, and one still runs an older build; nothing was done.',
-}
 
 export class ClusterUsage {
   readonly #deps: ClusterUsageDeps
@@ -66,7 +59,8 @@ export class ClusterUsage {
       const message = `No member is named ${members[hosts.indexOf('')]}; nothing was done.`
       return done({ status: 'error', code: 'NOT_FOUND', message })
     }
-    if (wants === 'compaction' && wireInUse() < WIRE_OF_SPACE) return done(OLD_MEMBERS)
+    const tooOld = wants === 'compaction' && lacks('space', wireInUse())
+    if (tooOld) return done(tooOld)
     const ids = all
       .filter(({ name }) => hosts.length === 0 || hosts.includes(hostName(name)))
       .map(({ id }) => id)

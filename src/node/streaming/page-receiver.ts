@@ -18,7 +18,7 @@ import {
   type Source,
 } from '../../protocol/transfer/partition-copier.js'
 import { Copy, type RangeRows } from '../../wire/scans.js'
-import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
@@ -72,11 +72,7 @@ export class PageReceiver implements Service {
     const record = (arrived && OwnCopies.decode(arrived)) ?? new OwnCopies(Copy.none)
     this.#deps = deps
     this.#copier = new PartitionCopier(membership.ring, nextId)
-    this.#arrivals = new Arrivals(
-      membership.self,
-      record,
-      (peer) => wireWith(peer) >= WIRE_OF_PARTITION_READS,
-    )
+    this.#arrivals = new Arrivals(membership.self, record, (peer) => wireWith(peer) >= WIRE_OF.partitionReads)
     this.#plan = this.#arrivals
     this.adopted()
   }
@@ -180,7 +176,7 @@ export class PageReceiver implements Service {
     const sourceOf = (id: string): Source => ({
       rank: (factsOf(membership.state, id)?.incomplete === true ? 2 : 0) + (near.has(id) ? 0 : 1),
       lanes: nearLanes + Math.round((2 * peers.oneWayMs(id)) / PAGE_MS),
-      isOlder: wireWith(id) < WIRE_OF_PARTITION_READS,
+      isOlder: wireWith(id) < WIRE_OF.partitionReads,
     })
     return new Map(up.map((id) => [id, sourceOf(id)]))
   }

@@ -11,7 +11,7 @@ import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { type Message, ReplicaStatus } from '../../wire/messages.js'
 import { Copy, type PartitionRead, type RangeRead } from '../../wire/scans.js'
-import { WIRE_OF_DISK_LOSSES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { lacksVersions } from '../replica/replica.js'
@@ -153,7 +153,7 @@ export class PageSender implements Service {
       if (row !== 'unreadable' && ring.holdersOf(rowKey).includes(peer))
         rows.push({ rowKey, object: rowObject(row) })
     const incomplete = !gate.wasWhole(span.ticket) || page.damaged || page.rows.some(lacksVersions)
-    const tells = incomplete && wireWith(peer) >= WIRE_OF_DISK_LOSSES
+    const tells = incomplete && wireWith(peer) >= WIRE_OF.diskLosses
     const doubt = { incomplete, ...(tells && { copies: copiesOn(page, span, ring) }) }
     const next = page.next ?? NOTHING
     const leave = () => {

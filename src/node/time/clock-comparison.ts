@@ -5,7 +5,7 @@ import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
-import { WIRE_OF_CLUSTER_TIME, WIRE_OF_HEALTH_PROBES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
@@ -90,8 +90,7 @@ export class ClockComparison implements Service {
     this.#memberOf = new Map(present.map(({ id }) => [id, hostOf(state, id)]))
     const members = new Set(this.#memberOf.values())
     const older = present.filter(
-      (facts) =>
-        members.has(facts.id) && !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF_CLUSTER_TIME,
+      (facts) => members.has(facts.id) && !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF.clusterTime,
     )
     const voters = members.size - older.length
     // The first member to be upgraded must not pass its own clock on as the cluster's time.
@@ -134,7 +133,7 @@ export class ClockComparison implements Service {
     // A process that has left its member still reads that member's clock, and must not add a vote to it.
     const self = hostOf(membership.state, membership.self)
     const count = lacksMembership() ? Number.POSITIVE_INFINITY : this.#voters
-    const hasOlder = peers.ids.some((peer) => peers.isUp(peer) && wireWith(peer) < WIRE_OF_CLUSTER_TIME)
+    const hasOlder = peers.ids.some((peer) => peers.isUp(peer) && wireWith(peer) < WIRE_OF.clusterTime)
     clock.update({ self, count, hasOlder })
   }
 
@@ -145,7 +144,7 @@ export class ClockComparison implements Service {
 
   #ask(peer: string): void {
     const { clock, wireWith, send } = this.#deps
-    if (clock.isTrusted || !this.#memberOf.has(peer) || wireWith(peer) < WIRE_OF_CLUSTER_TIME) return
+    if (clock.isTrusted || !this.#memberOf.has(peer) || wireWith(peer) < WIRE_OF.clusterTime) return
     const { reading } = clock
     const id = this.#deps.nextId()
     this.#questions.set(peer, { id, askedMs: clock.monotonicMs(), isOpen: true, isOutdated: false })
@@ -155,7 +154,7 @@ export class ClockComparison implements Service {
   #asked(from: string, ask: TimeAsk): void {
     const { clock, sickness, wireWith, send } = this.#deps
     const pausedMs =
-      (wireWith(from) >= WIRE_OF_HEALTH_PROBES && sickness.longestPauseMs(PAUSES_MS)) || undefined
+      (wireWith(from) >= WIRE_OF.healthProbes && sickness.longestPauseMs(PAUSES_MS)) || undefined
     send(from, { type: 'timeAnswer', id: ask.id, ...clock.reading, pausedMs })
     if (!clock.time.isNews(from, ask, clock.monotonicMs())) return
     const last = this.#questions.get(from)

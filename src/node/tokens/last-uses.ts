@@ -9,7 +9,7 @@ import { idOf, type TokenRecord } from '../../protocol/tokens/tokens.js'
 import { TOKEN_USES, type TokenUse } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
 import { readVersioned, writeVersioned } from '../../wire/records.js'
-import { WIRE_OF_TOKEN_USES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { GossipedRecord } from '../peers/gossiped-record.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS, readRecord } from '../records.js'
@@ -80,7 +80,7 @@ export class LastUses implements Service {
   get unheard(): string[] {
     const { membership, peers, wireWith } = this.#deps
     const isHeard = (id: string) =>
-      id === membership.self || (peers.isUp(id) && wireWith(id) >= WIRE_OF_TOKEN_USES)
+      id === membership.self || (peers.isUp(id) && wireWith(id) >= WIRE_OF.tokenUses)
     return presentMembers(membership.state)
       .flatMap((facts) => (isHeard(facts.id) || isAwaited(facts) ? [] : facts.name))
       .sort()
@@ -144,7 +144,7 @@ export class LastUses implements Service {
     const { wireWith, send } = this.#deps
     if (uses.length === 0) return
     for (const peer of peers)
-      if (wireWith(peer) >= WIRE_OF_TOKEN_USES) send(peer, { type: 'tokensUsed', id: 0, uses })
+      if (wireWith(peer) >= WIRE_OF.tokenUses) send(peer, { type: 'tokensUsed', id: 0, uses })
   }
 }
 

@@ -36,12 +36,7 @@ import {
 } from '../../protocol/tokens/tokens.js'
 import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
-import {
-  WIRE_OF_EXACT_SCOPES,
-  WIRE_OF_FREED_TOKENS,
-  WIRE_OF_TOKEN_PROPOSALS,
-  WIRE_OF_TOKENS,
-} from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { TokenChange } from '../administration.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import type { Outbox } from '../peers/outbox.js'
@@ -141,7 +136,7 @@ export class TokenService implements Service {
       this.#publish(revoked(record))
       return this.#record.whenSaved(deadlineMs, done)
     }
-    if (record.grants.some(({ exact }) => exact) && this.#deps.wireInUse() < WIRE_OF_EXACT_SCOPES)
+    if (record.grants.some(({ exact }) => exact) && this.#deps.wireInUse() < WIRE_OF.exactScopes)
       return done(refusal('A scope for one bucket (read=BUCKET) works once all members are upgraded'))
     const nowMs = this.#deps.clock.monotonicMs()
     this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
@@ -179,7 +174,7 @@ export class TokenService implements Service {
   #collector(except?: string): string | undefined {
     const { peers, membership, wireWith } = this.#deps
     const ids = peers.ids.filter(
-      (id) => id < membership.self && id !== except && wireWith(id) >= WIRE_OF_FREED_TOKENS,
+      (id) => id < membership.self && id !== except && wireWith(id) >= WIRE_OF.freedTokens,
     )
     return ids.sort()[0]
   }
@@ -213,7 +208,7 @@ export class TokenService implements Service {
     const { peers, membership, outbox, wireWith, wake } = this.#deps
     const [arbiter] = peers.ids
       .filter(
-        (peer) => peer < membership.self && peers.isUp(peer) && wireWith(peer) >= WIRE_OF_TOKEN_PROPOSALS,
+        (peer) => peer < membership.self && peers.isUp(peer) && wireWith(peer) >= WIRE_OF.tokenProposals,
       )
       .sort()
     if (arbiter === undefined) return false
@@ -260,7 +255,7 @@ export class TokenService implements Service {
 
   /** A node without tokens stays quiet: nodes that have some start the comparison. */
   #compare(peer: string): void {
-    if (this.#stored.length === 0 || this.#deps.wireWith(peer) < WIRE_OF_TOKENS) return
+    if (this.#stored.length === 0 || this.#deps.wireWith(peer) < WIRE_OF.tokens) return
     this.#deps.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
     this.#deps.wake()
   }
@@ -268,7 +263,7 @@ export class TokenService implements Service {
   #tell(peers: readonly string[], records: readonly TokenRecord[], asks: boolean): void {
     const { outbox, wireWith, wake } = this.#deps
     const message: TokensKnown = { type: 'tokensKnown', id: 0, asks, tokens: encodeTokens(records) }
-    for (const peer of peers) if (wireWith(peer) >= WIRE_OF_TOKENS) outbox.post(peer, 'control', message)
+    for (const peer of peers) if (wireWith(peer) >= WIRE_OF.tokens) outbox.post(peer, 'control', message)
     wake()
   }
 

@@ -36,7 +36,7 @@ import {
   type WatchSubscribe,
 } from '../../wire/messages.js'
 import { unlessMalformed } from '../../wire/records.js'
-import { WIRE_OF_EXPIRY_REMAINDERS, WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS, validStamp } from '../records.js'
 import { PageTime } from '../replica/page-time.js'
@@ -245,7 +245,7 @@ export class Publisher implements Service {
   #expired(rowKey: Uint8Array, expiry: Uint8Array): void {
     if (!this.#logAndFind(rowKey)) return
     for (const subscription of this.#found) {
-      const bytes = this.#deps.speaks(subscription.peer.id, WIRE_OF_EXPIRY_REMAINDERS) ? expiry : NOTHING
+      const bytes = this.#deps.speaks(subscription.peer.id, WIRE_OF.expiryRemainders) ? expiry : NOTHING
       this.#queue(subscription, { rowKey, kind: 'expired', bytes })
     }
     empty(this.#found)
@@ -410,7 +410,7 @@ export class Publisher implements Service {
         ...fields,
       })
     const [began, ticket] = [membership.ring, membership.gate.ticket()]
-    const isStale = () => !mayScan(membership.ring, ring, this.#deps.speaks(asker, WIRE_OF_SCANS_IN_MOVES))
+    const isStale = () => !mayScan(membership.ring, ring, this.#deps.speaks(asker, WIRE_OF.scansInMoves))
     const refuseStale = () => answer({ status: ReplicaStatus.stale, state: membership.encoded })
     if (isStale()) return refuseStale()
     const start = after.length > 0 ? { after } : {}

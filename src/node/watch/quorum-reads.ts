@@ -29,7 +29,7 @@ import {
   type WatchReplayed,
   type WatchRows,
 } from '../../wire/messages.js'
-import { WIRE_OF_LOG_GAPS, WIRE_OF_SCANS_IN_MOVES, WIRE_OF_WATCHES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
@@ -156,7 +156,7 @@ export class QuorumReads implements Service {
       members,
       (id) => ({ type: 'watchGap', id, ring: digest, member }),
       (answers) => done(ofType(answers, 'watchGapAnswer')),
-      { wire: WIRE_OF_LOG_GAPS },
+      { wire: WIRE_OF.logGaps },
     )
   }
 
@@ -247,7 +247,7 @@ export class QuorumReads implements Service {
     const { membership, wireInUse } = this.#deps
     const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
     const { ring, members } = scope
-    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF_SCANS_IN_MOVES)
+    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF.scansInMoves)
     const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
@@ -314,7 +314,7 @@ export class QuorumReads implements Service {
     members: readonly string[],
     make: (id: number, member: string) => Message,
     done: Question['done'],
-    { wire = WIRE_OF_WATCHES, isEnough }: { wire?: number; isEnough?: Question['isEnough'] } = {},
+    { wire = WIRE_OF.watches, isEnough }: { wire?: number; isEnough?: Question['isEnough'] } = {},
   ): void {
     const { clock, conversations, speaks, perform } = this.#deps
     const id = conversations.nextId()

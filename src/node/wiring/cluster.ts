@@ -1,6 +1,6 @@
 /** Who is a member and who is up: failure detection, gossip, and the checks for clones and restored directories. */
 
-import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { IdentityService } from '../identity/identity-service.js'
 import { ProgressBook } from '../identity/progress-book.js'
 import { RollbackCheck } from '../identity/rollback-check.js'
@@ -62,7 +62,7 @@ export function wireMembership(base: Base, later: Later) {
     confirmed: hooks.confirmed,
     adopted: (ringChanged) => later.services.adopted(ringChanged),
     accepting: (peer) => {
-      if (wireWith(peer) >= WIRE_OF_PROGRESS) outbox.post(peer, 'control', later.progress.forNewMember)
+      if (wireWith(peer) >= WIRE_OF.progress) outbox.post(peer, 'control', later.progress.forNewMember)
     },
     overtaken: (from, rival) => later.identity.overtaken(from, rival),
   })

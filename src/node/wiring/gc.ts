@@ -1,7 +1,7 @@
 /** What frees space: tombstone GC, the removal of expired values, and the pruning of version vectors. */
 
 import { limits } from '../../common/limits.js'
-import { WIRE_OF_REMOVALS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { ExpiryBacklog } from '../health/expiry-backlog.js'
 import { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { gcTimings, TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
@@ -15,7 +15,7 @@ export type Gc = ReturnType<typeof wireGc>
 
 export function wireGc(
   base: Base,
-  { membershipService, wireInUse }: Cluster,
+  { wireInUse }: Cluster,
   { progress }: Identity,
   { atomicKeys, raiseFloor }: Atomic,
   { transfers }: Pick<Handoff, 'transfers'>,
@@ -50,8 +50,8 @@ export function wireGc(
     begun: started.history,
     progress,
     raiseFloor,
-    hasExpiry: () => membershipService.versions.hasExpiry,
-    hasRemovals: () => wireInUse() >= WIRE_OF_REMOVALS,
+    hasExpiry: () => wireInUse() >= WIRE_OF.expiry,
+    hasRemovals: () => wireInUse() >= WIRE_OF.removals,
   })
   const expiryBacklog = new ExpiryBacklog({ clock, guard, replica, governor, tombstoneGc, ...timings })
   return { prunable, tombstoneGc, expiryBacklog }

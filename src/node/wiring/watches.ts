@@ -1,7 +1,7 @@
 /** The three services of watches: a replica's side, the reads, and the watches that the node serves. */
 
 import { limits } from '../../common/limits.js'
-import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { Publisher } from '../watch/publisher.js'
 import { QuorumReads } from '../watch/quorum-reads.js'
 import { Watches } from '../watch/watches.js'
@@ -27,7 +27,7 @@ export function wireWatches(
     watchQueueKeys = limits.watchQueueKeys,
   } = base.options
   const speaks = (member: string, wire: number) => member === membership.self || wireWith(member) >= wire
-  const hasWatches = (member: string) => speaks(member, WIRE_OF_WATCHES)
+  const hasWatches = (member: string) => speaks(member, WIRE_OF.watches)
   const deps = {
     clock,
     scheduler,
@@ -50,7 +50,7 @@ export function wireWatches(
   replica.onCommitted = (commits) => publisher.committed(commits)
   publisher.onRefused = () => base.clientOutcomes.crowded('subscriptions', true)
   const reads: QuorumReads = new QuorumReads({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
-  const lacksHistory = (member: string) => hasWatches(member) && !speaks(member, WIRE_OF_LOG_GAPS)
+  const lacksHistory = (member: string) => hasWatches(member) && !speaks(member, WIRE_OF.logGaps)
   const watches = new Watches({ ...deps, reads, watchQueueKeys, lacksHistory })
   return { publisher, watchReads: reads, watches }
 }

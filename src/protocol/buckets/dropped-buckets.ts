@@ -19,7 +19,7 @@
  */
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
-import { WIRE_OF_FREED_BUCKETS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { type ClusterState, isAwaited, presentMembers } from '../membership/state.js'
 import { speaksOf } from '../membership/versions.js'
 import { type BucketRegister, HORIZON, HORIZON_AUTHOR, isSetting, mergeBuckets } from './buckets.js'
@@ -49,7 +49,7 @@ export function freedUpTo(registers: readonly BucketRegister[], stamp: number): 
 /** The members whose build would ignore the horizon. */
 export function membersWithoutHorizon(state: ClusterState): readonly string[] {
   return presentMembers(state).flatMap((facts) =>
-    !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF_FREED_BUCKETS ? facts.name : [],
+    !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF.freedBuckets ? facts.name : [],
   )
 }
 

@@ -21,7 +21,7 @@ import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
-import { WIRE_OF_GROUPS } from '../../wire/versions.js'
+import { WIRE_OF } from '../../wire/versions.js'
 import { atomicBucket } from '../atomic/key-space.js'
 import { type ClusterState, isAwaited, type MemberFacts, withBucket } from '../membership/state.js'
 
@@ -73,7 +73,7 @@ export function layoutOf(state: ClusterState): Layout {
 }
 
 export function knowsGroups({ speaks }: MemberFacts): boolean {
-  return speaks !== undefined && speaks.wire.max >= WIRE_OF_GROUPS
+  return speaks !== undefined && speaks.wire.max >= WIRE_OF.groups
 }
 
 /** True if earlier releases are barred. */

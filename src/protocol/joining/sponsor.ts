@@ -20,7 +20,7 @@ import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
-import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '../../wire/versions.js'
+import { type SupportedVersions, WIRE_OF } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import { forecastLoss } from '../losses/losses.js'
 import type { Membership, MembershipEffect } from '../membership/membership.js'
@@ -146,7 +146,7 @@ export class Sponsor {
         'refused',
         'This node was removed from the cluster; start it with an empty data directory.',
       )
-    } else if (hostsByProcess(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF_CORES) {
+    } else if (hostsByProcess(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF.cores) {
       decline(out, from, request, 'refused', TOO_OLD)
     } else if (this.#round !== undefined || this.#accepted !== undefined || this.#prepared !== undefined) {
       decline(out, from, request, 'later', 'Another node is joining right now.')
@@ -323,7 +323,7 @@ export class Sponsor {
 
   /** Warns a node once if `old` has the last copy of any partition. */
   #warnsOfLoss({ from, request, view }: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): boolean {
-    if (this.#warned.has(request.nodeId) || view.speaks(from).wire.max < WIRE_OF_JOIN_WARNINGS) return false
+    if (this.#warned.has(request.nodeId) || view.speaks(from).wire.max < WIRE_OF.joinWarnings) return false
     const { state, ring } = this.#membership
     const { lost } = forecastLoss(state, [old.id], view.isUp)
     if (lost === 0) return false

@@ -29,7 +29,7 @@ const NOTHING = new Uint8Array(0)
 
 type List = readonly string[]
 
-/** The digest for a scan's question. `takesReports`: the nodes concerned speak WIRE_OF_SCANS_IN_MOVES. */
+/** The digest for a scan's question. `takesReports`: the nodes concerned speak WIRE_OF.scansInMoves. */
 export function digestToAsk(ring: Ring, takesReports: boolean): Digest64 {
   return takesReports && ring.table.members.length > 0 ? ring.table.digest : ring.digest
 }

@@ -11,13 +11,7 @@
  *    its minimum. Builds that cannot read v can no longer start there.
  * 2. Rows are written in v once every present member has done so.
  */
-import {
-  FIRST,
-  type SupportedVersions,
-  sameRanges,
-  WIRE_OF_ATOMIC_KEYS,
-  WIRE_OF_GROUPS,
-} from '../../wire/versions.js'
+import { FIRST, type SupportedVersions, sameRanges, WIRE_OF } from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
 import { usesGroups } from '../groups/layout.js'
 import type { ClusterState, MemberFacts } from './state.js'
@@ -42,7 +36,7 @@ export function asFacts(speaks: SupportedVersions, recorded: number): Pick<Membe
 /** The versions for a handshake. A cluster that uses groups or atomic keys admits no build without them. */
 export function admittedVersions(state: ClusterState, own: SupportedVersions): SupportedVersions {
   const { min, max } = own.wire
-  const needed = usesGroups(state) ? WIRE_OF_GROUPS : usesAtomicKeys(state) ? WIRE_OF_ATOMIC_KEYS : min
+  const needed = usesGroups(state) ? WIRE_OF.groups : usesAtomicKeys(state) ? WIRE_OF.atomicKeys : min
   return needed <= min || needed > max ? own : { ...own, wire: { min: needed, max } }
 }
 

@@ -5,7 +5,7 @@
 import { writtenOf } from '../../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
-import { WIRE_OF_FINGERPRINTS } from '../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from './caller.js'
 import type { AskedRead } from './check/answer-check.js'
 import { engineKeyOf } from './check/final-check.js'
@@ -182,7 +182,7 @@ export class Client {
     const withOperation = this.#prng.chance(0.5) || insists
     if (!withOperation) entry.copiesStay = 'repeat without a name'
     else if (replacesAll) entry.copiesStay = 'repeat without a context'
-    else if (world.config.mixed && world.config.oldWire < WIRE_OF_FINGERPRINTS)
+    else if (world.config.mixed && world.config.oldWire < WIRE_OF.fingerprints)
       entry.copiesStay = 'repeat at an old release'
     this.#attempt(entry, host, { context, withOperation, repeats: 0, insists })
   }

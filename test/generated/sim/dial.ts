@@ -4,7 +4,7 @@
  */
 import { checkCompatibility, refusalText } from '../../../src/io/network/handshake.js'
 import type { DialFailure, Hello } from '../../../src/ports/network.js'
-import { WIRE_OF_PROGRESS, WIRE_OF_SESSIONS } from '../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../src/wire/versions.js'
 import type { Connection } from './connection.js'
 import type { SimNetwork } from './network.js'
 
@@ -171,8 +171,8 @@ export class Dial {
 /** An earlier release skips the fields that it does not know. Its stand-in would refuse a peer for them, and not say why. */
 function asReadBy(reader: SimNetwork, hello: Hello): Hello {
   const { wireMax } = reader.hello()
-  if (wireMax >= WIRE_OF_PROGRESS) return hello
+  if (wireMax >= WIRE_OF.progress) return hello
   const { marks, ...withoutMarks } = hello
   const { session, isEstablished, view, summary, ...oldest } = withoutMarks
-  return wireMax >= WIRE_OF_SESSIONS ? withoutMarks : oldest
+  return wireMax >= WIRE_OF.sessions ? withoutMarks : oldest
 }

@@ -5,7 +5,7 @@
  */
 import { limits } from '../../../src/common/limits.js'
 import type { Durability } from '../../../src/node/storage/index.js'
-import { WIRE_OF_FINGERPRINTS } from '../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../src/wire/versions.js'
 import { clusterOf, drawPlan, type Plan } from './chains/plan.js'
 import type { Limits } from './drawn-limits.js'
 import { DISASTERS, FAULTS, type Fault, NETWORK_FAULTS } from './faults.js'
@@ -442,7 +442,7 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const otherNs = copies.filter((other) => other !== n && other >= leastN && other <= nodes - leavers)
   // Features are refused while a member runs a release that lacks them.
   const oldWire = RELEASED_WIRES.find((wire) => wire >= Math.max(config.oldWire, least('wire')))
-  const isBeforeFingerprints = config.mixed && oldWire !== undefined && oldWire < WIRE_OF_FINGERPRINTS
+  const isBeforeFingerprints = config.mixed && oldWire !== undefined && oldWire < WIRE_OF.fingerprints
   return {
     nodes,
     n,

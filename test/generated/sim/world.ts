@@ -2,7 +2,7 @@
 
 import type { StartFailure } from '../../../src/node/options.js'
 import type { Found } from '../../../src/node/requests.js'
-import { WIRE_OF_SLOPPY_ANSWERS } from '../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../src/wire/versions.js'
 import { BUCKET } from './caller.js'
 import { AckCheck } from './check/ack-check.js'
 import { isAtomic } from './check/atomic-check.js'
@@ -368,7 +368,7 @@ export class World {
     if (sloppy && !hasFallbacks)
       this.#violations.add('A5', 'an answer is marked sloppy, and no fallback could count')
     if (sloppy) return 'sloppy'
-    const mayLoseMark = hasFallbacks && this.fabric.oldestWireSince(begunMs) < WIRE_OF_SLOPPY_ANSWERS
+    const mayLoseMark = hasFallbacks && this.fabric.oldestWireSince(begunMs) < WIRE_OF.sloppyAnswers
     return mayLoseMark ? 'unmarked by an old release' : undefined
   }
 

@@ -13,7 +13,8 @@ export const NODE_ORDER: readonly string[] = [
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
   ['identity/', 'membership/', 'joining/', 'buckets/', 'groups/', 'tokens/', 'time/'],
   ['startup.ts', 'replica/', 'hints/', 'peers/'],
-  ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts', 'refusals.ts', 'requests.ts'],
+  ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts'],
+  ['refusals.ts', 'features.ts', 'requests.ts'],
   ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],
   ['peer-reports.ts', 'slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
 ].flat()

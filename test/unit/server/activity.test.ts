@@ -11,7 +11,7 @@ import { Admission } from '../../../src/node/requests/admission.js'
 import type { GuardStats } from '../../../src/node/storage/index.js'
 import type { Caller } from '../../../src/server/access.js'
 import { ActivityRecorder } from '../../../src/server/activity.js'
-import { SPEAKS, WIRE_OF_ACTIVITY } from '../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../src/wire/versions.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 function recording(nodeName = 'n1') {
@@ -136,7 +136,7 @@ test('members add up, absent ones are named, and the status has no subject or ke
   const cluster = new ScriptedCluster(4)
   cluster.start(cluster.hosts.slice(0, 3))
   cluster.wait(100)
-  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF_ACTIVITY - 1 } } }
+  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.activity - 1 } } }
   cluster.start(cluster.hosts.slice(3))
   cluster.settle()
   const members = cluster.hosts.slice(0, 2).map(({ name, node }) => {

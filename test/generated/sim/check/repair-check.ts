@@ -3,7 +3,7 @@
  * that a member has becomes readable. Lost keys are reported by all members, and no loss is reported that was none.
  */
 
-import { WIRE_OF_DISK_LOSSES } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import type { ClientWorld } from '../caller.js'
 import type { RunUntil } from '../final-phase.js'
 import { insist, type Request } from '../resting-keys.js'
@@ -66,7 +66,7 @@ export class RepairCheck {
     const { world } = this.#deps
     const { mixed, oldWire } = world.config
     const damaged = world.hosts.flatMap(({ disk }) => [...disk.damaged.keys()])
-    if (!mixed || oldWire >= WIRE_OF_DISK_LOSSES || new Set(damaged).size === damaged.length) return false
+    if (!mixed || oldWire >= WIRE_OF.diskLosses || new Set(damaged).size === damaged.length) return false
     world.upgrade()
     return this.#within(REPAIR_MS, () => world.isWhole())
   }

@@ -5,7 +5,7 @@ import { limits } from '../../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import { WIRE_OF_DOCUMENT_CONDITIONS, WIRE_OF_DOCUMENT_REMOVALS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { isBeyondRepair, readable } from '../check/copies.js'
 import {
@@ -98,8 +98,8 @@ export class DocumentScenario {
       !config.faults.has('clock-drift')
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
-    const isUpgraded = !config.mixed || config.oldWire >= WIRE_OF_DOCUMENT_REMOVALS
-    const hasConditions = !config.mixed || config.oldWire >= WIRE_OF_DOCUMENT_CONDITIONS
+    const isUpgraded = !config.mixed || config.oldWire >= WIRE_OF.documentRemovals
+    const hasConditions = !config.mixed || config.oldWire >= WIRE_OF.documentConditions
     const kind = { isUpgraded, hasConditions, isShortLived: false }
     this.#documents = Array.from(
       { length: config.keys },

@@ -2,7 +2,9 @@
  * A client pages through ranges of the plain keys while others write, each page through another node. Every value in
  * a page is judged as a strict read of its key, and so is every key that a page passes over.
  */
+
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { AskedRead } from '../check/answer-check.js'
 import type { SimHost } from '../host.js'
@@ -18,13 +20,12 @@ export interface SimRange {
   readonly values: boolean
 }
 
-const WIRE_OF_RANGES = 13
 const THINK_MS = 150
 
 /** A range that this node takes, near the names of the keys. */
 export function drawRange(prng: Prng, host: SimHost, keys: number): SimRange {
   const prefix = prng.pick(['', '', 'k', 'k1'])
-  if ((host.node?.cluster().versions.wire ?? 0) < WIRE_OF_RANGES)
+  if ((host.node?.cluster().versions.wire ?? 0) < WIRE_OF.ranges)
     return { prefix, start: '', end: '', reverse: false, values: false }
   const bound = () => (prng.chance(0.5) ? '' : `k${prng.below(keys + 1)}${prng.pick(['', '', '!'])}`)
   return { prefix, start: bound(), end: bound(), reverse: prng.chance(0.5), values: prng.chance(0.7) }

@@ -11,19 +11,7 @@ import { connect } from '../../../../src/client/node.js'
 import { NO_DOCUMENTS } from '../../../../src/common/needs-upgrade.js'
 import { changeUpgradeError } from '../../../../src/common/older-answers.js'
 import { VERSION } from '../../../../src/common/version.js'
-import {
-  SPEAKS,
-  WIRE_OF_ATOMIC_KEYS,
-  WIRE_OF_DEFAULTS,
-  WIRE_OF_DOCUMENT_CONDITIONS,
-  WIRE_OF_DOCUMENT_LIVES,
-  WIRE_OF_DOCUMENT_REMOVALS,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_GROUPED_INDEXES,
-  WIRE_OF_INDEXES,
-  WIRE_OF_LOCKS,
-  WIRE_OF_REGISTER,
-} from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { thinkTime } from '../../../support/full-run.js'
 import { atomicKey } from '../../../support/processes/atomic.js'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
@@ -42,16 +30,16 @@ interface Cluster {
 }
 
 const WIRE = SPEAKS.wire.max
-const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
-const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
-const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
-const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_CONDITIONS)!
-const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DEFAULTS)!
-const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_GROUPED_INDEXES)!
-const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_LIVES)!
-const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
-const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
-const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
+const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.atomicKeys)!
+const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documents)!
+const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentRemovals)!
+const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentConditions)!
+const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.defaults)!
+const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.groupedIndexes)!
+const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentLives)!
+const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.indexes)!
+const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.locks)!
+const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.register)!
 const WITH_LEAVES = RELEASES.find(({ version }) => version === '0.7.0')!
 const PLANTER = new URL('../../../support/processes/plant-build.js', import.meta.url).href
 

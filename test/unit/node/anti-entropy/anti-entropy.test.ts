@@ -23,7 +23,7 @@ import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-t
 import type { TreeNodes } from '../../../../src/wire/anti-entropy.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { putRow } from '../../../support/model/objects.js'
 import {
   A,
@@ -256,8 +256,8 @@ test('ExchangeResponder drops rows that wait for the transfer rate until the pee
 
 test('ExchangeResponder tells only a peer that understands it that a partition is being copied', (t) => {
   for (const [wire, byte] of [
-    [WIRE_OF_PARTITION_READS, 0xff],
-    [WIRE_OF_PARTITION_READS - 1, 0],
+    [WIRE_OF.partitionReads, 0xff],
+    [WIRE_OF.partitionReads - 1, 0],
   ] as const) {
     const { node, ask } = exchanging(({ wires }) => wires.set(B, wire), {
       isCopying: (partition: number) => partition === 1,

@@ -10,7 +10,7 @@ import { ANNOUNCED, floorOf, IN_USE } from '../../../../src/protocol/atomic/floo
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { WireError } from '../../../../src/wire/bytes.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS, WIRE_OF_STREAKS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { A, AS_IS, B, C, D, FakeNode, type Twist } from '../../../support/scripted/fake-node.js'
 import { begin, KEY } from '../../protocol/state-machines.js'
 
@@ -68,9 +68,9 @@ test('AtomicKeys forwards to the first able owner ahead of it, with a ticket if 
     [[B, A, C], INCREMENT, ({ down }) => down.add(B), 'round'],
     [[B, C, D], GET, ({ down }) => down.add(B).add(C), 'd:get'],
     [[B, C, D], GET, ({ peers }) => Object.assign(peers, { isStopping: (id: string) => id === B }), 'c:get'],
-    [[B, C, D], RENEW, ({ wires }) => wires.set(B, WIRE_OF_LOCKS - 1), 'c:lock'],
-    [[B, C, D], RENEW, ({ wires }) => wires.set(A, WIRE_OF_STREAKS).set(B, WIRE_OF_LOCKS), 'b:lock+ticket'],
-    [[B, C, D], INCREMENT, ({ wires }) => wires.set(A, WIRE_OF_ATOMIC_KEYS), 'b:increment'],
+    [[B, C, D], RENEW, ({ wires }) => wires.set(B, WIRE_OF.locks - 1), 'c:lock'],
+    [[B, C, D], RENEW, ({ wires }) => wires.set(A, WIRE_OF.streaks).set(B, WIRE_OF.locks), 'b:lock+ticket'],
+    [[B, C, D], INCREMENT, ({ wires }) => wires.set(A, WIRE_OF.atomicKeys), 'b:increment'],
     [[B, C, D], INCREMENT, ({ wires, down }) => wires.set(D, 1) && down.add(D), 'b:increment+ticket'],
   ]
   for (const [owners, operation, twist, expected] of cases) {
@@ -84,7 +84,7 @@ test('AtomicKeys forwards to the first able owner ahead of it, with a ticket if 
 test('AtomicKeys refuses requests while a member or an owner is too old', (t) => {
   for (const id of [A, C]) {
     const { node, ask, answers } = serving()
-    node.wires.set(id, WIRE_OF_ATOMIC_KEYS - 1)
+    node.wires.set(id, WIRE_OF.atomicKeys - 1)
     ask(GET)
     t.deepEqual(answers, ['NOT_READY'])
   }
@@ -115,7 +115,7 @@ test('AtomicKeys sends a write again only if it was certainly not applied', (t) 
 test('AtomicKeys makes no inquiry after the deadline, or of an owner without receipts', (t) => {
   const twists: Twist[] = [
     ({ timeline }) => timeline.advance(5_000),
-    ({ wires }) => wires.set(C, WIRE_OF_STREAKS - 1),
+    ({ wires }) => wires.set(C, WIRE_OF.streaks - 1),
   ]
   for (const twist of twists) {
     const { node, ask, end, answers } = serving()
@@ -222,19 +222,19 @@ test('AtomicKeys runs a forwarded request itself, once, and says that a refused 
 
 test('AtomicKeys lets a restore go on only when its floor is adopted', (t) => {
   const { node, keys } = serving()
-  node.wires.set(A, WIRE_OF_ATOMIC_KEYS)
+  node.wires.set(A, WIRE_OF.atomicKeys)
   t.true(keys.advanceFloor(50))
   t.false(serving([A], { raiseFloor() {} }).keys.advanceFloor(50))
   node.membership.state = { ...node.membership.state, buckets: [] }
   t.false(keys.advanceFloor(50))
   t.is(floorOf(node.membership.state), ANNOUNCED)
-  node.wires.set(A, WIRE_OF_ATOMIC_KEYS - 1)
+  node.wires.set(A, WIRE_OF.atomicKeys - 1)
   t.like(keys.advanceFloor(50), { code: 'NOT_READY' })
 })
 
 test('AtomicKeys goes on waiting for an overdue write that has no ticket', (t) => {
   const { node, keys, ask, answers } = serving()
-  node.wires.set(C, WIRE_OF_STREAKS - 1)
+  node.wires.set(C, WIRE_OF.streaks - 1)
   ask(INCREMENT)
   begin(node.begun[0]!.machine)
   for (let tick = 0; tick < 41; tick++) node.tick(keys, 50)

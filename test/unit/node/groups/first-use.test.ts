@@ -3,13 +3,13 @@ import test from 'ava'
 import { ungroupedBuckets } from '../../../../src/diagnostics/storage/groups.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import type { Explained, Restored } from '../../../../src/node/administration.js'
-import { SPEAKS, WIRE_OF_GROUPS } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, problemsOf, ScriptedBucket } from './grouped-cluster.js'
 
-const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: WIRE_OF_GROUPS - 1 } } }
+const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: WIRE_OF.groups - 1 } } }
 const KEYS = keysOf('ann/')
 
 function formed(options = {}) {

@@ -6,7 +6,7 @@ import type { IndexesListed, Recorded } from '../../../../src/node/administratio
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
 import { equalTo } from '../../../../src/protocol/indexes/terms.js'
-import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { isOwner } from '../../../generated/sim/check/copies.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -132,7 +132,7 @@ test('an index is built anew after an older release has written rows', (t) => {
 test('beside a member of an older release, an index can be dropped and not created', (t) => {
   const { n3, change, create, restart } = orders()
   create()
-  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF_INDEXES - 1 } } })
+  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.indexes - 1 } } })
   t.deepEqual([change('drop').status, change('create').status], ['ok', 'error'])
 })
 

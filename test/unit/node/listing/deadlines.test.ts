@@ -3,7 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Listed } from '../../../../src/node/requests.js'
 import { StorageGuard } from '../../../../src/node/storage/index.js'
-import { SPEAKS, WIRE_OF_LIST_DEADLINES } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -84,7 +84,7 @@ test.serial('a listing that cannot fill its page in time returns shorter ones, a
 })
 
 test.serial('members of earlier releases are not told the time that is left', (t) => {
-  const wire = { ...SPEAKS.wire, max: WIRE_OF_LIST_DEADLINES - 1 }
+  const wire = { ...SPEAKS.wire, max: WIRE_OF.listDeadlines - 1 }
   const old = ScriptedCluster.formed(2, { speaks: { ...SPEAKS, wire } })
   const told: unknown[] = []
   old.filter((message) => {

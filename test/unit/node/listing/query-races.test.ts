@@ -7,7 +7,7 @@ import type { Listed } from '../../../../src/node/requests.js'
 import type { IndexPage } from '../../../../src/node/storage/index.js'
 import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
-import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { entryFaults, INDEXED } from '../../../generated/sim/check/index-check.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { openGate } from '../../../support/scripted/fake-node.js'
@@ -78,7 +78,7 @@ test('a build files the key of a commit that was queued before it', (t) => {
 test('a query finds what an earlier release has written meanwhile', (t) => {
   const { cluster, host, set, create, query, restart } = formed(1)
   create()
-  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF_INDEXES - 1 } } }
+  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.indexes - 1 } } }
   restart(host)
   set('a', 'x')
   cluster.options = {}

@@ -22,7 +22,7 @@ import {
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
 import type { JoinPrepare, JoinPrepared } from '../../../../src/wire/messages.js'
-import { WIRE_OF_CANCELLED_LEAVES } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { idOf } from '../../../support/model/moving-cluster.js'
 
 type Request = Partial<ChangeRequest> | Partial<ClusterChangeRequest>
@@ -53,7 +53,7 @@ function node(state = FIVE, up = [2, 3, 4], isConfirmed = true) {
   const world = {
     up,
     nowMs: 0,
-    wire: WIRE_OF_CANCELLED_LEAVES,
+    wire: WIRE_OF.cancelledLeaves,
     blockers: [] as string[],
     shortage: undefined as string | undefined,
   }

@@ -4,7 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { RegisterService } from '../../../../src/node/membership/register-service.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { WIRE_OF_REGISTER } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { World } from '../storage/storage-world.js'
 
 /** Its peers are a, b and one of an older release. It has not read its record yet. */
@@ -18,7 +18,7 @@ function node(disk?: World['disk'], clusterId = 'one', durability: 'fsync' | 'os
     membership: { state: { birth: { clusterId } } as ClusterState },
     peers: { ids: ['a', 'b', 'old'] },
     send: (to, message) => sent.push([to, message]),
-    wireWith: (peer) => WIRE_OF_REGISTER - Number(peer === 'old'),
+    wireWith: (peer) => WIRE_OF.register - Number(peer === 'old'),
   })
   const [outcomes, changes]: [string[], string[]] = [[], []]
   service.onChange = (register) =>

@@ -12,7 +12,7 @@ import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import { B, C, FakeNode, keyIn } from '../../../support/scripted/fake-node.js'
 import { Disk } from '../storage/scripted-engine.js'
@@ -274,7 +274,7 @@ test('the removal of an expired value keeps the proof of its partition, unless i
   const expired = objectOf('x', { value: 'of k', expiryMs: 5 })
   const comparedAfter = (left: Uint8Array) => {
     const node = new Node()
-    node.wire = WIRE_OF_PARTITION_READS
+    node.wire = WIRE_OF.partitionReads
     node.merge('x', { expiryMs: 5 })
     node.ticks()
     node.compare(2)

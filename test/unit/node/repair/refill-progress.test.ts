@@ -5,7 +5,7 @@ import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
 import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { Copy } from '../../../../src/wire/scans.js'
-import { SPEAKS, WIRE_OF_REFILL_PROGRESS } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { B, C, FakeNode } from '../../../support/scripted/fake-node.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -132,6 +132,6 @@ test('a report ends with its refill, its connection or its time, and the meter b
     t.is(progress.of(B), undefined)
   }
   node.tick(progress)
-  node.wires.set(B, WIRE_OF_REFILL_PROGRESS).set(C, WIRE_OF_REFILL_PROGRESS - 1)
+  node.wires.set(B, WIRE_OF.refillProgress).set(C, WIRE_OF.refillProgress - 1)
   t.deepEqual([progress.isCopying(B), progress.isCopying(C), node.logged.length], [true, false, 1])
 })

@@ -2,7 +2,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { PrunableFingerprints } from '../../../../src/node/replica/prunable-fingerprints.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
-import { WIRE_OF_FINGERPRINTS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 
 const AFTER_MS = 60_000
 const WALL_MS = 1_800_000_000_000
@@ -14,7 +14,7 @@ function world() {
   const peers = { isUp: (id: string) => !away.has(id) } as ConstructorParameters<
     typeof PrunableFingerprints
   >[0]['peers']
-  const versions = { wire: WIRE_OF_FINGERPRINTS }
+  const versions: { wire: number } = { wire: WIRE_OF.fingerprints }
   const wireInUse = () => versions.wire
   return {
     away,
@@ -25,9 +25,9 @@ function world() {
 
 test('versions carry no fingerprints until all members support them', (t) => {
   const { prunable, versions } = world()
-  versions.wire = WIRE_OF_FINGERPRINTS - 1
+  versions.wire = WIRE_OF.fingerprints - 1
   t.is(prunable.at(WALL_MS), undefined)
-  versions.wire = WIRE_OF_FINGERPRINTS
+  versions.wire = WIRE_OF.fingerprints
   t.is(prunable.at(WALL_MS)?.table.length, limits.prunableBytes)
 })
 

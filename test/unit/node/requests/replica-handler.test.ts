@@ -3,7 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf } from '../../../../src/kernel/index.js'
 import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
-import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf } from '../../../support/model/objects.js'
 import {
   A,
@@ -113,11 +113,11 @@ test('ReplicaHandler passes a write on only to the named owners that can take it
     return node.told()
   }
   t.deepEqual(
-    told(({ wires }) => wires.set(C, WIRE_OF_SITES)),
+    told(({ wires }) => wires.set(C, WIRE_OF.sites)),
     ['c:replicaWrite'],
   )
   t.deepEqual(
-    told(({ wires }) => wires.set(C, WIRE_OF_SITES - 1)),
+    told(({ wires }) => wires.set(C, WIRE_OF.sites - 1)),
     [],
   )
   t.deepEqual(told(having({ isCongested: true })), [])
@@ -142,8 +142,8 @@ test('ReplicaHandler tells a reader what it has, and whether that can be trusted
     [withRow({ object: LARGE }), digestOf(VALUE), 'metadata'],
     [withRow({ object: LARGE }), NOTHING, 'ok'],
     [INCOMPLETE, NOTHING, 'missing', { incomplete: true }],
-    [damagedAt(WIRE_OF_DISK_LOSSES), NOTHING, 'unknown', { damaged: true }],
-    [damagedAt(WIRE_OF_DISK_LOSSES - 1), NOTHING, 'unknown', { damaged: undefined }],
+    [damagedAt(WIRE_OF.diskLosses), NOTHING, 'unknown', { damaged: true }],
+    [damagedAt(WIRE_OF.diskLosses - 1), NOTHING, 'unknown', { damaged: undefined }],
     [having({ isFlooded: true }), NOTHING, 'overloaded'],
     [having({ isCongested: true }), NOTHING, 'missing'],
   ]

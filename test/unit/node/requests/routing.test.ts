@@ -1,9 +1,11 @@
 /** Where the coordinator runs a request, and both ends of a forward. */
+
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
+import { NO_CREATE_OPTION, NO_DOCUMENTS, NO_REPLACE } from '../../../../src/common/needs-upgrade.js'
 import { fingerprintBytes, readContext } from '../../../../src/kernel/index.js'
-import { NO_CREATE_OPTION, NO_DOCUMENTS, NO_REPLACE, OVERLOADED } from '../../../../src/node/refusals.js'
+import { OVERLOADED } from '../../../../src/node/refusals.js'
 import { Coordinator } from '../../../../src/node/requests/coordinator.js'
 import { ForwardHandler } from '../../../../src/node/requests/forward-handler.js'
 import type { Found, WriteRequest } from '../../../../src/node/requests.js'
@@ -12,16 +14,7 @@ import { FULL_OF_EXPIRED } from '../../../../src/protocol/coordinator/write-outc
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import {
-  WIRE_OF_DOCUMENT_CONDITIONS,
-  WIRE_OF_DOCUMENT_REMOVALS,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_EXPIRY,
-  WIRE_OF_FINGERPRINTS,
-  WIRE_OF_REPLACING,
-  WIRE_OF_SITES,
-  WIRE_OF_STALE_READS,
-} from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, valuesOf } from '../../../support/model/objects.js'
 import {
   A,
@@ -63,21 +56,14 @@ const FORWARD = {
   expiryMs: 0,
 } as const
 const FORWARD_READ = { type: 'forwardRead', id: 1, leftMs: 100, r: 0, strict: false, rowKey: KEY } as const
-const HAS_ALL = {
-  hasExpiry: true,
-  hasSites: true,
-  hasDocuments: true,
-  hasDocumentRemovals: true,
-  hasDocumentConditions: true,
-}
 
-function routing(twist = AS_IS, lacking = {}) {
+function routing(twist = AS_IS, wire = SPEAKS.wire.max) {
   const node = new FakeNode()
   Object.assign(node.ring, { zones: Zones.of([]) })
   twist(node)
   const membershipService = {
     holdsWrites: false,
-    versions: { ...HAS_ALL, ...lacking, wireWith: node.wireWith },
+    versions: { inUse: { wire }, wireWith: node.wireWith },
   }
   const services = { membershipService, startupMembers: { isTooSmall: false }, prunable: { at() {} } }
   const coordinator = new Coordinator(node.deps({ node: services, durability: 'fsync' }))
@@ -103,14 +89,14 @@ test('Coordinator refuses, runs or forwards a write', (t) => {
     down.add(B).add(C),
     Object.assign(ring, { members: [A, B, C, D] }),
   ]
-  const cases: [Twist, Partial<WriteRequest>, string, object?][] = [
-    [AS_IS, {}, 'WriteMachine', { hasExpiry: false, hasSites: false }],
+  const cases: [Twist, Partial<WriteRequest>, string, number?][] = [
+    [AS_IS, {}, 'WriteMachine', WIRE_OF.expiry - 1],
     [AS_IS, { kind: 'replace' }, 'ReplaceMachine'],
     [AS_IS, { kind: 'replace', context: NOTHING }, 'WriteMachine'],
     [({ membership }) => membership.buckets.set('b', { newest: true }), {}, 'ReplaceMachine'],
     [AS_IS, { w: 4 }, 'BAD_PARAM'],
-    [AS_IS, { expiryMs: 5 }, 'BAD_PARAM', { hasExpiry: false }],
-    [AS_IS, { w: 'zones' }, 'BAD_PARAM', { hasSites: false }],
+    [AS_IS, { expiryMs: 5 }, 'BAD_PARAM', WIRE_OF.expiry - 1],
+    [AS_IS, { w: 'zones' }, 'BAD_PARAM', WIRE_OF.sites - 1],
     [({ ring }) => Object.assign(ring, { n: 1, hasZones: true }), { w: 'zones' }, 'BAD_PARAM'],
     [({ ring }) => Object.assign(ring, { n: 1, hasZones: true }), {}, 'WriteMachine'],
     [({ ring }) => ring.setOwners([A]), { w: 'zones' }, 'WriteMachine'],
@@ -123,12 +109,12 @@ test('Coordinator refuses, runs or forwards a write', (t) => {
     [ownersDown, { sloppy: false }, 'QUORUM_UNMET'],
     [({ down }) => down.add(B), { w: 'all' }, 'QUORUM_UNMET'],
     [ownerOn(1), {}, 'ForwardMachine'],
-    [ownerOn(WIRE_OF_EXPIRY), { expiryMs: 5 }, 'ForwardMachine'],
-    [ownerOn(WIRE_OF_EXPIRY - 1), { expiryMs: 5 }, 'BAD_PARAM'],
-    [ownerOn(WIRE_OF_SITES - 1), { w: 'zones' }, 'BAD_PARAM'],
+    [ownerOn(WIRE_OF.expiry), { expiryMs: 5 }, 'ForwardMachine'],
+    [ownerOn(WIRE_OF.expiry - 1), { expiryMs: 5 }, 'BAD_PARAM'],
+    [ownerOn(WIRE_OF.sites - 1), { w: 'zones' }, 'BAD_PARAM'],
   ]
-  for (const [at, [twist, fields, expected, lacking]] of cases.entries()) {
-    const { put, way } = routing(twist, lacking)
+  for (const [at, [twist, fields, expected, wire]] of cases.entries()) {
+    const { put, way } = routing(twist, wire)
     put(fields)
     t.is(way(), expected, `case ${at}`)
   }
@@ -140,7 +126,7 @@ test('Coordinator refuses, runs or forwards a read', (t) => {
     [AS_IS, 4, 'BAD_PARAM'],
     [FULL, 1, 'OVERLOADED'],
     [NO_OWNER, 1, 'ForwardMachine'],
-    [ownerOn(WIRE_OF_SITES - 1), 'local', 'BAD_PARAM'],
+    [ownerOn(WIRE_OF.sites - 1), 'local', 'BAD_PARAM'],
   ] as const
   for (const [twist, r, expected] of cases) {
     const { coordinator, done, way } = routing(twist)
@@ -152,25 +138,16 @@ test('Coordinator refuses, runs or forwards a read', (t) => {
 test('Coordinator refuses a change that a member or an owner is too old for', (t) => {
   const plain = { ...PUT, change: checkChange({ set: { a: 1 } }), maxValueBytes: 100 }
   const cases = [
-    [plain, WIRE_OF_DOCUMENTS, 'hasDocuments', NO_DOCUMENTS],
-    [
-      { ...plain, change: checkChange({ replace: { a: {} } }) },
-      WIRE_OF_DOCUMENT_REMOVALS,
-      'hasDocumentRemovals',
-      NO_REPLACE,
-    ],
-    [{ ...plain, mustExist: true }, WIRE_OF_DOCUMENT_CONDITIONS, 'hasDocumentConditions', NO_CREATE_OPTION],
+    [plain, WIRE_OF.documents, NO_DOCUMENTS],
+    [{ ...plain, change: checkChange({ replace: { a: {} } }) }, WIRE_OF.documentRemovals, NO_REPLACE],
+    [{ ...plain, mustExist: true }, WIRE_OF.documentConditions, NO_CREATE_OPTION],
   ] as const
-  for (const [request, wire, feature, refusal] of cases) {
-    const scenes = [
-      routing(ownerOn(wire)),
-      routing(ownerOn(wire - 1)),
-      routing(NO_OWNER, { [feature]: false }),
-    ]
+  for (const [request, wire, refusal] of cases) {
+    const scenes = [routing(ownerOn(wire)), routing(ownerOn(wire - 1)), routing(NO_OWNER, wire - 1)]
     for (const { coordinator, done } of scenes) coordinator.changeDocument(request, done)
     t.deepEqual(
       scenes.map(({ answers }) => answers),
-      [[], [refusal], [refusal]],
+      [[], [{ status: 'error', ...refusal }], [{ status: 'error', ...refusal }]],
     )
   }
 })
@@ -210,7 +187,7 @@ test('Coordinator stands in for unreached owners only in a sloppy quorum, or as 
 })
 
 test('Coordinator reads before a replacing put that an owner is too old for', (t) => {
-  const { node, put, answers, forwarded } = routing(ownerOn(WIRE_OF_REPLACING - 1))
+  const { node, put, answers, forwarded } = routing(ownerOn(WIRE_OF.replacing - 1))
   const object = objectOf('x', {})
   put({ kind: 'replace' })
   put({ kind: 'replace' })
@@ -300,11 +277,11 @@ test('ForwardHandler forwards nothing again, and bounds what it runs', (t) => {
 test('ForwardHandler answers in terms that the sender knows', (t) => {
   const changed = { status: 'error', code: 'DOCUMENT_CHANGED' }
   const cases = [
-    [WIRE_OF_STALE_READS, changed, changed],
-    [WIRE_OF_STALE_READS - 1, changed, { code: 'WRONG_TYPE' }],
-    [WIRE_OF_STALE_READS - 1, OVERLOADED, OVERLOADED],
-    [WIRE_OF_STALE_READS, { ...OK, expiryMs: 5 }, { known: false, expiryMs: 5 }],
-    [WIRE_OF_STALE_READS, { ...OK, object: KEY }, { known: true, object: KEY }],
+    [WIRE_OF.staleReads, changed, changed],
+    [WIRE_OF.staleReads - 1, changed, { code: 'WRONG_TYPE' }],
+    [WIRE_OF.staleReads - 1, OVERLOADED, OVERLOADED],
+    [WIRE_OF.staleReads, { ...OK, expiryMs: 5 }, { known: false, expiryMs: 5 }],
+    [WIRE_OF.staleReads, { ...OK, object: KEY }, { known: true, object: KEY }],
   ] as const
   for (const [wire, result, expected] of cases) {
     const { node, handler } = routing(({ wires }) => wires.set(B, wire))
@@ -367,8 +344,8 @@ test('Forwarder names an unnamed write, and strips fingerprints only for older o
   const context = readContext(object)
   t.true(fingerprintBytes(context) > 0)
   for (const [wire, at] of [
-    [WIRE_OF_FINGERPRINTS, 0],
-    [WIRE_OF_FINGERPRINTS - 1, fingerprintBytes(context)],
+    [WIRE_OF.fingerprints, 0],
+    [WIRE_OF.fingerprints - 1, fingerprintBytes(context)],
   ] as const) {
     const { put, forwarded } = routing(ownerOn(wire))
     put({ context })

@@ -6,7 +6,7 @@ import { SpareOwners } from '../../../../src/node/requests/spare-owners.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { ReplicaWrite } from '../../../../src/wire/messages.js'
-import { WIRE_OF_SPARE_OWNERS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 
 function fakeTime() {
   const timers = new Set<{ dueMs: number; run: () => void }>()
@@ -45,7 +45,7 @@ function coordinator() {
       isUp: (id) => id !== world.down,
       near: (ids) => ids.filter((id) => id !== world.far),
     },
-    wireWith: (id) => WIRE_OF_SPARE_OWNERS - Number(id === world.old),
+    wireWith: (id) => WIRE_OF.spareOwners - Number(id === world.old),
     reply: (to, { type }) => world.hurried.push(`${type} ${to}`),
   })
   const begin = (needed = 2, placement = OWNERS) =>

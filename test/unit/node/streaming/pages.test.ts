@@ -7,7 +7,7 @@ import { PageReceiver } from '../../../../src/node/streaming/page-receiver.js'
 import { PageSender } from '../../../../src/node/streaming/page-sender.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
-import { WIRE_OF_DISK_LOSSES, WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
+import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import {
   A,
@@ -76,10 +76,10 @@ test('PageSender tells how much it may lack of each partition', (t) => {
   const cases: [Twist, Partial<ScanPage>, number[] | undefined][] = [
     [INCOMPLETE, {}, [whole, none]],
     [INCOMPLETE, { next: keyIn(0, 2) }, [whole]],
-    [({ wires }) => wires.set(B, WIRE_OF_DISK_LOSSES), { damaged: true }, [part, part]],
+    [({ wires }) => wires.set(B, WIRE_OF.diskLosses), { damaged: true }, [part, part]],
     [AS_IS, { damaged: true, rows: beside('unreadable') }, [whole, part]],
     [AS_IS, { rows: beside(overwritten) }, [whole, part]],
-    [({ wires }) => wires.set(B, WIRE_OF_DISK_LOSSES - 1), { damaged: true }, undefined],
+    [({ wires }) => wires.set(B, WIRE_OF.diskLosses - 1), { damaged: true }, undefined],
   ]
   for (const [twist, page, copies] of cases) {
     const { node } = sending(twist)
@@ -185,7 +185,7 @@ test('PageReceiver copies from an owner that is up, complete and new enough', (t
   const twists: Twist[] = [
     ({ down }) => down.add(B),
     ({ membership }) => membership.setFacts(B, { incomplete: true }),
-    ({ wires }) => wires.set(B, WIRE_OF_PARTITION_READS - 1).set(C, WIRE_OF_PARTITION_READS),
+    ({ wires }) => wires.set(B, WIRE_OF.partitionReads - 1).set(C, WIRE_OF.partitionReads),
   ]
   for (const twist of twists) t.deepEqual(receiving(twist).node.told(), ['c:partitionRead'])
   t.deepEqual(receiving(FENCED).node.told(), [])
@@ -203,7 +203,7 @@ test('PageReceiver leaves a partition that no owner can scan to the exchanges', 
 test('PageReceiver refills without room for moves, and only from the peers that the plan allows', (t) => {
   const { node, room, receiver } = receiving(FENCED)
   node.guard.state = 'open'
-  node.wires.set(C, WIRE_OF_PARTITION_READS - 1)
+  node.wires.set(C, WIRE_OF.partitionReads - 1)
   room.bytes = 0
   receiver.refillBy({
     wantedFrom: () => [B, C],
