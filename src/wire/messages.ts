@@ -294,6 +294,8 @@ export interface ForwardWrite {
   readonly blind: boolean
   /** Of a delete or a change: it takes its turn at the first owner (from wire version 16 on). */
   readonly isOrdered?: boolean | undefined
+  /** Of an ordered write: the receiver may only pass it on, to an owner before the sender (from wire version 19 on). */
+  readonly isRelayed?: boolean | undefined
   readonly returnObject: boolean
   /** Only owners count. */
   readonly strict: boolean
@@ -616,10 +618,12 @@ const KIND_FLAGS: Readonly<Record<WriteKind, number>> = {
 
 /** Only a put can replace, so deletes and changes use that bit for this. */
 const ORDERED = KIND_FLAGS.replace
+/** No touch is ordered, so ordered writes use that bit for this. */
+const RELAYED = KIND_FLAGS.touch
 
 function kindIn(flags: number, blind: boolean): WriteKind {
   if ((flags & KIND_FLAGS.change) !== 0) return 'change'
-  if ((flags & KIND_FLAGS.touch) !== 0) return 'touch'
+  if ((flags & (KIND_FLAGS.touch | ORDERED)) === KIND_FLAGS.touch) return 'touch'
   if ((flags & KIND_FLAGS.delete) !== 0) return 'delete'
   return blind && (flags & KIND_FLAGS.replace) !== 0 ? 'replace' : 'put'
 }
@@ -632,6 +636,7 @@ function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
     KIND_FLAGS[message.kind] |
       (message.blind ? 2 : 0) |
       (message.isOrdered ? ORDERED : 0) |
+      (message.isRelayed ? RELAYED : 0) |
       (message.returnObject ? 4 : 0) |
       (message.strict ? 8 : 0) |
       (expiryMs > 0 ? 32 : 0),
@@ -671,7 +676,8 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
     value: bounded(readRest(body), limits.valueBytesCeiling),
   }
   const timed = expiryMs === 0 ? write : { ...write, expiryMs }
-  return flags & ORDERED && (kind === 'delete' || kind === 'change') ? { ...timed, isOrdered: true } : timed
+  if (!(flags & ORDERED) || (kind !== 'delete' && kind !== 'change')) return timed
+  return flags & RELAYED ? { ...timed, isOrdered: true, isRelayed: true } : { ...timed, isOrdered: true }
 }
 
 const HAS_EXPIRY = 2

@@ -159,6 +159,8 @@ export const WIRE_OF = {
   failingMembers: 19,
   /** Cluster-wide. A put or delete without a context can be marked as a retry (coordinator/retry-marks.ts). */
   retryMarks: 19,
+  /** Pairwise. An ordered write can be relayed to an owner that its sender does not reach. */
+  relayedOrders: 19,
 } as const
 
 export type Feature = keyof typeof WIRE_OF

@@ -343,6 +343,7 @@ export class Coordinator {
     if (tooOld) return done(tooOld)
     if (write.w === 'zones' && n === 1 && membership.ring.hasZones) return done(ONE_COPY)
     const w = quorumOf(write.w, placement.owners.length)
+    if (write.isRelayed) return this.forwarder.relay(write, placement, done)
     if (!placement.owners.includes(membership.self)) {
       if (write.forwarded) return this.#writes.run(write, w, placement, done)
       return this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
@@ -353,7 +354,8 @@ export class Coordinator {
     if (unmet !== undefined) return done(unmet)
     if (this.#cannotStoreHere(write))
       this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
-    else if (seeksFirstOwner)
+    // The next owner would take `local` for this node's zone.
+    else if (write.isOrdered && write.zone === this.zoneFor(write.w))
       this.forwarder.toEarlierOwner(write, placement, done, () => this.#writes.run(write, w, placement, done))
     else this.#writes.run(write, w, placement, done)
   }

@@ -169,7 +169,8 @@ export class ForwardHandler {
       isOrdered: message.isOrdered,
       isRetry: message.blind && message.context.length > 0,
     }
-    this.#deps.coordinator.route(order === undefined ? write : { ...write, order }, (outcome) => {
+    const sent = message.isOrdered ? { ...write, sender: from, isRelayed: message.isRelayed } : write
+    this.#deps.coordinator.route(order === undefined ? sent : { ...sent, order }, (outcome) => {
       forward.ended()
       const remote =
         outcome.status === 'error'

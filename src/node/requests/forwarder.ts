@@ -69,14 +69,44 @@ export class Forwarder {
     this.#forward(body, withinZone(placement, write.zone), write, done, fallback)
   }
 
-  /** For an ordered write at an owner. It runs here only if no owner that comes before this one begins it. */
+  /**
+   * For an ordered write at an owner. It runs here only if no owner that comes before this one begins it. Links break and
+   * come back one by one, so an earlier owner that is out of reach from here may be ordering the writes of others. A
+   * later owner then relays the write to it.
+   */
   toEarlierOwner(write: CoordinatedWrite, placement: Placement, done: WriteDone, runHere: () => void): void {
-    const orderers = this.#orderers(withinZone(placement, write.zone).owners)
-    const place = orderers.indexOf(this.#deps.membership.self)
-    const owners = place < 0 ? orderers : orderers.slice(0, place)
-    if (owners.length === 0) return runHere()
-    const body = forwardBody(this.withOperationId(write), write.context)
-    this.#forward(body, { owners }, write, done, runHere)
+    const { membership, peers } = this.#deps
+    const { owners } = withinZone(placement, write.zone)
+    const orderers = this.#orderers(owners)
+    const place = orderers.indexOf(membership.self)
+    const isOther = (owner: string) => owner !== membership.self && owner !== write.sender
+    const earlier = (place < 0 ? orderers : orderers.slice(0, place)).filter(isOther)
+    if (earlier.length > 0) return this.#forwardOrdered(write, earlier, done, runHere)
+    const isLost = (owner: string) => !peers.isUp(owner) && peers.absenceOf(owner) !== 'stopped'
+    const canRelay = (owner: string) =>
+      isOther(owner) && !peers.health.isSick(owner) && this.wireWith(owner) >= WIRE_OF.relayedOrders
+    const relays = before(membership.self, owners).some(isLost) ? orderers.filter(canRelay) : []
+    if (relays.length === 0) runHere()
+    else this.#forwardOrdered(write, relays, done, runHere, true)
+  }
+
+  /** Passes an ordered write on to an owner that comes before its sender. Without one it is refused, and not begun. */
+  relay(write: CoordinatedWrite, placement: Placement, done: WriteDone): void {
+    const { owners } = withinZone(placement, write.zone)
+    const orderers = this.#orderers(owners)
+    const earlier = before(write.sender!, owners).filter((owner) => orderers.includes(owner))
+    this.#forwardOrdered(write, earlier, done, undefined)
+  }
+
+  #forwardOrdered(
+    write: CoordinatedWrite,
+    owners: readonly string[],
+    done: WriteDone,
+    fallback: Fallback,
+    isRelayed = false,
+  ): void {
+    const body = { ...forwardBody(this.withOperationId(write), write.context), isRelayed }
+    this.#forward(body, { owners }, write, done, fallback)
   }
 
   /** True if this node has told the others to pass it over, and a forwarded ordered write has another owner to go to. */
@@ -169,6 +199,10 @@ export class Forwarder {
       }
     })
   }
+}
+
+function before(owner: string, owners: readonly string[]): readonly string[] {
+  return owners.slice(0, Math.max(0, owners.indexOf(owner)))
 }
 
 function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined): ForwardedWrite {

@@ -45,8 +45,12 @@ export interface CoordinatedWrite extends WriteFields {
   /** The owner to try first when forwarding, or ''. */
   readonly preferred: string
   readonly deadlineMs: number
-  /** Another node forwarded it, so it is not forwarded again. */
+  /** Another node forwarded it, so it is not forwarded again, unless it is ordered. */
   readonly forwarded: boolean
+  /** Of an ordered write: the node that forwarded it. */
+  readonly sender?: string
+  /** It may only be passed on, to an owner before its sender. */
+  readonly isRelayed?: boolean | undefined
   /** The first reachable owner coordinates it, even if that one is busy or slow. */
   readonly isOrdered?: boolean | undefined
   /** Of a blind write: an earlier attempt may still be on its way (retry-marks.ts). */

@@ -132,7 +132,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/requests/coordinator.js',
-        find: 'else if (seeksFirstOwner)',
+        find: 'else if (write.isOrdered && write.zone === this.zoneFor(write.w))',
         replace: 'else if (false)',
       },
     ],

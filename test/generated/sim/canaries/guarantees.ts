@@ -164,6 +164,15 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         replace: 'const isTold = false &&',
       },
     ),
+    {
+      name: 'ordered-writes-are-not-relayed',
+      description: 'An owner takes over although another one still reaches the first.',
+      test: {
+        file: 'unit/node/documents/document-routing',
+        title: 'of updates with one digest, one is written whichever link of the first owner is cut',
+      },
+      patches: [{ file: 'src/node/requests/forwarder.js', find: 'relays.length === 0', replace: 'true' }],
+    },
   ],
   'no member is sick': [
     besideHealthy(

@@ -92,6 +92,17 @@ test('only ordered changes wait for a silent first owner, and the next one takes
   t.deepEqual(outcomes.sort(), ['STALE_READ', 'ok'])
 })
 
+test('of updates with one digest, one is written whichever link of the first owner is cut', (t) => {
+  for (const name of ['second', 'third', 'other'] as const) {
+    const { cluster, send, coordinators, first, ...hosts } = world(4)
+    cluster.cut([first], name === 'other' ? hosts.others : [hosts[name]])
+    cluster.wait(5_000)
+    const outcomes = cluster.hosts.map((host) => send(host, PLUS_ONE)).map((outcome) => outcome())
+    t.deepEqual(outcomes.sort(), ['STALE_READ', 'STALE_READ', 'STALE_READ', 'ok'], name)
+    t.true(coordinators.size === 1 && coordinators.has(first), name)
+  }
+})
+
 test('a strict ordered change tries a failing owner if the key has no other', (t) => {
   const { cluster, send } = world(3, { n: 1 })
   const hasRow = ({ disk }: SimHost) => disk.keys().some((key) => key.startsWith('d'))
