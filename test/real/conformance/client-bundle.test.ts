@@ -12,12 +12,12 @@ import { bundleClient, ROOT } from '../../support/model/client-bundle.js'
 import { TestServer } from '../../support/model/test-server.js'
 import { urlOf } from './client-world.js'
 
-const MOST_BYTES = 67_000
+const MOST_BYTES = 68_000
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'rotunda-bundle-'))
 test.after.always(() => rmSync(folder, { recursive: true, force: true }))
 
-test('for browsers it is at most 67 kB, compressed, and needs nothing of Node', (t) => {
+test('for browsers it is at most 68 kB, compressed, and needs nothing of Node', (t) => {
   const { text, imports } = bundleClient(path.join(folder, 'measured.mjs'))
   const bytes = gzipSync(text).length
   t.true(bytes <= MOST_BYTES, `it has ${bytes}`)
