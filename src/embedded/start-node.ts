@@ -60,7 +60,7 @@ export class StartedNode {
     let stop = () => {}
     const end = new Promise<StartFailure | undefined>((resolve) => {
       stop = () => resolve(undefined)
-      node.onFatal = resolve
+      node.supervisor.onFatal = resolve
     })
     this.#stop = stop
     this.ended = end.then(async (failure) => {
@@ -120,7 +120,7 @@ async function close(
   const calls = client?.close()
   if (!isStuck) await calls
   await api.close(isStuck ? limits.closeDrainMs : undefined)
-  if (!isStuck) await new Promise<void>((resolve) => node.stop(resolve))
+  if (!isStuck) await new Promise<void>((resolve) => node.supervisor.stop(resolve))
   await endAudit(audit, failure)
 }
 
@@ -165,7 +165,7 @@ export async function startNode(
 async function untilReady({ node }: ComposedNode): Promise<StartFailure | undefined> {
   // The members that it reaches may tell it that it must not go on.
   let failure: StartFailure | undefined
-  node.onFatal = (fatal) => {
+  node.supervisor.onFatal = (fatal) => {
     failure = fatal
   }
   const untilMs = performance.now() + limits.hearMembersMs
@@ -187,10 +187,10 @@ async function startServing(
   const { node, api } = composed
   await listen(api, config.listen)
   const early = await new Promise<StartFailure | 'aborted' | undefined>((resolve) => {
-    node.onFatal = resolve
+    node.supervisor.onFatal = resolve
     const abort = () => resolve('aborted')
     signal?.addEventListener('abort', abort, { once: true })
-    node.start((failed) => {
+    node.supervisor.start((failed) => {
       signal?.removeEventListener('abort', abort)
       resolve(failed)
     })

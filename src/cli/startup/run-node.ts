@@ -92,12 +92,12 @@ async function runOnce({
     cores,
   })
   const { node, api } = composed
-  node.onCores = (names) => cores?.want(names)
+  node.supervisor.onCores = (names) => cores?.want(names)
   const broken = new Promise<End>((resolve) => {
-    node.onFatal = resolve
+    node.supervisor.onFatal = resolve
   })
   await listen(api, config.listen)
-  const started = new Promise<StartFailure | undefined>((resolve) => node.start(resolve))
+  const started = new Promise<StartFailure | undefined>((resolve) => node.supervisor.start(resolve))
   onServing?.(composed)
   const early = await Promise.race([started, broken, stopRequested])
   if (early === undefined) log.info('ready', readyFields(config))
@@ -111,7 +111,7 @@ async function runOnce({
     STOP_TIMEOUT_MS,
   )
   const isStuck = end !== 'asked' && end.kind === 'stuck'
-  const stopNode = () => new Promise<void>((resolve) => node.stop(resolve))
+  const stopNode = () => new Promise<void>((resolve) => node.supervisor.stop(resolve))
   // A node that has left serves nothing any more. Its port closes last, which tells `leave --wait` that its directory is free.
   const hasLeft = end !== 'asked' && end.kind === 'left'
   if (hasLeft) await stopNode()
@@ -130,7 +130,7 @@ async function drain(
   { drainMs }: NodeConfig,
   log: ProcessLog,
 ): Promise<'asked'> {
-  node.drain()
+  node.supervisor.drain()
   if (drainMs === 0) return 'asked'
   api.drain()
   log.info('draining', { seconds: drainMs / 1000 })

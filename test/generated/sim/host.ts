@@ -2,6 +2,7 @@
 
 import type { Database } from '../../../src/node/database.js'
 import type { NodePorts, StartFailure } from '../../../src/node/options.js'
+import type { Supervisor } from '../../../src/node/supervisor.js'
 import type { ClusterClock } from '../../../src/node/time/cluster-clock.js'
 import { Counters } from './counters.js'
 import { type DiskImage, SimDisk } from './disk.js'
@@ -16,11 +17,9 @@ import { SimSideFile, SimSpace } from './side-file.js'
 /** A node as the simulator drives it. */
 export interface SimulatedNode extends Database {
   readonly clock: ClusterClock
-  start(done: (failure?: StartFailure) => void): void
-  stop(done: () => void): void
   /** The root of each partition's hash tree, '' while it is being built. */
   treeRoots(): string[]
-  onFatal: (failure: StartFailure) => void
+  readonly supervisor: Pick<Supervisor, 'start' | 'stop' | 'onFatal'>
 }
 
 export interface Identity {
@@ -189,9 +188,9 @@ export class SimHost {
     const process = new SimProcess(this.name, this.#fabric.timeline, this.#sink())
     const running = this.#assemble(process, this.#prng.split(`boot ${this.#boots}`), join, place)
     this.#running = running
-    running.node.onFatal = (failure) => this.#end(running, failure)
+    running.node.supervisor.onFatal = (failure) => this.#end(running, failure)
     process.enter('start', () => {
-      running.node.start((failure) => {
+      running.node.supervisor.start((failure) => {
         if (failure !== undefined) this.#end(running, failure)
         else if (this.#running === running && this.#state === 'starting') {
           this.#state = 'up'
@@ -207,7 +206,7 @@ export class SimHost {
     if (running === undefined || this.#state !== 'up') return
     this.#state = 'stopping'
     running.process.enter('stop', () => {
-      running.node.stop(() => {
+      running.node.supervisor.stop(() => {
         if (this.#running !== running) return
         this.#abandon(running, false)
         this.stoppedAtMs = this.#fabric.timeline.nowMs

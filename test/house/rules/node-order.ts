@@ -6,7 +6,7 @@ import { type Finding, lineAt, type Source } from '../repository.js'
  * Biome matches the text of an import, so it would need a list of its own for each of them.
  */
 export const NODE_ORDER: readonly string[] = [
-  ['node.ts', 'restart.ts', 'gates.ts'],
+  ['node.ts', 'supervisor.ts', 'gates.ts'],
   ['running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
   ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/', 'activity/'],

@@ -271,7 +271,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'stray-switches-back',
     'A node returns to the cluster that it founded by mistake, when a last member of that one calls.',
     ['node/cluster-races', 'a node does not switch back to the cluster that it has given up'],
-    { file: 'src/node/node.js', find: 'caller.clusterId === this.#givenUp', replace: 'false' },
+    { file: 'src/node/supervisor.js', find: 'caller.clusterId === this.#givenUp', replace: 'false' },
   ),
   canary(
     'transfer-takes-every-turn',
@@ -692,7 +692,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'ended-node-awaits-pings',
     'A node that has left keeps its connections open for five seconds, and its peers suspect it.',
     ['node/requests/clean-stop', 'a node that has left stops without waiting for pings'],
-    { file: 'src/node/node.js', find: '(hasEnded || running', replace: '(running' },
+    { file: 'src/node/supervisor.js', find: "(this.#life.phase === 'ended' || running", replace: '(running' },
   ),
   canary(
     'bug-aborts-its-frame',
@@ -713,7 +713,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'restart-shows-no-members',
     'A node shows an empty cluster while it restarts after a table repair.',
     ['node/repair/restart-hold', 'a restarting node shows its last known members at every moment'],
-    { file: 'src/node/restart.js', find: 'return this.#lastKnown;', replace: 'return undefined;' },
+    { file: 'src/node/supervisor.js', find: 'return this.#lastKnown;', replace: 'return undefined;' },
   ),
   canary(
     'subscription-id-reissued',

@@ -150,7 +150,7 @@ test('a single node that starts with a damaged table collects new tombstones', (
 test('a node ends if its engine hangs in the close that follows a repair', (t) => {
   const { cluster, host, repair } = damagedAlone()
   const failures: string[] = []
-  host.node!.onFatal = ({ kind }) => failures.push(kind)
+  host.node!.supervisor.onFatal = ({ kind }) => failures.push(kind)
   repair()
   cluster.timeline.runUntil(cluster.timeline.nowMs + 5_000, () => !host.disk.hasDamagedTable)
   const { close } = SimEngine.prototype
@@ -167,7 +167,8 @@ test('each of two overlapping stops is answered', (t) => {
   const cluster = ScriptedCluster.formed(1)
   const host = cluster.hosts[0]!
   const answered: number[] = []
-  for (const turn of [1, 2]) host.process!.enter('stop', () => host.node!.stop(() => answered.push(turn)))
+  for (const turn of [1, 2])
+    host.process!.enter('stop', () => host.node!.supervisor.stop(() => answered.push(turn)))
   cluster.wait(1_000)
   t.deepEqual(answered, [1, 2])
 })

@@ -119,7 +119,7 @@ test('a node that has left stops without waiting for pings', (t) => {
   const { cluster, owner, sender, stop, stopped } = world(1)
   let ending: string | undefined
   // The simulated host would end at once. A real process stops its node first.
-  owner.node!.onFatal = ({ kind }) => {
+  owner.node!.supervisor.onFatal = ({ kind }) => {
     ending = kind
   }
   cluster.ask(sender, (node, deadlineMs, done) =>
