@@ -169,7 +169,9 @@ export class Forwarder {
     const id = conversations.nextId()
     const up = placement.owners.filter((owner) => peers.isUp(owner))
     const willing = unless((owner) => peers.isStopping(owner), up)
-    const near = peers.near(willing)
+    // A write cannot be hedged, so it rather goes far than to an owner that may have just frozen.
+    const isAwaited = (owner: string) => body.type === 'forwardWrite' && peers.health.of(owner).isAwaited
+    const near = peers.near(unless(isAwaited, willing))
     // The changes of a document still meet at one owner if the preferred one is passed over.
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]

@@ -78,8 +78,13 @@ export class MemberStanding extends Standing {
     return this.#isChoked
   }
 
+  /** One of its answers is overdue right now. */
+  get isAwaited(): boolean {
+    return this.#overdue !== undefined
+  }
+
   get isUnwell(): boolean {
-    return this.isDoubted || this.saysSick || this.#overdue !== undefined
+    return this.isDoubted || this.saysSick || this.isAwaited
   }
 
   override get excusedMs(): number {
