@@ -71,6 +71,7 @@ const SHARE_KEYS = 20
 /** Keys are written twice in a row during this time after the onset. */
 const REWRITING_MS = 2_500
 const COUNTING_MEMBERS = 3
+const REFILL_SECONDS = 120
 
 export function play(state: State): Promise<Played> {
   const scene = new Scene(state)
@@ -174,6 +175,8 @@ class Scene {
     await network.sleep(untilMs + NO_END_MS - this.#nowMs)
     for (const cure of cures) cure()
     const backMs = habits ? 0 : await this.#untilBack([socket, http], usual)
+    // A member that is being refilled counts for no read.
+    for (let left = REFILL_SECONDS; left > 0 && !cluster.isSettled(); left--) await network.sleep(1_000)
     const rewritten = await Promise.all(rewrittenKeys.map((key) => readRewritten(this.#pinned[0]!.db, key)))
     const [bug] = cluster.linesOf('bug')
     if (bug !== undefined) throw new Error(JSON.stringify(bug))
