@@ -1,7 +1,7 @@
 /**
  * Decides which writes begin with a short attempt. A node that has just fallen sick then holds a write for 400 ms, not
  * for its share of the timeout, and the retry goes to another. If all nodes have turned slow, retries only add to their
- * load. So a node gets short attempts only while its writes are quick, and those that time out are a small share of all.
+ * load. So attempts are short only while writes are quick, and those that time out are a small share of all.
  *
  * A node gives up on sick owners that cannot answer within the attempt's time, and fallbacks stand in. So no attempt is
  * short where that may happen: the result would be sloppy, although the caller has time for an exact one.
@@ -9,7 +9,7 @@
 import type { Fields, Target } from './target.js'
 
 export const SHORT_ATTEMPT_MS = 400
-/** A node's last write must have taken less. */
+/** A quick write takes less. */
 const QUICK_MS = 40
 const SMALL_BYTES = 16_384
 /** Each write earns this part of a short attempt that times out, and at most this many are saved. */
@@ -21,7 +21,9 @@ const AVOIDED_MS = 2_000
 const PAUSE_MS = 60_000
 
 export class ShortAttempts {
-  readonly #quick = new WeakSet<Target>()
+  /** Whether a node's last write was quick. It lacks the nodes that have never had a quick one. */
+  readonly #quick = new WeakMap<Target, boolean>()
+  #wasLastQuick = false
   #saved = MOST_SAVED
   #open = 0
   #pausedUntilMs = Number.NEGATIVE_INFINITY
@@ -38,8 +40,9 @@ export class ShortAttempts {
   /** True if the first attempt of this request is short; call `ended` for it. */
   begin(fields: Fields, target: Target): boolean {
     const isSmall = ((fields.value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
-    if (!isPlainWrite(fields) || !isSmall || !this.#quick.has(target) || this.#open + 1 > this.#saved)
-      return false
+    // A node that has turned slow alone needs them most.
+    const isQuick = this.#quick.get(target) || (this.#quick.has(target) && this.#wasLastQuick)
+    if (!isPlainWrite(fields) || !isSmall || !isQuick || this.#open + 1 > this.#saved) return false
     this.#open++
     return true
   }
@@ -55,8 +58,8 @@ export class ShortAttempts {
   took(fields: Fields, target: Target, ms: number): void {
     if (!isPlainWrite(fields)) return
     this.#saved = Math.min(MOST_SAVED, this.#saved + SHARE)
-    if (ms < QUICK_MS) this.#quick.add(target)
-    else this.#quick.delete(target)
+    this.#wasLastQuick = ms < QUICK_MS
+    if (this.#wasLastQuick || this.#quick.has(target)) this.#quick.set(target, this.#wasLastQuick)
   }
 }
 

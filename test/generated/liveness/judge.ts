@@ -7,6 +7,8 @@ const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
 /** The share of drawn states that may have a longer call at the onset. Each needs a cause that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
+/** With these a node falls silent, and a client waits out its limit for silence. */
+const FREEZING = /pause|blackout|flapping/
 const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
 
 /** The write of a document gets no short attempt. */
@@ -54,6 +56,7 @@ export function judge(played: Played) {
     slowAtSickOwners: atSickOwners.filter(isSlow).length,
     longestAtOnsetMs: Math.max(0, ...first.flatMap(({ kind, ms }) => (kind === 'update' ? [] : ms))),
     longestCutShortMs: Math.max(0, ...first.filter(mayBeCutShort).map(({ ms }) => ms)),
+    hasFrozen: state.faults.flat().some((fault) => FREEZING.test(fault)),
     failed: calls.filter(({ error }) => error).length,
     increments: increments.length,
     lost: lost.length,

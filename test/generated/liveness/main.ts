@@ -63,10 +63,15 @@ const sum = (of: Figure) => results.reduce((all, result) => all + of(result), 0)
 const most = (of: Figure) => Math.round(Math.max(...results.map(of)))
 const [slow, timed] = [sum((one) => one.slow.length), sum((one) => one.timed)]
 const longOnsets = sum((one) => Math.sign(one.longAtOnset.length))
+function within(mostMs: number, isFrozen: boolean): string {
+  const some = results.filter(({ hasFrozen }) => hasFrozen === isFrozen)
+  const count = (of: Figure) => some.filter((one) => of(one) <= mostMs).length
+  return `${count((one) => one.longestAtOnsetMs)} of ${some.length} (${count((one) => one.longestCutShortMs)} without changes)`
+}
 console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wrong, in ${Math.round(process.cpuUsage().user / 1e6)} s of processor time
   slow calls: ${slow} of ${timed}; with two sick owners ${sum((one) => one.slowAtSickOwners)} of ${sum((one) => one.atSickOwners)}
   the longest get, put, set, delete or change at the onset: ${most((one) => one.longestAtOnsetMs)} ms
-  states in which none took over 0.6 s: ${sum((one) => Number(one.longestAtOnsetMs <= 600))}, or none but a change: ${sum((one) => Number(one.longestCutShortMs <= 600))}
+  states in which none took over 0.6 s: ${within(600, false)}; beside a frozen node, 1.5 s: ${within(1_500, true)}
   states with a call of over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
   requests: ${sum((one) => one.requests)}; failed calls: ${sum((one) => one.failed)}; results marked sloppy or unordered: ${sum((one) => one.marked)}

@@ -29,6 +29,14 @@ test('a node gets short attempts only after a quick write', (t) => {
   t.false(begins())
 })
 
+test('a node that has turned slow alone gets short attempts, and one that was never quick none', (t) => {
+  const { attempts, target, begins } = afterQuickWrite()
+  const [near, far] = [{}, {}] as [Target, Target]
+  for (const slow of [target, far]) attempts.took(PUT, slow, 100)
+  attempts.took(PUT, near, 5)
+  t.deepEqual([begins(), attempts.begin(PUT, far)], [true, false])
+})
+
 test('no attempt is short beside two sick nodes, or for a minute after a sloppy answer', (t) => {
   const attempts = new ShortAttempts()
   t.deepEqual([attempts.isPaused(1, 0), attempts.isPaused(2, 0)], [false, true])

@@ -244,7 +244,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'slow links',
       {
         file: SHORT_ATTEMPTS,
-        find: 'this.#quick.add(target);',
+        find: 'this.#quick.set(target, this.#wasLastQuick);',
         replace: ';',
       },
     ),
