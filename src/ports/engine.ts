@@ -41,6 +41,9 @@ export type BatchOperation = (
   readonly mayReplace?: (stored: Uint8Array | undefined) => boolean
 }
 
+/** The keys from here on are the *tail* of the database: the indexes and records. They are few beside the rows before them. */
+export const TAIL_KEY: Uint8Array = Uint8Array.of(0x65)
+
 export interface ScanRange {
   /** First key, included. */
   readonly from: Uint8Array
@@ -103,6 +106,8 @@ export interface ScrubStep {
   readonly bytes: number
   /** The number of the table that this step has finished; `last` if the target has no table left. */
   readonly finished?: number
+  /** It was in the tail, which listings wait for. */
+  readonly isUrgent?: boolean
 }
 
 export type Completion<T> = (error: EngineError | undefined, result: T) => void

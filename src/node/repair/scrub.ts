@@ -5,8 +5,8 @@
  * A *round* begins once per period. It takes the tables that there are then, oldest first, at a rate that ends it in
  * half of the period. It yields to clients like other background work. Its position is saved after each table.
  *
- * *Suspects* go before it and faster: listings are slow until the tables of an earlier run are verified, and writes
- * pile up until the cause of a failing compaction is found.
+ * *Suspects* go before it and faster: listings are slow until the indexes in the tables of an earlier run are
+ * verified, and writes pile up until the cause of a failing compaction is found.
  */
 import type { TablesJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
@@ -28,6 +28,8 @@ const LEAST_BYTES_PER_MS = 1_000
 const BYTES_PER_UNIT = 64 * 1024
 /** The share of time for suspects, by pace. While compactions fail, it is that of `urgent`. */
 const SUSPECT_SHARE = { gentle: 0.03, normal: 0.1, urgent: 0.5 } as const
+/** Listings wait for the indexes, which are about 2 % of the bytes. These get so many times the share. */
+const URGENT_FACTOR = 5
 
 const NO_ROUND: ScrubRound = { beganMs: 0, endedMs: 0, after: 0, last: 0 }
 
@@ -131,14 +133,16 @@ export class Scrub implements Service {
   }
 
   /** Returns the time from this step's start to the next. */
-  #count(target: ScrubTarget, { bytes, finished }: ScrubStep, tookMs: number): number {
+  #count(target: ScrubTarget, { bytes, finished, isUrgent }: ScrubStep, tookMs: number): number {
     const { guard, governor, periodMs } = this.#deps
     const health = guard.health!
     this.bytes += bytes
     if (target === 'suspects') {
       if (bytes === 0) guard.checkHealth()
+      const share =
+        SUSPECT_SHARE[health.isFailing ? 'urgent' : governor.pace] * (isUrgent ? URGENT_FACTOR : 1)
       // One slow read must not stop the search for long.
-      return Math.min(RETRY_MS, tookMs / SUSPECT_SHARE[health.isFailing ? 'urgent' : governor.pace])
+      return Math.min(RETRY_MS, tookMs / Math.min(1, share))
     }
     governor.spend('scrub', 1 + bytes / BYTES_PER_UNIT)
     if (finished !== undefined) this.#advance({ ...this.#round!, after: finished })

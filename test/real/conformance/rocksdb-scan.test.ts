@@ -102,6 +102,67 @@ test.serial(
   },
 )
 
+test.serial(
+  'quick scans of the tail rely on it as soon as it is verified, and never run into the rows',
+  async (t) => {
+    const path = join(directory, 'tail')
+    const rowKeyOf = (index: number) => Buffer.from(`d-${String(index).padStart(5, '0')}`)
+    const put = (key: Buffer, index: number) => ({ type: 'put', key, value: valueAt(index) }) as const
+    const del = (key: Buffer) => ({ type: 'del', key }) as const
+    const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
+    // Nothing is live between the middle of the rows and key 100.
+    for (const operations of [
+      [
+        ...numbers(0, KEYS).map((at) => put(rowKeyOf(at), at)),
+        ...numbers(0, 400).map((at) => put(keyOf(at), at)),
+      ],
+      [...numbers(KEYS / 2, KEYS).map(rowKeyOf), ...numbers(0, 100).map(keyOf)].map(del),
+      [],
+    ]) {
+      const engine = new RocksdbEngine(path)
+      await toPromise<void>((done) => engine.open(done))
+      await toPromise<void>((done) => engine.batch(operations, false, done))
+      await close(engine)
+    }
+    const engine = new RocksdbEngine(path, LAZY)
+    await toPromise<void>((done) => engine.open(done))
+    verified.clear()
+    let steps = 0
+    while (await toPromise<ScrubStep>((done) => engine.scrub('suspects', done)).then((step) => step.isUrgent))
+      steps++
+    const tailBytes = verifiedBytes(path)
+    t.true(steps > 0 && tailBytes < tableBytes(path) / 4, `${tailBytes} of ${tableBytes(path)} bytes`)
+    t.teardown(spoilDuringIterators(path))
+    const expectKeys = async (from: number, to: number, reverse: boolean, firstLive: number) => {
+      const range = {
+        from: keyOf(from),
+        to: keyOf(to),
+        reverse,
+        quick: true,
+        maxRows: 256,
+        maxBytes: 1 << 20,
+      }
+      const wanted = numbers(Math.max(from, firstLive), to).map(keyOf)
+      const { rows } = await scan(engine, range)
+      t.deepEqual(
+        rows.map(({ key }) => key),
+        reverse ? wanted.reverse() : wanted,
+      )
+    }
+    await expectKeys(0, 120, false, 100)
+    for (let from = 101; from < 380; from += 30)
+      for (const reverse of [false, true]) await expectKeys(from, from + 20, reverse, 100)
+    t.is(verifiedBytes(path), tailBytes, 'these scans verify nothing')
+    // The key that stopped the reverse scans is deleted.
+    await toPromise<void>((done) => engine.batch(numbers(100, 200).map(keyOf).map(del), false, done))
+    await expectKeys(150, 220, true, 200)
+    t.true(verifiedBytes(path) > tailBytes)
+    await expectKeys(200, 220, true, 200)
+    await expectKeys(201, 220, true, 200)
+    await close(engine)
+  },
+)
+
 test.serial('the first scan for one row verifies a small part of the database', async (t) => {
   const engine = await opened(database)
   const { rows } = await scan(engine, { from: keyOf(100), maxRows: 1, maxBytes: 1 << 20 })
@@ -366,12 +427,12 @@ function tables(path = database): string[] {
   return readdirSync(path).flatMap((name) => (name.endsWith('.sst') ? [join(path, name)] : []))
 }
 
-function tableBytes(): number {
-  return tables().reduce((sum, path) => sum + statSync(path).size, 0)
+function tableBytes(folder = database): number {
+  return tables(folder).reduce((sum, path) => sum + statSync(path).size, 0)
 }
 
-function verifiedBytes(): number {
-  const ranges = tables().flatMap((path) => verified.get(statSync(path).ino) ?? [])
+function verifiedBytes(folder = database): number {
+  const ranges = tables(folder).flatMap((path) => verified.get(statSync(path).ino) ?? [])
   return ranges.reduce((sum, [from, to]) => sum + to - from, 0)
 }
 
@@ -414,8 +475,8 @@ function damage(path: string): string {
 }
 
 /** From an iterator's first read to its end, the tables hold only their verified bytes. Returns the way to undo it. */
-function spoilDuringIterators(): () => void {
-  const whole = tables().map((path) => ({ path, bytes: readFileSync(path), ino: statSync(path).ino }))
+function spoilDuringIterators(folder = database): () => void {
+  const whole = tables(folder).map((path) => ({ path, bytes: readFileSync(path), ino: statSync(path).ino }))
   const prototype = Object.getPrototypeOf(loadRocksdb()(database))
   const original = prototype._iterator
   prototype._iterator = function (options: unknown) {

@@ -16,6 +16,7 @@ class World {
   logged: string[] = []
   suspectMb = 0
   isFailing = false
+  isUrgent = false
   error: EngineError | undefined
   governor = new Governor(0, limits.background)
   #record: Uint8Array | undefined
@@ -42,7 +43,8 @@ class World {
         this.#due.push(() => {
           this.nowMs += 2
           if (this.error) return done(this.error, undefined!)
-          if (target === 'suspects') return done(undefined, { bytes: this.suspectMb-- > 0 ? MB : 0 })
+          if (target === 'suspects')
+            return done(undefined, { bytes: this.suspectMb-- > 0 ? MB : 0, isUrgent: this.isUrgent })
           if (++readMb % TABLE_MB > 0) return done(undefined, { bytes: MB })
           this.finished.push(target.after + 1)
           done(undefined, { bytes: MB, finished: target.after + 1 })
@@ -117,6 +119,10 @@ test('suspects are read at the pace of the cluster, and at once while compaction
   t.deepEqual(
     mbPerSecond((world) => Object.assign(world, { isFailing: true })),
     [true, 250],
+  )
+  t.deepEqual(
+    mbPerSecond((world) => Object.assign(world, { isUrgent: true })),
+    [false, 250],
   )
 })
 

@@ -13,9 +13,12 @@
  *
  * Once all tables are trusted, a quick scan verifies nothing. Any other still verifies its range, since a disk may go
  * bad at any time. But it takes any key for a stop, and relies on the scrub for deleted rows beyond it.
+ *
+ * The tail of the keys is trusted much sooner. A forward scan that begins there never leaves it. A reverse one could,
+ * so it takes the first live key of the tail for its stop.
  */
 
-import type { ScanRange, ScanResult } from '../../../ports/engine.js'
+import { type ScanRange, type ScanResult, TAIL_KEY } from '../../../ports/engine.js'
 import type { RocksdbTables } from './repair/tables.js'
 import type { Table } from './room.js'
 
@@ -48,8 +51,12 @@ const CANDIDATES = 8
 
 export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<ScanResult> {
   const { from, to, reverse } = range
-  const isTrusted = await deps.verified.areTrusted(deps.tables())
+  const areAllTrusted = await deps.verified.areTrusted(deps.tables())
+  const isInTail = deps.verified.isTailTrusted && Buffer.compare(from, TAIL_KEY) >= 0
+  const isTrusted = areAllTrusted || (isInTail && !reverse)
   if (isTrusted && range.quick) return readAll(deps.cursor(range))
+  const inTail = isInTail && range.quick ? await readAboveFloor(deps, range) : undefined
+  if (inTail !== undefined) return inTail
   const reach = 2 * Math.min(range.maxBytes, (range.maxRows + 1) * BLOCK_BYTES)
   const find = isTrusted ? edgesFrom : stopsFrom
   const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach)
@@ -65,6 +72,20 @@ export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<Sc
 
 function readAll(cursor: Cursor): Promise<ScanResult> {
   return cursor.read().finally(() => cursor.end())
+}
+
+/** Undefined if no live key of the tail is known to lie below the range. */
+async function readAboveFloor(deps: ScanDeps, range: ScanRange): Promise<ScanResult | undefined> {
+  const { verified } = deps
+  let { floor } = verified
+  if (floor === undefined || floor.compare(range.from) >= 0) {
+    const [first] = (await readAll(deps.cursor({ from: TAIL_KEY, maxRows: 1, maxBytes: 1 }))).rows
+    floor = first && Buffer.from(first.key)
+  }
+  if (floor === undefined || floor.compare(range.from) >= 0) return undefined
+  const result = await readBetween(deps, range, { low: floor, high: range.to, stops: [floor] })
+  verified.floor = result && floor
+  return result
 }
 
 /** A table that appears during the check has just been written. */

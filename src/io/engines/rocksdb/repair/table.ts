@@ -50,12 +50,17 @@ export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<
 
 /**
  * Verifies a whole table, and yields the bytes of each step: about a megabyte. The file is closed between steps, so
- * the caller may stop at any. Throws `Damage`. `isDirect`: see `TableFile.use`.
+ * the caller may stop at any. Throws `Damage`. `isDirect`: see `TableFile.use`. With `from`, it leaves out the data blocks
+ * that `TableBlocks.verify` would leave out before this key.
  */
-export async function* verifyInSteps(path: string, isDirect: boolean): AsyncGenerator<number, undefined> {
+export async function* verifyInSteps(
+  path: string,
+  isDirect: boolean,
+  from?: Uint8Array,
+): AsyncGenerator<number, undefined> {
   const index = await withTable(path, (table) => table.verifyMeta(), isDirect)
   yield index.length
-  for (const run of runsOf(dataBlocks(index)))
+  for (const run of runsOf(dataBlocks(index, from)))
     yield await withTable(path, (table) => table.verifyRun(run), isDirect)
 }
 
@@ -334,8 +339,13 @@ export function* indexEntries(index: Buffer): Generator<{ readonly key: Buffer; 
   for (const { key, value } of entries(index, false)) yield { key, block: blockAt(value, 0).block }
 }
 
-function* dataBlocks(index: Buffer): Generator<Block> {
-  for (const { block } of indexEntries(index)) yield block
+function* dataBlocks(index: Buffer, from: Uint8Array | undefined): Generator<Block> {
+  let before: Block | undefined
+  for (const { key, block } of indexEntries(index)) {
+    if (before !== undefined && (from === undefined || key.compare(from) >= 0)) yield before
+    before = block
+  }
+  if (before !== undefined) yield before
 }
 
 /** The rows of a data block. */

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { performance } from '../../../../common/real-timers.js'
-import { EngineError, type ScrubStep, type ScrubTarget } from '../../../../ports/engine.js'
+import { EngineError, type ScrubStep, type ScrubTarget, TAIL_KEY } from '../../../../ports/engine.js'
 import { fileError } from '../../../files.js'
 import type { Table } from '../room.js'
 import { fileNumber } from './log.js'
@@ -31,6 +31,8 @@ const BOUNDS: VerificationBounds = {
 /** Tables whose ends are read at the same time. */
 const ENDS_AT_ONCE = 16
 
+type ScrubKind = 'tails' | 'suspects' | 'round'
+
 interface TablesDeps {
   readonly directory: string
   /** The tables of the open database. */
@@ -48,11 +50,14 @@ interface TablesDeps {
  * Quick scans skip that for *trusted* tables: those that RocksDB has written since the open, and those that have been
  * verified whole since then. The scrub reads all tables again and again, because disks age.
  *
- * *Suspects* are scrubbed first: the tables found at the open, and all tables after a sign of damage.
+ * *Suspects* are scrubbed first: the tables found at the open, and all tables after a sign of damage. After an open
+ * their tails (`TAIL_KEY`) go before all else, because listings read nothing but those.
  *
  * Only tables in the MANIFEST count. Others are still being written, or were left by a killed process.
  */
 export class RocksdbTables {
+  /** A key of the tail that was live when a scan last looked. */
+  floor: Buffer | undefined
   readonly #deps: TablesDeps
   readonly #bounds: VerificationBounds
   readonly #directory: string
@@ -60,16 +65,17 @@ export class RocksdbTables {
   /** Both hold table numbers. Each untrusted table is a suspect. */
   #untrusted = new Set<number>()
   #suspects = new Set<number>()
+  /** The untrusted tables whose part of the tail is not verified yet. */
+  #untrustedTails = new Set<number>()
   /** When `suspectAll` may begin another search. Infinity during one. */
   #searchMs = 0
   /** Maps table names to a description of the damage. */
   #damaged = new Map<string, string>()
   /** By table number, the least recently used first. */
   #blocks = new Map<number, TableBlocks>()
+  readonly #loads = new Map<number, Promise<TableBlocks>>()
   /** The table that the scrub is reading, for each kind of target. */
-  #scrubbed: Partial<
-    Record<'suspects' | 'round', { number: number; steps: AsyncGenerator<number, undefined> }>
-  > = {}
+  #scrubbed: Partial<Record<ScrubKind, { number: number; steps: AsyncGenerator<number, undefined> }>> = {}
 
   constructor(deps: TablesDeps, bounds: Partial<VerificationBounds> = {}) {
     this.#deps = deps
@@ -97,6 +103,9 @@ export class RocksdbTables {
   opened(): void {
     this.#untrusted = new Set(this.#deps.tables().map(({ number }) => number))
     this.#suspects = new Set(this.#untrusted)
+    this.#untrustedTails = new Set(
+      this.#deps.tables().flatMap((table) => (hasTail(table) ? table.number : [])),
+    )
     this.#searchMs = 0
     this.#blocks = new Map()
     this.#scrubbed = {}
@@ -104,6 +113,10 @@ export class RocksdbTables {
 
   get hasSuspects(): boolean {
     return this.#suspects.size > 0
+  }
+
+  get isTailTrusted(): boolean {
+    return this.#untrustedTails.size === 0
   }
 
   /** Describes a live table that is known to be damaged. */
@@ -168,6 +181,7 @@ export class RocksdbTables {
     isQuick = false,
   ): Promise<void> {
     if (isQuick && !this.#untrusted.has(table.number)) return
+    if (isQuick && this.isTailTrusted && hasTail(table) && Buffer.compare(low, TAIL_KEY) >= 0) return
     const maxAgeMs = isQuick ? Number.POSITIVE_INFINITY : this.#bounds.freshMs
     await this.withBlocks(table, (blocks) => blocks.verify(low, high, maxAgeMs))
   }
@@ -175,7 +189,7 @@ export class RocksdbTables {
   /** Rejects with `corrupt` if `use` meets damage. Undefined if the file is gone: a compaction has just replaced it. */
   async withBlocks<T>(table: Table, use: (blocks: TableBlocks) => T | Promise<T>): Promise<T | undefined> {
     try {
-      const blocks = this.#blocks.get(table.number) ?? (await this.#load(table))
+      const blocks = this.#blocks.get(table.number) ?? (await this.#loadOnce(table))
       this.#blocks.delete(table.number)
       this.#blocks.set(table.number, blocks)
       return await use(blocks)
@@ -183,6 +197,17 @@ export class RocksdbTables {
       if (!(error instanceof Damage)) return unlessMissing(error)
       throw this.#found(table, error.message)
     }
+  }
+
+  /** Scans run side by side, and an index takes milliseconds to unpack. */
+  #loadOnce(table: Table): Promise<TableBlocks> {
+    const { number } = table
+    if (!this.#loads.has(number))
+      this.#loads.set(
+        number,
+        this.#load(table).finally(() => this.#loads.delete(number)),
+      )
+    return this.#loads.get(number)!
   }
 
   async #load(table: Table): Promise<TableBlocks> {
@@ -203,31 +228,39 @@ export class RocksdbTables {
       let next: Table | undefined
       for (const table of tables)
         if (table.number > target.after && table.number <= (next?.number ?? target.last)) next = table
-      return next === undefined ? { bytes: 0, finished: target.last } : this.#step(next, 'round')
+      return next === undefined ? { bytes: 0, finished: target.last } : this.#step(next.number, 'round')
     }
+    const [tail] = this.#untrustedTails
+    if (tail !== undefined) return { ...(await this.#step(tail, 'tails')), isUrgent: true }
     // The upper levels come first: damage there stops all compaction.
     const suspects = tables.filter(({ number }) => this.#suspects.has(number))
     const next = suspects.find(({ number }) => number === this.#scrubbed.suspects?.number) ?? suspects[0]
-    if (next !== undefined) return this.#step(next, 'suspects')
+    if (next !== undefined) return this.#step(next.number, 'suspects')
     for (const number of [...this.#suspects, ...this.#untrusted]) this.#settle(number)
     return { bytes: 0 }
   }
 
   /** Suspects are read as RocksDB reads them, through the operating system's cache. A round tests the disk. */
-  async #step(table: Table, kind: 'suspects' | 'round'): Promise<ScrubStep> {
-    const [{ number }, name] = [table, nameOf(table)]
-    if (this.#scrubbed[kind]?.number !== number)
-      this.#scrubbed[kind] = { number, steps: verifyInSteps(join(this.#directory, name), kind === 'round') }
+  async #step(number: number, kind: ScrubKind): Promise<ScrubStep> {
+    const name = nameOf({ number })
+    if (this.#scrubbed[kind]?.number !== number) {
+      const from = kind === 'tails' ? TAIL_KEY : undefined
+      this.#scrubbed[kind] = {
+        number,
+        steps: verifyInSteps(join(this.#directory, name), kind === 'round', from),
+      }
+    }
     try {
       const bytes = this.#damaged.has(name) ? undefined : (await this.#scrubbed[kind].steps.next()).value
       if (bytes !== undefined) return { bytes }
     } catch (error) {
       delete this.#scrubbed[kind]
-      if (error instanceof Damage) this.#found(table, error.message)
+      if (error instanceof Damage) this.#found({ number }, error.message)
       else unlessMissing(error)
     }
     delete this.#scrubbed[kind]
     if (kind === 'suspects') this.#settle(number)
+    if (kind === 'tails') this.#untrustedTails.delete(number)
     return { bytes: 0, finished: number }
   }
 
@@ -253,13 +286,14 @@ export class RocksdbTables {
   /** The table is intact, known to be damaged, or gone. */
   #settle(number: number): void {
     this.#untrusted.delete(number)
+    this.#untrustedTails.delete(number)
     this.#suspects.delete(number)
     if (!this.hasSuspects && this.#searchMs === Number.POSITIVE_INFINITY)
       this.#searchMs = performance.now() + this.#bounds.searchPauseMs
   }
 
   /** A disk with one bad sector often has more. */
-  #found(table: Table, damage: string): EngineError {
+  #found(table: Pick<Table, 'number'>, damage: string): EngineError {
     const name = nameOf(table)
     const error = isDamaged(name, damage)
     if (this.#damaged.has(name)) return error
@@ -307,6 +341,10 @@ function isDamaged(name: string, damage: string): EngineError {
   return new EngineError('corrupt', `table ${name} is damaged: ${damage}`)
 }
 
-function nameOf({ number }: Table): string {
+function hasTail({ lastKey }: Table): boolean {
+  return lastKey.compare(TAIL_KEY) >= 0
+}
+
+function nameOf({ number }: Pick<Table, 'number'>): string {
   return `${String(number).padStart(6, '0')}.sst`
 }
