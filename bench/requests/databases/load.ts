@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { quantiles } from '../../support/harness/report.js'
 import { compilerUs, cpuTime, diskReadBytes } from '../../support/measure/cpu.js'
-import type { Database, TableName } from './database.js'
-import { Keys, keyOf, recordFor, type Workload } from './workloads.js'
+import type { Database, Fields, Key, TableName } from './database.js'
+import { FILLS, Keys, keyOf, recordFor, type Workload } from './workloads.js'
 
 /** The third copy is written after the answer, and its cost belongs to the window. */
 const TRAILING_MS = 150
@@ -22,12 +22,17 @@ export class Load {
     this.#keys = new Keys(records)
   }
 
-  async fill(database: Database, tables: readonly TableName[]): Promise<void> {
+  async fill(
+    database: Database,
+    tables: readonly TableName[],
+    order: keyof typeof FILLS = 'by-owner',
+    make: (table: TableName, key: Key) => Fields = recordFor,
+  ): Promise<void> {
     let next = 0
     await this.#inParallel(async () => {
       while (next < this.#records) {
-        const key = keyOf(next++)
-        for (const table of tables) await database.write(table, key, recordFor(table))
+        const key = keyOf(FILLS[order](next++, this.#records))
+        for (const table of tables) await database.write(table, key, make(table, key))
       }
     })
     await database.afterFill?.()

@@ -32,6 +32,17 @@ export function keyOf(number: number): Key {
   return [`u${Math.floor(number / OWNER_RECORDS)}`, String(number % OWNER_RECORDS).padStart(2, '0')]
 }
 
+/** For each order in which a table can be filled: the number of the record that is written at this step. */
+export const FILLS = {
+  /** As orders arrive: every owner gets a record before any gets the next. */
+  'over-time': (step: number, records: number) => {
+    const owners = records / OWNER_RECORDS
+    return (step % owners) * OWNER_RECORDS + Math.floor(step / owners)
+  },
+  /** As an import of sorted data does. */
+  'by-owner': (step: number) => step,
+}
+
 export class Keys {
   /** For each rank: the sum of the weights up to it. */
   readonly #sums: Float64Array
@@ -78,6 +89,22 @@ async function read(database: Database, key: Key): Promise<void> {
 function checkPage(page: readonly Fields[], status?: string): void {
   ok(page.length === PAGE_RECORDS, 'a page is not full')
   for (const fields of page) ok(isWhole(fields) && fields.status === status, 'a page has a wrong record')
+}
+
+/** Orders whose indexed field names their owner. The field has so many values that no cache holds the answers. */
+export const OWNERS_ORDERS = {
+  recordFor: (table: TableName, [owner]: Key): Fields => ({
+    ...recordFor(table),
+    ...(table === 'orders' && { status: owner }),
+  }),
+  query: {
+    title: `the first ${PAGE_RECORDS} orders of an owner, by an index`,
+    table: 'orders',
+    async run(database, keys) {
+      const [owner] = keys.uniform()
+      checkPage(await database.matches(owner), owner)
+    },
+  } satisfies Workload,
 }
 
 /** In the order in which they run. The fill has warmed up the writes, so they come first. */
