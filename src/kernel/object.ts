@@ -376,6 +376,29 @@ export function decodeObject(bytes: Uint8Array): DecodedObject {
   return { clock, siblings }
 }
 
+/** The content of an object that has one sibling, a value. It decodes nothing else, as most rows of a page need. */
+export function onlyValue(bytes: Uint8Array): Pick<Sibling, 'attributes' | 'value'> | undefined {
+  const reader = pastClock(bytes, 0)
+  if (countOf(reader) !== 1) return undefined
+  const length = reader.varint()
+  const end = reader.at + length
+  const flags = reader.byte()
+  if ((flags & REQUIRED & ~(CLIENT_OPERATION | EXPIRY | EXTENSIONS)) !== 0) return undefined
+  skipToExpiry(reader)
+  if (flags & EXPIRY) reader.u48()
+  const attributes = reader.sized()
+  if (flags & EXTENSIONS) reader.skip(reader.varint())
+  return reader.at > end ? undefined : { attributes, value: reader.take(end - reader.at) }
+}
+
+/** Moves the cursor over a sibling's dot, time and operation. */
+function skipToExpiry(reader: Reader): void {
+  reader.skip(ACTOR_BYTES)
+  reader.varint()
+  reader.u48()
+  reader.skip(reader.byte())
+}
+
 /** The object with only some of its siblings. Their dots stay in its clock, so merging it removes the others for good. */
 export function withSiblings(object: Uint8Array, isKept: (sibling: Sibling) => boolean): Uint8Array {
   return mapSiblings(object, (sibling, bytes) => (isKept(sibling) ? bytes : undefined))
@@ -476,10 +499,7 @@ export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
     const length = reader.varint()
     const next = reader.at + length
     if ((reader.byte() & (EXPIRY | TOMBSTONE)) === EXPIRY) {
-      reader.skip(ACTOR_BYTES)
-      reader.varint()
-      reader.u48()
-      reader.skip(reader.byte())
+      skipToExpiry(reader)
       const expiryMs = Math.max(1, reader.u48())
       if (earliest === 0 || expiryMs < earliest) earliest = expiryMs
     }
@@ -511,10 +531,7 @@ export function summarizeValues(bytes: Uint8Array, at: number, out: ValueSummary
     const next = reader.at + length
     const flags = reader.byte()
     if ((flags & TOMBSTONE) === 0) {
-      reader.skip(ACTOR_BYTES)
-      reader.varint()
-      reader.u48()
-      reader.skip(reader.byte())
+      skipToExpiry(reader)
       if (flags & EXPIRY) out.expiryMs = Math.max(out.expiryMs, 1, reader.u48())
       else lasts = true
       reader.skip(reader.varint())

@@ -115,7 +115,7 @@ export class KeyLister implements Service {
   /** A page of large values ends early, so that it is answered in time. */
   #readRows(
     asker: string,
-    { id, ring, bucket, valueBytes, skipped }: Question,
+    { id, ring, bucket, start, valueBytes, skipped }: Question,
     page: IndexPage,
     isQuery: boolean,
     { ring: began, ticket, time }: Scan,
@@ -126,7 +126,8 @@ export class KeyLister implements Service {
       isQuery ? page.keys.map(keyAt) : page.keys,
       placesByGroup(membership, bucket),
     )
-    const met = isQuery ? new Set<string>() : undefined
+    // Only a range of terms can have a key twice, and it always has a start.
+    const met = isQuery && start.length > 0 ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
       valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self

@@ -264,7 +264,7 @@ export class Listing implements Service {
         return voters && { voters, halfOf: needsHalf ? counted('local') : undefined }
       },
       conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF.conflictMarks } : undefined,
-      query: query && { place: placerOf(query, reverse), after: startOf(page) },
+      query: query && { place: placerOf(query, reverse), after: startOf(page), isOneTerm: isOneTerm(query) },
       visible: needsValues(page.request)
         ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
         : undefined,

@@ -172,8 +172,10 @@ function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
 export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'damaged' {
   if (record.length < HEAD_BYTES || record[0] !== VERSION) return 'damaged'
   const bytes = asBuffer(record)
-  const payload = bytes.subarray(HEAD_BYTES)
-  return bytes.readUInt32LE(1) === crc32c(payload, crc32c(name)) >>> 0 ? payload : 'damaged'
+  // Index rows have no payload, and a page checks dozens.
+  const payload = bytes.length === HEAD_BYTES ? NOTHING : bytes.subarray(HEAD_BYTES)
+  const sum = payload.length === 0 ? crc32c(name) : crc32c(payload, crc32c(name))
+  return bytes.readUInt32LE(1) === sum >>> 0 ? payload : 'damaged'
 }
 
 /**
@@ -329,7 +331,7 @@ function readPosition(payload: Buffer): Position {
 export const MARK_KEY = systemKey('commit')
 const MARK_NAME_SUM = crc32c(MARK_KEY)
 
-const NOTHING = new Uint8Array(0)
+const NOTHING = Buffer.alloc(0)
 
 /** Turns writes into engine operations: rows sealed with the commit number, index entries and records. */
 export function appendOperations(

@@ -6,7 +6,7 @@
  * as damaged.
  */
 
-import { latin1 } from '../../common/encoding/bytes.js'
+import { compareShort, latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import { checkRow, makeRowKey, ROW_FLAGS, rowCommit, rowFlags } from '../../kernel/index.js'
 import type { ScanRange, ScanResult, ScanRow } from '../../ports/engine.js'
@@ -376,10 +376,9 @@ function nextKey(range: Bounds, result: ScanResult): Buffer | undefined {
 function inOrder(range: Bounds, result: ScanResult): boolean {
   const rows = range.reverse ? result.rows.toReversed() : result.rows
   return rows.every(({ key }, index) => {
-    const before = rows[index - 1]?.key
     const follows =
-      before === undefined ? Buffer.compare(key, range.from) >= 0 : Buffer.compare(key, before) > 0
-    return follows && Buffer.compare(key, range.to) < 0
+      index === 0 ? compareShort(key, range.from) >= 0 : compareShort(key, rows[index - 1]!.key) > 0
+    return follows && (index < rows.length - 1 || compareShort(key, range.to) < 0)
   })
 }
 

@@ -68,8 +68,10 @@ export interface ListTask {
   readonly conflicts?: { readonly areMarked: boolean } | undefined
   /** Given if values are wanted: what readers see of a stored object. */
   readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
-  /** Given for a query, which needs `visible` too. `after` is where the page before has ended. */
-  readonly query?: { readonly place: Placer; readonly after: Uint8Array | undefined } | undefined
+  /** Given for a query, which needs `visible` too. `after` is where the page before has ended. With one term, no key comes twice. */
+  readonly query?:
+    | { readonly place: Placer; readonly after: Uint8Array | undefined; readonly isOneTerm?: boolean }
+    | undefined
   readonly deadlineMs: number
   partitionOf(key: Uint8Array): number
 }
@@ -247,7 +249,7 @@ export class ListMachine {
       failure !== undefined && shortfallOf(asked, r, this.#counts) === undefined && !!recounted
     if (failure !== undefined) return this.#finish(out, failure)
     const horizon = this.#horizon()
-    const taken = query && new Set<string>()
+    const taken = query && !query.isOneTerm ? new Set<string>() : undefined
     let [room, last] = [limit, horizon]
     this.#next = horizon
     const cursors = [...this.#pages].map(([member, page]) => ({ member, page, at: 0 }))

@@ -11,6 +11,7 @@ import { limits } from '../../common/limits.js'
 import {
   decodeObject,
   KernelError,
+  onlyValue,
   type Sibling,
   siblingVisibilities,
   VISIBILITY,
@@ -44,8 +45,9 @@ export function filedTerms(object: Uint8Array, paths: readonly Path[]): Set<stri
 
 /** The terms of the values that a get shows. `visible` is from `visibleVersions`. */
 export function shownTerms(visible: Uint8Array, path: Path): string[] {
+  const only = onlyValue(visible)
+  if (only !== undefined && !isDocument(only)) return termsAt(jsonOf(only), path)
   const { siblings } = decodeObject(visible)
-  if (siblings.length === 1 && !isDocument(siblings[0]!)) return termsAt(jsonOf(siblings[0]!), path)
   const visibilities = Buffer.allocUnsafe(siblings.length)
   siblingVisibilities(visible, visibilities)
   const shown = siblings.filter(({ tombstone }, at) => tombstone || visibilities[at] === VISIBILITY.SHOWN)

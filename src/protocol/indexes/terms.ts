@@ -104,7 +104,10 @@ export function keyAt(position: Uint8Array): Uint8Array {
   const group = isGroupedPosition(position) && groupOfKey(position.subarray(1))
   if (group) return Buffer.concat([group, keyAt(position.subarray(1 + group.length))])
   const tag = String.fromCharCode(position[0]!)
-  return position.subarray(1 + (tag === TEXT ? position.indexOf(0) : tag === NUMBER ? NUMBER_BYTES : 0))
+  let last = tag === NUMBER ? NUMBER_BYTES : 0
+  // A loop is cheaper than the native `indexOf` for terms of the usual length.
+  if (tag === TEXT) while (position[last]) last++
+  return position.subarray(last + 1)
 }
 
 /** The first of the terms in the range, in the direction of a query. */

@@ -3,7 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../common/encoding/bytes.js'
 import { type Failure, failedWrite, messageOfRead, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
-import { decodeObject, type Sibling } from '../../kernel/index.js'
+import { decodeObject, onlyValue, type Sibling } from '../../kernel/index.js'
+import { isDocument } from '../../protocol/documents/origins.js'
 import { showDocuments } from '../../protocol/documents/versions.js'
 import { attributeFields } from '../attribute-fields.js'
 import { digestText } from '../http/representation.js'
@@ -62,8 +63,8 @@ export function versionsAnswer(
 
 /** The entry of a key with one version, without context and times, which cost more than the value. */
 export function briefEntry(object: Uint8Array): { value: Uint8Array; contentType: unknown } | undefined {
-  const { siblings } = decodeObject(object)
-  const [only] = siblings.length === 1 ? showDocuments(siblings) : []
+  const stored = onlyValue(object)
+  const only = stored && isDocument(stored) ? showDocuments(decodeObject(object).siblings)[0] : stored
   return only && { value: only.value, contentType: attributeFields(only).contentType }
 }
 
