@@ -457,6 +457,8 @@ export const limits = {
   /** Bytes per lookup: if its rows are like recent ones, and if all are like the largest of their bucket. */
   storageLookupBytes: 16 * MiB,
   storageLookupMostBytes: 32 * MiB,
+  /** The bound of a bucket's rows is stored as a multiple of this. It is at least one, so usual rows never change it. */
+  rowBoundBytes: 8 * KiB,
   /** Full lookups in flight. An engine with more threads gets more and smaller ones. */
   storageLookups: 2,
   /** Scan pages in flight (more quick ones if threads are free) and queued, of quick ones and of others, and the size of one page, which is verified in one event-loop turn. */

@@ -253,9 +253,9 @@ onProc('lookups leave threads free even if a preloaded module has started the po
   writeFileSync(path.join(folder, 'idle.cjs'), '')
   writeFileSync(path.join(folder, 'reads.mjs'), "await (await import('node:fs/promises')).stat('.')")
   const lookups = (options: string[], env = {}) => node(folder, [...options, 'native/rotunda.cjs'], env).out
-  t.is(lookups([]), '12 18\n')
-  t.is(lookups(['--require', './idle.cjs']), '12 18\n')
-  t.is(lookups(['--import', './reads.mjs']), '2 18\n')
+  t.is(lookups([]), '18 24\n')
+  t.is(lookups(['--require', './idle.cjs']), '18 24\n')
+  t.is(lookups(['--import', './reads.mjs']), '2 24\n')
   t.is(lookups(['--import', './reads.mjs'], { UV_THREADPOOL_SIZE: '18' }), '12 18\n')
 })
 

@@ -18,8 +18,6 @@ export const ROW_BOUNDS_RECORD = 'row-bounds'
 
 const VERSION = 1
 const SLOT_BITS = 10
-/** Bounds are multiples of this, and at least one, so that usual rows never change the record. */
-const UNIT_BYTES = 8 * 1024
 const BUCKET_AT = 3
 
 const SAVED = record({ boot: u53, places: u32, slots: repeated(record({ slot: u16, units: u32 })) })
@@ -39,7 +37,7 @@ export class RowBounds {
   resume(saved: Uint8Array | undefined, stamp: number, report: { boot: number; hasRows: boolean }): void {
     const read = saved && readVersioned(saved, VERSION, SAVED.read)
     const known = read?.boot === stamp ? read : { places: 0, slots: [] }
-    for (const { slot, units } of known.slots) this.#raise(slot, units * UNIT_BYTES)
+    for (const { slot, units } of known.slots) this.#raise(slot, units * limits.rowBoundBytes)
     const places = report.hasRows ? known.places : RING_PLACES
     this.#boot = report.boot
     this.#advance(places < RING_PLACES ? Uint8Array.of(places >> 8, places) : undefined)
@@ -53,7 +51,7 @@ export class RowBounds {
 
   /** This key's row has no more bytes. Undefined if that is not known. */
   of(rowKey: Uint8Array): number | undefined {
-    return placeOf(rowKey) < this.#places ? this.#units[slotOf(rowKey)]! * UNIT_BYTES : undefined
+    return placeOf(rowKey) < this.#places ? this.#units[slotOf(rowKey)]! * limits.rowBoundBytes : undefined
   }
 
   /** What to expect in a read of many keys, which may be the first to reach the large rows of an earlier start. */
@@ -88,7 +86,8 @@ export class RowBounds {
   writing(writes: readonly { readonly operations: readonly WriteOperation[] }[]): WriteOperation[] {
     for (const { operations } of writes)
       for (const one of operations)
-        if (one.type === 'row' && one.row.length > UNIT_BYTES) this.#raise(slotOf(one.rowKey), one.row.length)
+        if (one.type === 'row' && one.row.length > limits.rowBoundBytes)
+          this.#raise(slotOf(one.rowKey), one.row.length)
     if (this.#isSaved || this.#boot === undefined) return []
     this.#isSaved = true
     const slots = [...this.#units].flatMap((units, slot) => (units > 1 ? { slot, units } : []))
@@ -102,8 +101,8 @@ export class RowBounds {
   }
 
   #raise(slot: number, bytes: number): void {
-    if (!(bytes > this.#units[slot]! * UNIT_BYTES)) return
-    this.#units[slot] = Math.ceil(bytes / UNIT_BYTES)
+    if (!(bytes > this.#units[slot]! * limits.rowBoundBytes)) return
+    this.#units[slot] = Math.ceil(bytes / limits.rowBoundBytes)
     this.#isSaved = false
   }
 

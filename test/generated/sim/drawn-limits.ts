@@ -30,6 +30,7 @@ const STEPS = {
   storageLookupLeastRows: [1],
   storageLookupBytes: BYTES,
   storageLookupMostBytes: [limits.valueBytes, 3 * limits.valueBytes],
+  rowBoundBytes: [16, 200],
   commitsPerWrite: FEW,
   sliceItems: FEW,
   bufferWrites: FEW,

@@ -1,9 +1,12 @@
 /** Makes the real node on simulated ports. */
 
+import { latin1 } from '../../../src/common/encoding/bytes.js'
 import { limits } from '../../../src/common/limits.js'
 import { RotundaNode } from '../../../src/node/node.js'
+import type { Engine } from '../../../src/ports/engine.js'
 import { SPEAKS } from '../../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
+import { ROW_BOUNDS_KEY } from './check/row-bounds-check.js'
 import { siteOf } from './check/site-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
@@ -41,6 +44,7 @@ export function makeNode(
     const mayBeOld = !config.groups || starts++ < config.nodes
     const isOld = config.mixed && builds.chance(0.4) && !isUpgraded() && mayBeOld
     if (isOld) count('starts of an old release')
+    if (isOld) keepsNoRowBounds(ports.engine)
     return new RotundaNode(ports, {
       ...identity,
       zone: siteOf(identity.name, config.sites),
@@ -73,4 +77,14 @@ export function makeNode(
       watchPageBytes: config.watchPageBytes,
     })
   }
+}
+
+/** Earlier releases leave that record as it is, and write rows of any size. */
+function keepsNoRowBounds(engine: Engine): void {
+  const batch = engine.batch.bind(engine)
+  engine.batch = (operations, ...rest) =>
+    batch(
+      operations.filter(({ key }) => latin1(key) !== ROW_BOUNDS_KEY),
+      ...rest,
+    )
 }

@@ -10,6 +10,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'claims checked: hints for successors': "a hint was looked for on the owner that takes its target's place",
   'hints beyond half of their capacity': 'hints that fill most of their capacity were held against it',
   'copies interrupted': 'a connection was reset in the middle of the copy of a partition',
+  'row bounds learned again': 'a node did not trust the stored bounds of its rows, and scanned them',
   'request ids reused': 'the request ids of a node wrapped',
   'change leave': 'a member was asked to leave',
   'siblings seen': 'a read showed several versions',

@@ -15,6 +15,7 @@ import { HintCheck } from './check/hint-check.js'
 import { isIndexed } from './check/index-check.js'
 import { JoinCheck } from './check/join-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
+import { checkRowBounds } from './check/row-bounds-check.js'
 import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
 import { isOfSites } from './check/site-check.js'
@@ -447,7 +448,15 @@ export class World {
       memoryLost: (host) => this.#memoryLost(host),
       dataLost: (host) => this.#dataLost(host),
       timeUpdated: (host) => this.time.updated(host),
-      disk: (host) => watchDisk(host, book, hints, joins, this),
+      disk: (host) => {
+        const { written } = watchDisk(host, book, hints, joins, this)
+        return {
+          written: (changes, before) => {
+            written(changes, before)
+            checkRowBounds(host, changes, this.#violations, this.#counters)
+          },
+        }
+      },
     }
   }
 

@@ -30,6 +30,26 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'trusts-old-row-bounds',
+    description: 'The stored bounds of rows count although an earlier release has written larger rows since.',
+    patches: [{ file: 'src/node/storage/row-bounds.js', find: 'read?.boot === stamp', replace: 'read' }],
+    test: {
+      file: 'unit/node/storage/row-bounds',
+      title: 'no stored row exceeds a known bound, after any stops, failures, losses and earlier releases',
+    },
+  },
+  {
+    name: 'loses-raised-row-bound',
+    description: 'A bound that was raised in a failed batch counts as saved.',
+    patches: [
+      { file: 'src/node/storage/commit-queue.js', find: 'this.#deps.bounds.notWritten();', replace: '' },
+    ],
+    test: {
+      file: 'unit/node/storage/row-bounds',
+      title: 'no stored row exceeds a known bound, after any stops, failures, losses and earlier releases',
+    },
+  },
+  {
     name: 'amnesia',
     description:
       'After an unclean start the node goes on under its old incarnation and mints dots that it has forgotten (riak_kv#679).',
