@@ -36,6 +36,8 @@ const PAGE_KEYS = 1_000
 
 interface Page {
   readonly keys: readonly (string | Uint8Array)[]
+  /** For each key the answer of a get, if values were asked for and all members can send them. */
+  readonly entries?: readonly object[]
   readonly cursor: string | null
 }
 
@@ -47,18 +49,30 @@ export async function* listKeys(
   bucket: string,
   range: KeyRange = {},
 ): AsyncGenerator<Uint8Array> {
+  for await (const { keys } of listPages(client, bucket, range, false))
+    for (const key of keys) yield Buffer.from(key)
+}
+
+export async function* listPages(
+  client: Client,
+  bucket: string,
+  range: KeyRange,
+  withValues: boolean,
+): AsyncGenerator<Page> {
   const { prefix, start, end, reverse } = range
   let left = range.limit ?? Number.POSITIVE_INFINITY
   let cursor: string | undefined
   do {
     const limit = Math.min(left, PAGE_KEYS)
     const fields = { op: 'list', bucket, prefix, start, end, reverse: reverse || undefined, limit, cursor }
-    const page = (await client.call(
-      range.atomic ? { ...fields, atomic: true } : fields,
-      false,
-      client.deadline({}),
-    )) as unknown as Page
-    for (const key of page.keys) yield Buffer.from(key)
+    const ask = (values?: true) =>
+      client.call({ ...fields, atomic: range.atomic || undefined, values }, false, client.deadline({}))
+    // Nodes of 0.2.0 refuse the field `values`.
+    const page = (await ask(withValues || undefined).catch((error: unknown) => {
+      if (withValues && error instanceof RotundaError && lacksRanges(error)) return ask()
+      throw error
+    })) as unknown as Page
+    yield page
     left -= page.keys.length
     cursor = page.cursor ?? undefined
   } while (cursor !== undefined && left > 0)

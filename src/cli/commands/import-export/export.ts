@@ -16,7 +16,7 @@ import {
   setAmong,
   tokenNotes,
 } from '../../remote/bucket-setup.js'
-import { connectClient, faultOf, type KeyRange, listKeys } from '../../remote/client.js'
+import { connectClient, faultOf, type KeyRange, listPages } from '../../remote/client.js'
 import { rangeText } from '../../remote/keys.js'
 import { warnOfOtherKind } from '../../remote/other-kind.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
@@ -163,15 +163,13 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
   return { entries: () => liveEntries(client, bucket, settings), notes, close: () => client.close() }
 }
 
+/** Values come with the listing. Hundreds of gets at once would read each row again, and hold up those of users. */
 async function* liveEntries(client: Client, bucket: string, range: KeyRange): AsyncGenerator<PendingEntry> {
-  for await (const key of listKeys(client, bucket, range)) {
-    const reply = client.call(
-      { op: range.atomic ? 'atomic.get' : 'get', bucket, key },
-      false,
-      client.deadline({}),
-    )
-    yield { key, read: reply.then(readIn) }
-  }
+  const op = range.atomic ? 'atomic.get' : 'get'
+  const get = (key: Uint8Array) => client.call({ op, bucket, key }, false, client.deadline({})).then(readIn)
+  for await (const { keys, entries } of listPages(client, bucket, range, true))
+    for (const [at, key] of keys.map((one) => Buffer.from(one)).entries())
+      yield { key, read: entries ? readIn(entries[at]!) : get(key) }
 }
 
 /** The answer for an atomic key is its one version. */
