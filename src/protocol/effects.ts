@@ -126,6 +126,8 @@ export type Effect<Outcome = unknown> =
       readonly object: Uint8Array
       readonly completes?: boolean
       readonly durable?: boolean
+      /** No client waits for it. */
+      readonly isOfJob?: true
       readonly hintFor?: readonly string[] | undefined
     }
   /** Reads the hint for the target. The result is a `hint` input. */

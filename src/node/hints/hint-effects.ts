@@ -4,19 +4,13 @@ import type { Effect, Input, LocalFault } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Conversations } from '../peers/conversations.js'
-import type { Hints } from './hints.js'
+import type { LocalRow, Replica } from '../replica/replica.js'
 
 const NOTHING = new Uint8Array(0)
 const LOCAL = { peer: '', messageId: 0 } as const
 
 export interface HintEffectsDeps {
-  readonly replica: {
-    readonly hints: Hints
-    readOwn(
-      rowKey: Uint8Array,
-      done: (row: { object: Uint8Array | undefined; known: boolean; isDamaged?: true }) => void,
-    ): void
-  }
+  readonly replica: Pick<Replica, 'hints' | 'readOwn'>
   readonly conversations: Conversations
   /** Gives an input to the conversation with this id. */
   route(conversation: number, input: Input): void
@@ -63,11 +57,13 @@ export class HintEffects {
       if (record === 'unreadable') tell('unknown', NOTHING, 0)
       else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
       else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
-      else
-        replica.readOwn(rowKey, ({ object, known, isDamaged }) => {
+      else {
+        const take = ({ object, known, isDamaged }: LocalRow): void => {
           if (object !== undefined) tell('held', object, record.number)
           else tell(known || isDamaged ? 'gone' : 'unknown', NOTHING, record.number)
-        })
+        }
+        replica.readOwn(rowKey, take, undefined, 'job')
+      }
     })
   }
 

@@ -40,6 +40,7 @@ import { RECORDS, SET } from '../records.js'
 import { afterPrefix } from '../storage/format.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
+  ReadLane,
   RecordPage,
   RecordRead,
   RecordSpace,
@@ -183,20 +184,22 @@ export class Hints {
   }
 
   /** The durable record of a key. */
-  read(rowKey: Uint8Array, done: (record: FallbackRead) => void): void {
-    this.#deps.guard.readRecord('fallback', rowKey, (bytes) => {
+  read(rowKey: Uint8Array, done: (record: FallbackRead) => void, lane: ReadLane = 'job'): void {
+    const take = (bytes: RecordRead): void => {
       const record = decoded(bytes)
       if (typeof record === 'object') this.#queues.sawNumber(record.number)
       done(record)
-    })
+    }
+    this.#deps.guard.readRecord('fallback', rowKey, take, lane)
   }
 
   /** Reads the object of a key's fallback row, in the same form as a replica's. */
   readObject(rowKey: Uint8Array, done: (object: RecordRead) => void): void {
-    this.read(rowKey, (record) => {
+    const take = (record: FallbackRead): void => {
       if (record === undefined || record === 'unreadable' || record === 'damaged') done(record)
       else done(record.row.length === 0 ? undefined : rowObject(record.row))
-    })
+    }
+    this.read(rowKey, take, 'get')
   }
 
   /** A page of the hints of one target. */
@@ -295,11 +298,13 @@ export class Hints {
   }
 
   #readRecord({ rowKey, queue }: HintEffect & { kind: 'read-record' }): void {
-    this.read(rowKey, (record) => {
+    const take = (record: FallbackRead): void => {
       if (record === 'damaged') this.#reportDamaged(rowKey)
       this.#queues.recordRead(queue, record === 'damaged' ? undefined : record, this.#effects)
       this.#drain()
-    })
+    }
+    const isWritten = queue.waiting.some(({ kind }) => kind === 'write' || kind === 'keep')
+    this.read(rowKey, take, isWritten ? 'get' : 'job')
   }
 
   /** The contents of a damaged record are lost here. Repair spreads them from other nodes. */

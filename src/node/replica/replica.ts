@@ -160,7 +160,7 @@ export class Replica {
   }
 
   /** Reads the row without hinted data. */
-  readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void, isWanted?: IsWanted): void {
+  readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void, isWanted?: IsWanted, lane?: ReadLane): void {
     const cached = this.#guard.readCached(rowKey)
     if (cached !== undefined) done(this.#localRow(rowKey, cached))
     else
@@ -168,6 +168,7 @@ export class Replica {
         [rowKey],
         ([row], isDamaged) => done(isDamaged ? DAMAGED : this.#localRow(rowKey, row)),
         isWanted,
+        lane,
       )
   }
 
@@ -334,14 +335,15 @@ export class Replica {
 
   #readRow(effect: KeyEffect & { kind: 'read-row' }): void {
     const { rowKey, queue } = effect
-    this.#guard.read([rowKey], ([row], isDamaged) => {
+    const take = ([row]: readonly RowRead[], isDamaged: boolean): void => {
       const bytes = typeof row === 'object' ? row.length : 0
       if (!this.#heldRows.take(queue, bytes, () => this.#readRow(effect))) return
       if (row === 'unreadable' && !isDamaged) this.#queues.readFailed(queue, this.#effects)
       else this.#queues.rowRead(queue, row, this.#effects)
       if (!queue.dirty) this.#heldRows.release(queue)
       this.#drain()
-    })
+    }
+    this.#guard.read([rowKey], take, undefined, queue.waiting.every(isOfJob) ? 'job' : 'get')
   }
 }
 
@@ -351,6 +353,15 @@ export class Replica {
  */
 export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
+}
+
+/**
+ * Jobs submit hundreds of operations at once, and no get must wait behind the reads of their rows. A peer's job is
+ * known only by its durable merge. The one durable copy of a buffered write looks the same, and shares that lane.
+ */
+function isOfJob(operation: KeyOperation): boolean {
+  if (operation.kind !== 'merge') return operation.kind === 'drop'
+  return operation.isOfJob === true || (operation.durable === true && operation.vote === undefined)
 }
 
 /** True if the row is unreadable, or was written over an unreadable one. */

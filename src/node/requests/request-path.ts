@@ -548,7 +548,7 @@ export class RequestPath {
       if (base !== undefined) this.replica.submit(rowKey, { kind: 'merge', ...UNAWAITED, object: base })
       this.replica.submit(rowKey, { kind: 'write', conversation, write, context })
     } else {
-      const { object, completes = false, durable = false } = effect
+      const { object, completes = false, durable = false, isOfJob = false } = effect
       this.replica.submit(rowKey, {
         kind: 'merge',
         conversation,
@@ -557,6 +557,7 @@ export class RequestPath {
         object,
         completes,
         durable,
+        isOfJob,
       })
     }
   }

@@ -356,8 +356,13 @@ export class StorageGuard {
   }
 
   /** Reads a fallback record, a hint or a page of the hash trees. */
-  readRecord(space: RecordSpace, key: Uint8Array, done: (value: RecordRead) => void): void {
-    this.#records.read(recordKey(space, key), done)
+  readRecord(
+    space: RecordSpace,
+    key: Uint8Array,
+    done: (value: RecordRead) => void,
+    lane: ReadLane = 'job',
+  ): void {
+    this.#records.read(recordKey(space, key), done, lane)
   }
 
   /** About how long a write to the disk takes now; 0 if unknown. */

@@ -75,7 +75,7 @@ interface ReadQueueDeps {
 const WEIGHT = 1 / 8
 /** The initial estimate is high, so the first lookups are small. */
 const FIRST_ROW_BYTES = 512 * 1024
-/** A lookup of a page or a job holds its thread for about this many reads of the disk at most. */
+/** A lookup of a page holds its thread for about this many reads of the disk at most. */
 const BULK_READS = 8
 const BLOCK_BYTES = 4096
 /** The share of the threads that jobs may take. */
@@ -180,7 +180,9 @@ export class ReadQueue {
       if (misses[0]!.asked.lane === lane) open += misses.length
     }
     const evenRows = Math.max(limits.storageLookupLeastRows, open / engine.readThreads)
-    const rows = isGet ? evenRows : Math.min(evenRows, BULK_READS)
+    // A job has only its share of the threads, and an engine with one thread pays for each lookup, not for each key.
+    const isShort = lane === this.#lanes.page && engine.readThreads > 1
+    const rows = isShort ? Math.min(evenRows, BULK_READS) : evenRows
     let [count, load, reads, lastPlace] = [0, 0, 0, -1]
     for (const { asked, slot, alone } of lane.waiting) {
       const rowKey = asked.rowKeys[slot]!
@@ -372,6 +374,7 @@ export class DamageLog {
 interface RecordReadsDeps {
   readonly bounds: RowBounds
   readonly engine: OwnedEngine
+  readonly threads: ReadThreads
   readonly commits: CommitQueue
   readonly turn: Turn
   mayRead(): boolean
@@ -383,37 +386,48 @@ type RecordCallback = (value: RecordRead, why?: string) => void
 interface RecordRequest {
   readonly key: Uint8Array
   readonly done: RecordCallback
+  readonly lane: Lane<RecordRequest>
 }
 
-/** Reads records by their engine key. The reads of a turn share one lookup, unless records may be large. */
+/**
+ * Reads records by their engine key. The reads of a turn share one lookup, unless records may be large. Those of jobs
+ * are divided among the threads.
+ */
 export class RecordReads {
   readonly #deps: RecordReadsDeps
-  #asked: RecordRequest[] = []
+  readonly #get: Lane<RecordRequest>
+  readonly #job: Lane<RecordRequest>
   #waiting = 0
   /** Records that the engine is looking up. */
   #inFlight = 0
 
   constructor(deps: RecordReadsDeps) {
     this.#deps = deps
+    const start = (lane: Lane<RecordRequest>) => this.#startNext(lane)
+    this.#get = deps.threads.lane(limits.storageLookups, 1, start)
+    this.#job = deps.threads.lane(1, JOB_SHARE, start)
   }
 
   /** `done` never runs within the call. */
-  read(key: Uint8Array, done: RecordCallback): void {
+  read(key: Uint8Array, done: RecordCallback, kind: ReadLane = 'get'): void {
     if (this.#waiting >= limits.storageQueueReads) {
       this.#deps.turn.after(() => done('unreadable'))
       return
     }
     this.#waiting++
-    if (this.#asked.push({ key, done }) === 1) this.#deps.turn.after(() => this.#flush())
+    const lane = kind === 'job' ? this.#job : this.#get
+    lane.waiting.push({ key, done, lane })
+    this.#deps.threads.startSoon()
   }
 
-  #flush(): void {
-    const most = Math.max(1, Math.floor(limits.storageLookupMostBytes / this.#deps.bounds.seenBytes))
-    const asked = this.#asked.splice(0, Math.max(0, most - this.#inFlight))
-    for (let from = 0; from < asked.length; from += limits.storageLookupRows)
-      this.#lookUp(asked.slice(from, from + limits.storageLookupRows))
-    // No lookup was started, so no completion will take the rest.
-    if (this.#inFlight === 0 && this.#asked.length > 0) this.#deps.turn.after(() => this.#flush())
+  #startNext(lane: Lane<RecordRequest>): boolean {
+    const { bounds, engine } = this.#deps
+    const fitting = Math.max(1, Math.floor(limits.storageLookupMostBytes / bounds.seenBytes))
+    const wanted = Math.max(limits.storageLookupLeastRows * engine.readThreads, this.#waiting)
+    const share = lane === this.#job ? Math.ceil(Math.min(wanted, fitting) / engine.readThreads) : fitting
+    const asked = lane.waiting.splice(0, Math.min(share, fitting - this.#inFlight, limits.storageLookupRows))
+    if (asked.length > 0) this.#lookUp(asked)
+    return asked.length > 0
   }
 
   #lookUp(asked: readonly RecordRequest[]): void {
@@ -421,12 +435,15 @@ export class RecordReads {
       for (const one of asked) this.#answer(one, 'unreadable')
       return
     }
+    const { lane } = asked[0]!
     this.#inFlight += asked.length
+    lane.inFlight++
     this.#deps.engine.getMany(
       asked.map(({ key }) => key),
       (error, values) => {
         this.#inFlight -= asked.length
-        if (this.#asked.length > 0) this.#deps.turn.after(() => this.#flush())
+        lane.inFlight--
+        this.#deps.threads.startSoon()
         if (error !== undefined) this.#lookupFailed(asked, error)
         else for (let index = 0; index < asked.length; index++) this.#show(asked[index]!, values[index])
       },

@@ -404,7 +404,7 @@ export class Exchange {
       if (object.length === 0 || this.#onlyGives) return
       this.#merging++
       const { rowKey } = difference
-      out.push({ kind: 'merge', conversation: this.task.id, rowKey, object })
+      out.push({ kind: 'merge', conversation: this.task.id, rowKey, object, isOfJob: true })
     })
     if (this.#merging === 0) this.#next(nowMs, out)
   }

@@ -22,6 +22,8 @@ export interface KeyMerge {
   readonly completes?: boolean
   /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
   readonly durable?: boolean
+  /** No client waits for it. */
+  readonly isOfJob?: boolean
   /** Takes the result in place of a conversation or peer. */
   readonly done?: (fault: LocalFault | 'refused' | undefined) => void
   /** For an atomic key. It takes the result in place of a conversation or peer. */

@@ -107,9 +107,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       },
       {
         file: 'src/node/replica/replica.js',
-        find: 'readOwn(rowKey, done, isWanted) {\n        const cached = this.#guard.readCached(rowKey);',
+        find: 'readOwn(rowKey, done, isWanted, lane) {\n        const cached = this.#guard.readCached(rowKey);',
         replace:
-          'readOwn(rowKey, done, isWanted) {\n        const cached = this.#queues.pending(rowKey) ?? this.#guard.readCached(rowKey);',
+          'readOwn(rowKey, done, isWanted, lane) {\n        const cached = this.#queues.pending(rowKey) ?? this.#guard.readCached(rowKey);',
       },
     ],
   },
