@@ -11,20 +11,6 @@ import { type NodeParts, wireNode } from './wiring/parts.js'
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 250
 
-const WITH_WAITING_REQUESTS = [
-  'atomicKeys',
-  'listing',
-  'buckets',
-  'bucketNames',
-  'groups',
-  'tokens',
-  'losses',
-  'register',
-  'indexRegister',
-  'secondCopy',
-  'memberProxy',
-] as const
-
 export type RunningListener = Pick<
   NodeHooks,
   'fatal' | 'coresChanged' | 'unready' | 'isStopping' | 'view' | 'activitySource'
@@ -69,22 +55,16 @@ export class RunningNode implements Standing {
 
   stop(): void {
     this.#stopped = true
-    this.parts.clocks.stop()
-    this.parts.membershipService.stop()
-    this.parts.watches.stop()
+    this.parts.services.stop()
     this.parts.requests.stop()
-    this.parts.indexBuilder.stop()
     this.#cancelTick()
   }
 
   /** Ends this run while the process goes on. Waiting requests are answered first. */
   leave(): void {
     this.parts.hintReplay.stop()
-    this.parts.compaction.stop()
-    this.parts.requests.coordinator.refuseDeferred()
-    this.parts.requests.conversations.expire(Number.POSITIVE_INFINITY)
-    for (const service of WITH_WAITING_REQUESTS) this.parts[service].tick(Number.POSITIVE_INFINITY)
-    this.parts.membershipService.changes.expire(Number.POSITIVE_INFINITY)
+    this.parts.requests.conversations.abort()
+    this.parts.services.abort()
     this.stop()
   }
 
@@ -140,8 +120,7 @@ export class RunningNode implements Standing {
   }
 
   get isIdle(): boolean {
-    const { requests, listing, atomicKeys, groups } = this.parts
-    return requests.isIdle && listing.size === 0 && !atomicKeys.isBusy && !groups.isBusy
+    return this.parts.requests.isIdle && !this.parts.services.delayStop
   }
 
   /** Call at the start of each outside event. Detects process pauses and returns the time. */

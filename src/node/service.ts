@@ -10,6 +10,7 @@ import type { Message, MessageType } from '../wire/messages.js'
 import type { PeerReports } from './peer-reports.js'
 import type { Slices } from './slices.js'
 import type { ReopenReport } from './storage/index.js'
+import type { Waits } from './waits.js'
 
 /** `lost`: the connection closed. `suspected`: the peer does not answer. */
 export type PeerUnavailable = Input & { readonly kind: 'lost' | 'suspected' }
@@ -29,9 +30,12 @@ export interface Service {
   readonly handlers?: MessageHandlers
   /** Handlers for replies that are not routed by conversation id. */
   readonly replyHandlers?: MessageHandlers
+  readonly waits?: Pick<Waits<never>, 'expire' | 'abort'>
   readonly peerReports?: Pick<PeerReports<unknown>, 'forget'>
   /** True if it wants the next tick soon. */
   readonly isBusy?: boolean
+  /** It is busy only with clients' requests, which a stop lets finish. */
+  readonly delaysStop?: true
   /** All that it holds from `Conversations.nextId`. They are not issued again when ids wrap. */
   idsInUse?(): Iterable<number>
   /** True if it runs the conversation with this id. */
@@ -46,6 +50,10 @@ export interface Service {
   reopened?(report: ReopenReport): void
   /** Called every 25 to 250 ms. `pausedMs` is how late the tick is. */
   tick?(nowMs: number, pausedMs: number): void
+  /** The run ends while the process goes on. Answers the requests that are neither conversations nor `waits`. */
+  abort?(): void
+  /** No event follows. Cancels its timers. */
+  stop?(): void
 }
 
 export interface MessageRoute {
@@ -89,6 +97,10 @@ export class Services {
     return this.#all.some(({ isBusy }) => isBusy)
   }
 
+  get delayStop(): boolean {
+    return this.#all.some(({ delaysStop, isBusy }) => delaysStop && isBusy)
+  }
+
   peerUp(peer: string, hello: Hello): void {
     for (const service of this.#all) service.peerUp?.(peer, hello)
   }
@@ -109,8 +121,21 @@ export class Services {
   }
 
   tick(nowMs: number, pausedMs: number): void {
-    for (const service of this.#all)
+    for (const service of this.#all) {
+      service.waits?.expire(nowMs)
       if (service.tick !== undefined) this.#runSlice(service, () => service.tick?.(nowMs, pausedMs))
+    }
+  }
+
+  abort(): void {
+    for (const service of this.#all) {
+      service.abort?.()
+      service.waits?.abort()
+    }
+  }
+
+  stop(): void {
+    for (const service of this.#all) service.stop?.()
   }
 
   #ownerOf(conversation: number): Service | undefined {

@@ -35,6 +35,7 @@ import type { Spared, SpareOwners } from '../requests/spare-owners.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
+import { Waits } from '../waits.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
 import { OverdueForwards } from './overdue-forwards.js'
 import { Tickets } from './tickets.js'
@@ -95,6 +96,9 @@ export class AtomicKeys implements Service {
     forwardAtomic: (from, message) => this.#forwarded(from, message),
   }
   readonly counts = { rounds: 0, collisions: 0, preparesSkipped: 0, inquiries: 0 }
+  /** Writes that wait for the cluster's members, or for the record of the first use. */
+  readonly waits = new Waits<Waiting>((request) => this.#fail(request, TIMEOUT))
+  readonly delaysStop = true
   readonly #deps: AtomicKeysDeps
   readonly #voter: Voter
   readonly #context: RoundContext
@@ -104,8 +108,6 @@ export class AtomicKeys implements Service {
   readonly #streaks = new Streaks()
   readonly #overdue = new OverdueForwards()
   readonly #tickets: Tickets
-  /** Writes that wait for the cluster's members, or for the record of the first use. */
-  #held: Waiting[] = []
   #unanswered = 0
   #sharing = 0
   #lastClockBallot = 0
@@ -173,20 +175,22 @@ export class AtomicKeys implements Service {
     if (isAtomicRowKey(rowKey)) this.#streaks.end(latin1(rowKey))
   }
 
-  /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
     this.#streaks.tick(nowMs)
-    if (Number.isFinite(nowMs)) this.#overdue.tick(nowMs, this.#deps.guard.batchMs)
-    if (this.#unanswered === 0) return
-    const expire = (requests: readonly Waiting[]) => {
-      for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
-    }
+    this.#overdue.tick(nowMs, this.#deps.guard.batchMs)
+    this.#timeOut(({ deadlineMs }) => nowMs >= deadlineMs)
+    this.#releaseHeld()
+  }
+
+  abort(): void {
+    this.#timeOut(() => true)
+  }
+
+  #timeOut(isDue: (request: Waiting) => boolean): void {
     for (const queue of [...this.#queues.values()]) {
-      expire([...queue.running, ...queue.waiting])
+      for (const request of [...queue.running, ...queue.waiting].filter(isDue)) this.#fail(request, TIMEOUT)
       queue.waiting = queue.waiting.filter(({ done }) => done !== undefined)
     }
-    expire([...this.#held])
-    this.#releaseHeld()
   }
 
   #take(
@@ -371,13 +375,10 @@ export class AtomicKeys implements Service {
   }
 
   #releaseHeld(): void {
-    const held = this.#held.filter(({ done }) => done !== undefined)
-    this.#held = held
-    if (held.length === 0 || this.#deps.startupMembers.isTooSmall) return
+    if (this.waits.all.length === 0 || this.#deps.startupMembers.isTooSmall) return
     const failure = this.#holdsWrites ? advanceFirstUse(this.#deps) : undefined
     if (failure === undefined && this.#holdsWrites) return
-    this.#held = []
-    for (const request of held) {
+    for (const request of this.waits.take()) {
       if (failure === undefined) this.#enqueue(request)
       else this.#fail(request, failure)
     }
@@ -385,7 +386,7 @@ export class AtomicKeys implements Service {
 
   #enqueue(request: Waiting): void {
     if (request.operation.kind !== 'get' && this.#holdsWrites) {
-      if (this.#held.push(request) === 1) this.#releaseHeld()
+      if (this.waits.add(request) === 1) this.#releaseHeld()
       return
     }
     const { name } = request

@@ -2,6 +2,7 @@
  * Sets bucket properties: the defaults for requests to a bucket. A change is done once it is on this node's disk.
  * Connected members learn of it at once, the others when they return.
  */
+
 import { limits } from '../../common/limits.js'
 import type { BucketProperties } from '../../protocol/buckets/buckets.js'
 import { countSettings, membersWithoutHorizon } from '../../protocol/buckets/dropped-buckets.js'
@@ -11,6 +12,7 @@ import type { ClusterState } from '../../protocol/membership/state.js'
 import type { BucketRequest, BucketSet, BucketView } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
+import { Waits } from '../waits.js'
 
 interface Waiting {
   readonly bucket: string
@@ -19,12 +21,15 @@ interface Waiting {
   readonly done: (outcome: BucketSet | Failure) => void
 }
 
+const NOT_SAVED = 'The setting was not written here in time; it may still be.'
 const UNSET: BucketProperties = { r: undefined, w: undefined, sloppy: undefined }
 
 export class BucketSettings implements Service {
+  readonly waits = new Waits<Waiting>(({ done }) =>
+    done({ status: 'error', code: 'TIMEOUT', message: NOT_SAVED }),
+  )
   readonly #membership: Membership
   readonly #set: (bucket: string, properties: BucketProperties | undefined) => number
-  #waiting: Waiting[] = []
 
   /** `set` makes the change and returns its stamp. */
   constructor(
@@ -50,29 +55,14 @@ export class BucketSettings implements Service {
     if (properties === undefined && !known) return done({ status: 'ok' })
     const full = known ? undefined : whyFull(latest)
     if (full !== undefined) return done(full)
-    if (this.#waiting.length >= limits.bucketChanges) return done({ status: 'error', code: 'OVERLOADED' })
+    if (this.waits.all.length >= limits.bucketChanges) return done({ status: 'error', code: 'OVERLOADED' })
     const stamp = this.#set(name, properties === undefined ? undefined : { ...UNSET, ...properties })
-    this.#waiting.push({ bucket: name, stamp, deadlineMs, done })
+    this.waits.add({ bucket: name, stamp, deadlineMs, done })
   }
 
   /** Answers the changes that the newly adopted state contains. */
   adopted(): void {
-    const waiting = this.#waiting
-    if (waiting.length === 0) return
-    this.#waiting = []
-    for (const one of waiting) {
-      if (this.#isAdopted(one)) one.done({ status: 'ok' })
-      else this.#waiting.push(one)
-    }
-  }
-
-  /** Times out the changes that are past their deadline. */
-  tick(nowMs: number): void {
-    const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    if (late.length === 0) return
-    this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
-    const message = 'The setting was not written here in time; it may still be.'
-    for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
+    for (const { done } of this.waits.take((one) => this.#isAdopted(one))) done({ status: 'ok' })
   }
 
   #isAdopted({ bucket, stamp }: Waiting): boolean {

@@ -3,6 +3,7 @@
  * that make it so (protocol/groups/layout.ts). Any member may do that, and several at once. Nothing moves on unless a
  * write waits, so a cluster that writes no new grouped bucket can be downgraded.
  */
+
 import { hostName } from '../../common/core-names.js'
 import type { Failure } from '../../common/errors.js'
 import { isGroupedBucket } from '../../common/groups.js'
@@ -24,6 +25,7 @@ import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
+import { Waits } from '../waits.js'
 import { findGroupedNames } from './find-buckets.js'
 
 export interface GroupsFirstUseDeps {
@@ -68,8 +70,9 @@ export class GroupsFirstUse implements Service {
       this.#advance()
     },
   }
+  readonly waits = new Waits<HeldWrite>(({ refuse }) => refuse(TIMEOUT))
+  readonly delaysStop = true
   readonly #deps: GroupsFirstUseDeps
-  #held: HeldWrite[] = []
   /** The peers that wait for this node to finish its stage. */
   readonly #askers = new Set<string>()
   /** By connected peer: the last stage that it has finished. */
@@ -90,7 +93,7 @@ export class GroupsFirstUse implements Service {
   }
 
   get isBusy(): boolean {
-    return this.#held.length > 0
+    return this.waits.all.length > 0
   }
 
   /** True if a write to this stored bucket must be given to `hold`. */
@@ -101,13 +104,13 @@ export class GroupsFirstUse implements Service {
   }
 
   hold(write: HeldWrite): void {
-    if (this.#held.length >= limits.requestsInFlight)
+    if (this.waits.all.length >= limits.requestsInFlight)
       return write.refuse({ status: 'error', code: 'OVERLOADED', begun: false })
-    if (this.#held.push(write) === 1) this.#advance()
+    if (this.waits.add(write) === 1) this.#advance()
   }
 
   adopted(): void {
-    for (const { retry } of this.#take(({ bucket }) => !this.mustHold(bucket))) retry()
+    for (const { retry } of this.waits.take(({ bucket }) => !this.mustHold(bucket))) retry()
     this.#advance()
   }
 
@@ -117,15 +120,8 @@ export class GroupsFirstUse implements Service {
     this.#askers.delete(to)
   }
 
-  tick(nowMs: number): void {
-    for (const { refuse } of this.#take(({ deadlineMs }) => deadlineMs <= nowMs)) refuse(TIMEOUT)
+  tick(): void {
     this.#advance()
-  }
-
-  #take(isDue: (write: HeldWrite) => boolean): HeldWrite[] {
-    const due = this.#held.filter(isDue)
-    if (due.length > 0) this.#held = this.#held.filter((write) => !isDue(write))
-    return due
   }
 
   #advance(): void {
@@ -133,7 +129,7 @@ export class GroupsFirstUse implements Service {
     const { own, state, latest, encoded } = membership
     const [saved, next] = [layoutOf(state), layoutOf(latest)]
     const { stage, hadEarlierRelease } = saved
-    const isWanted = this.#held.length + this.#askers.size > 0
+    const isWanted = this.waits.all.length + this.#askers.size > 0
     const needsSearch = hadEarlierRelease && stage < Stage.SEALED
     const isSaving =
       next.stage !== stage ||
@@ -144,14 +140,14 @@ export class GroupsFirstUse implements Service {
       this.#searchedIn = NO_STAGE
       this.#isSearchDue = true
       this.#finished.clear()
-      return this.#mark(this.#held.map(({ bucket }) => bucket))
+      return this.#mark(this.waits.all.map(({ bucket }) => bucket))
     }
     const hasFinished = !needsSearch || this.#searchedIn === stage
     if (hasFinished) {
       for (const peer of this.#askers) send(peer, { type: 'groupsAnswer', id: 0, stage, state: encoded })
       this.#askers.clear()
     } else if (isWanted || this.#isSearchDue) this.#search(stage)
-    if (this.#held.length > 0) this.#lead(hasFinished)
+    if (this.waits.all.length > 0) this.#lead(hasFinished)
   }
 
   /** A handshake is newer than the facts that gossip has brought. */
@@ -172,7 +168,7 @@ export class GroupsFirstUse implements Service {
   #search(stage: number): void {
     const { clock, guard, membership } = this.#deps
     // An old copy of a directory would take the grouped rows of its refill for old ones.
-    const mayBeOutdated = !membership.confirmed && this.#held.length === 0
+    const mayBeOutdated = !membership.confirmed && this.waits.all.length === 0
     if (clock.monotonicMs() < this.#maySearchMs || mayBeOutdated) return
     this.#maySearchMs = Number.POSITIVE_INFINITY
     findGroupedNames(guard, (buckets) => {
@@ -205,7 +201,7 @@ export class GroupsFirstUse implements Service {
     const who = hadEarlierRelease ? 'every member, as it has run an earlier release' : 'most of its members'
     const message = `A cluster's first write to a grouped bucket needs ${who}. ${[...names].join(', ')} cannot be reached; nothing was written.`
     const numbers = { needed, got: reachable.length, n: members.length }
-    for (const { refuse } of this.#take(() => true))
+    for (const { refuse } of this.waits.take())
       refuse({ status: 'error', code: 'QUORUM_UNMET', message, numbers, begun: false })
   }
 

@@ -6,6 +6,7 @@
  * If no member confirms, the change is in effect all the same, and its answer carries a warning. An operator must be
  * able to repair a cluster from its last node.
  */
+
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -19,6 +20,7 @@ import { RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
+import { Waits } from '../waits.js'
 
 /** Two are asked, so that one slow disk delays nothing. */
 const ASKED = 2
@@ -52,8 +54,9 @@ interface SecondCopyDeps {
 }
 
 interface Waiting {
+  readonly id: number
   readonly asked: Set<string>
-  readonly untilMs: number
+  readonly deadlineMs: number
   end(isConfirmed: boolean): void
 }
 
@@ -61,11 +64,11 @@ export class SecondCopy implements Service {
   readonly handlers: MessageHandlers = {
     saveAsk: (from, { id }) => this.#save(from, id),
     saveDone: (from, { id }) => {
-      if (this.#waiting.get(id)?.asked.has(from)) this.#end(id, true)
+      for (const { end } of this.waits.take((one) => one.id === id && one.asked.has(from))) end(true)
     },
   }
+  readonly waits = new Waits<Waiting>(({ end }) => end(false))
   readonly #deps: SecondCopyDeps
-  readonly #waiting = new Map<number, Waiting>()
   #id = 0
 
   constructor(deps: SecondCopyDeps) {
@@ -90,10 +93,10 @@ export class SecondCopy implements Service {
       const wire = WIRE_OF_RECORD[record] ?? WIRE_OF.secondCopies
       const able = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire)
       const asked = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
-      if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)
+      if (asked.length === 0 || this.waits.all.length >= limits.secondCopies) return end(false)
       const id = ++this.#id
       const untilMs = Math.min(deadlineMs - MARGIN_MS, clock.monotonicMs() + limits.secondCopyMs)
-      this.#waiting.set(id, { asked: new Set(asked), untilMs, end })
+      this.waits.add({ id, asked: new Set(asked), deadlineMs: untilMs, end })
       for (const peer of asked) {
         if (record === 'membership')
           send(peer, { type: 'gossipState', id: 0, final: true, state: membership.encoded })
@@ -105,12 +108,7 @@ export class SecondCopy implements Service {
 
   away({ kind, to }: PeerUnavailable): void {
     if (kind !== 'lost') return
-    for (const [id, { asked }] of this.#waiting)
-      if (asked.delete(to) && asked.size === 0) this.#end(id, false)
-  }
-
-  tick(nowMs: number): void {
-    for (const [id, { untilMs }] of this.#waiting) if (nowMs >= untilMs) this.#end(id, false)
+    for (const { end } of this.waits.take(({ asked }) => asked.delete(to) && asked.size === 0)) end(false)
   }
 
   /** The first process of each: a member's processes share a machine. */
@@ -120,12 +118,6 @@ export class SecondCopy implements Service {
     return presentMembers(state).flatMap((facts) =>
       isOther(facts.id) && !isAwaited(facts) ? [facts.id] : [],
     )
-  }
-
-  #end(id: number, isConfirmed: boolean): void {
-    const { end } = this.#waiting.get(id)!
-    this.#waiting.delete(id)
-    end(isConfirmed)
   }
 
   /** Confirms once the records sent before `saveAsk` are on the disk. The barrier is synced, also with durability `os`. */

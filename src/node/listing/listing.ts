@@ -34,6 +34,7 @@ import { timed } from '../replica/page-time.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
+import { Waits } from '../waits.js'
 import type { SpareMembers } from './spare-members.js'
 
 export interface ListingDeps {
@@ -51,6 +52,7 @@ export interface ListingDeps {
 
 /** A page that is being filled. */
 interface Page {
+  readonly deadlineMs: number
   readonly request: ListRequest
   readonly r: QuorumChoice
   readonly done: (outcome: Listed | Failure) => void
@@ -117,24 +119,21 @@ export function needsRanges({ start, end, reverse, values }: ListRequest): boole
 }
 
 export class Listing implements Service {
+  /** Pages whose round failed because members had different rings. They are retried after a pause. */
+  readonly waits = new Waits<Page>(({ done }) => done({ status: 'error', code: 'TIMEOUT' }))
+  readonly delaysStop = true
   readonly #deps: ListingDeps
   #rounds = new Map<number, Round>()
   /** The sum of their `heldBytes`. */
   #heldBytes = 0
-  /** Pages whose round failed because members had different rings. They are retried after a pause. */
-  #again: Page[] = []
   readonly #local = new WeakMap<Scope, Asked>()
 
   constructor(deps: ListingDeps) {
     this.#deps = deps
   }
 
-  get size(): number {
-    return this.#rounds.size + this.#again.length
-  }
-
   get isBusy(): boolean {
-    return this.size > 0
+    return this.#rounds.size + this.waits.all.length > 0
   }
 
   readonly idsInUse = () => this.#rounds.keys()
@@ -155,6 +154,7 @@ export class Listing implements Service {
     const halfTimeMs = (nowMs + deadlineMs) / 2
     const spares = (r === 'quorum' || r === 'local') && !request.conflicts && !request.precedesWrites
     this.#beginRound({
+      deadlineMs,
       request,
       r,
       done,
@@ -187,16 +187,10 @@ export class Listing implements Service {
   tick(nowMs: number, pausedMs = 0): void {
     // An old Map keeps deleted rounds alive, with all their values (see `ConversationTable`). That took a tenth of a page.
     if (this.#rounds.size > 0) this.#rounds = new Map(this.#rounds)
-    const again = this.#again
-    this.#again = []
-    for (const page of again) {
-      page.retryAtMs ??= nowMs + staleRingPauseMs(page.retries++)
-      if (nowMs >= page.request.deadlineMs) page.done({ status: 'error', code: 'TIMEOUT' })
-      else if (nowMs < page.retryAtMs) this.#again.push(page)
-      else {
-        page.retryAtMs = undefined
-        this.#beginRound(page)
-      }
+    for (const page of this.waits.all) page.retryAtMs ??= nowMs + staleRingPauseMs(page.retries++)
+    for (const page of this.waits.take(({ retryAtMs }) => nowMs >= retryAtMs!)) {
+      page.retryAtMs = undefined
+      this.#beginRound(page)
     }
     for (const round of [...this.#rounds.values()]) this.#hedge(round, nowMs, pausedMs)
     for (const [id, { patientUntilMs }] of [...this.#rounds])
@@ -205,6 +199,10 @@ export class Listing implements Service {
       if (nowMs >= machine.deadlineMs) this.#run(id, (_, out) => machine.expire(out))
       else if (nowMs >= (page.halfTimeMs + machine.deadlineMs) / 2)
         this.#run(id, (_, out) => machine.cutShort(out))
+  }
+
+  abort(): void {
+    for (const id of [...this.#rounds.keys()]) this.#run(id, (machine, out) => machine.expire(out))
   }
 
   /** Begins the round again if it waits only for late members, and can do without them. */
@@ -387,7 +385,7 @@ export class Listing implements Service {
     else if (hasSpared && lacksOwners(outcome)) this.#beginRound(page)
     // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)
-    else if (lacksOwners(outcome) && machine.isStale) this.#again.push(page)
+    else if (lacksOwners(outcome) && machine.isStale) this.waits.add(page)
     else if (lacksOwners(outcome) && page.r === 'local' && !page.borrows) {
       page.borrows = true
       this.#beginRound(page)

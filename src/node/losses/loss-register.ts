@@ -77,6 +77,7 @@ export class LossRegister implements Service {
   #diskLosses: readonly DiskLoss[] = []
   /** The table that was last searched for partitions without a copy. */
   #searched: Table | undefined
+  readonly waits: GossipedRecord['waits']
   readonly #record: GossipedRecord
 
   constructor(deps: LossRegisterDeps) {
@@ -93,6 +94,7 @@ export class LossRegister implements Service {
         ),
       ],
     })
+    this.waits = this.#record.waits
     this.handlers = {
       lossesKnown: (_, { losses }) => void this.#learn(decodeLosses(losses)),
       diskLossesKnown: (_, { losses }) => void this.#learnOfDisks(decodeDiskLosses(losses)),
@@ -168,7 +170,7 @@ export class LossRegister implements Service {
   /** Calls back once the acknowledgement is on this node's disk. Acknowledging twice changes nothing. */
   acknowledge({ member, deadlineMs }: LossAcknowledgement, done: Saved): void {
     if (!this.#record.isLoaded) return done({ status: 'error', code: 'NOT_READY' })
-    if (this.#record.waiting >= limits.lossAcknowledgements)
+    if (this.waits.all.length >= limits.lossAcknowledgements)
       return done({ status: 'error', code: 'OVERLOADED' })
     const named = member.split(',')
     const isMeant = (id: string) => named.includes(id) || named.includes(this.#nameOf(id))

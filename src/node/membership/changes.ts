@@ -50,6 +50,7 @@ import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administra
 import { lacks } from '../features.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
+import { Waits } from '../waits.js'
 
 /** The most changes that wait for the disk at once. */
 const MAX_WAITING = 64
@@ -89,9 +90,15 @@ interface Voting {
   readonly done: Waiting['done']
 }
 
+const NOT_SAVED: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The change was not written here in time; it may still be.',
+}
+
 export class MembershipChanges {
+  readonly waits = new Waits<Waiting>(({ done }) => done(NOT_SAVED))
   readonly #deps: ChangesDeps
-  #waiting: Waiting[] = []
   #voting: Voting | undefined
   #votes = 0
 
@@ -189,16 +196,17 @@ export class MembershipChanges {
     const untilMs = nowMs + Math.min(LONGEST_VOTE_MS, (request.deadlineMs - nowMs) / 2)
     const vote = new RemovalVote(++this.#votes, members[at]!, this.#connected(), untilMs)
     this.#voting = { vote, request, members, at, done }
-    this.#advanceVote(nowMs)
+    this.advanceVote(nowMs)
   }
 
   /** A member has answered the question of a vote. */
   voted(from: string, answer: JoinPrepared): void {
     this.#voting?.vote.answer(from, answer)
-    this.#advanceVote(this.#deps.clock.monotonicMs())
+    this.advanceVote(this.#deps.clock.monotonicMs())
   }
 
-  #advanceVote(nowMs: number): void {
+  /** Call often. */
+  advanceVote(nowMs: number): void {
     if (this.#voting === undefined) return
     const voting = this.#voting
     const { vote, request, members, at, done } = voting
@@ -283,8 +291,8 @@ export class MembershipChanges {
   }
 
   #offer(state: ClusterState, waiting: Waiting): void {
-    if (this.#waiting.length >= MAX_WAITING) return waiting.done({ status: 'error', code: 'OVERLOADED' })
-    this.#waiting.push(waiting)
+    if (this.waits.all.length >= MAX_WAITING) return waiting.done({ status: 'error', code: 'OVERLOADED' })
+    this.waits.add(waiting)
     this.#deps.offer(state)
   }
 
@@ -298,14 +306,9 @@ export class MembershipChanges {
   /** Answers the changes that the newly adopted state contains. */
   adopted(): void {
     this.correct()
-    const waiting = this.#waiting
-    if (waiting.length === 0) return
-    this.#waiting = []
+    if (this.waits.all.length === 0) return
     const { state } = this.#deps.membership
-    for (const one of waiting) {
-      if (one.isIn(state)) one.done(this.#changed)
-      else this.#waiting.push(one)
-    }
+    for (const { done } of this.waits.take(({ isIn }) => isIn(state))) done(this.#changed)
     if (presentMembers(state).length === 1) this.#deps.confirm()
   }
 
@@ -348,7 +351,7 @@ export class MembershipChanges {
   }
 
   #isBusy(): Failure | undefined {
-    const isBusy = this.#voting !== undefined || this.#waiting.length > 0
+    const isBusy = this.#voting !== undefined || this.waits.all.length > 0
     return isBusy ? notReady('Another change is being written.') : undefined
   }
 
@@ -360,14 +363,9 @@ export class MembershipChanges {
       : notReady(JUST_STARTED)
   }
 
-  /** Call often. */
-  expire(nowMs: number): void {
-    this.#advanceVote(nowMs)
-    const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    if (late.length === 0) return
-    this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
-    const message = 'The change was not written here in time; it may still be.'
-    for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
+  abort(): void {
+    this.#voting?.done(NOT_SAVED)
+    this.#voting = undefined
   }
 
   #refusal({ kind, member }: ChangeRequest, id: string): Failure | undefined {

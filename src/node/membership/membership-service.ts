@@ -173,6 +173,14 @@ export class MembershipService implements Service {
     return presentMembers(this.#deps.membership.state).length === 1 && !this.#deps.lacksMembership()
   }
 
+  get waits(): MembershipChanges['waits'] {
+    return this.changes.waits
+  }
+
+  abort(): void {
+    this.changes.abort()
+  }
+
   stop(): void {
     this.#stopped = true
   }
@@ -189,7 +197,7 @@ export class MembershipService implements Service {
   tick(nowMs: number): void {
     const { membership, peers, random, clock } = this.#deps
     this.#noteCheck()
-    this.changes.expire(nowMs)
+    this.changes.advanceVote(nowMs)
     this.versions.tick()
     // Workers would serve clients.
     if (!this.#deps.lacksMembership()) this.#cores.tick()

@@ -54,6 +54,7 @@ export class RegisterService implements Service {
   /** The record begins with the cluster's id, so a node that switches clusters brings no entry along. */
   readonly #clusterId: Buffer
   #register: Register = []
+  readonly waits: GossipedRecord['waits']
   readonly #record: GossipedRecord
 
   constructor(deps: RegisterServiceDeps, kind: RegisterKind = REGISTERS.cluster) {
@@ -75,6 +76,7 @@ export class RegisterService implements Service {
         return [{ type: 'system', name: kind.record, value, syncs: true }]
       },
     })
+    this.waits = this.#record.waits
   }
 
   /** Reads the stored record. Until then the service only listens. */
@@ -97,7 +99,7 @@ export class RegisterService implements Service {
   /** Takes effect at once, and is answered when it is on this node's disk. */
   set(name: string, value: Uint8Array, deadlineMs: number, done: Saved): void {
     if (!this.#record.isLoaded) return done({ status: 'error', code: 'NOT_READY' })
-    if (this.#record.waiting >= limits.registerWrites) return done({ status: 'error', code: 'OVERLOADED' })
+    if (this.waits.all.length >= limits.registerWrites) return done({ status: 'error', code: 'OVERLOADED' })
     this.#register = this.#format.withEntry(this.#register, name, value, this.#deps.clock.wallMs())
     this.#tell(this.#deps.peers.ids)
     this.#record.changed()

@@ -196,6 +196,14 @@ export class Conversations {
     }
   }
 
+  /** Ends each conversation as if its deadline had come. */
+  abort(): void {
+    for (const id of this.#entries.ids()) {
+      const machine = this.#entries.get(id)?.machine
+      if (machine !== undefined) this.#expire(machine, machine.deadlineMs)
+    }
+  }
+
   /** Reports the members that conversations wait for too long. Call it before `expire`, which moves on to others. */
   findOverdue(nowMs: number, found: (member: string, conversation: number) => void): void {
     for (const machine of this.machines())

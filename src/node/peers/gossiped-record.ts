@@ -2,8 +2,10 @@
  * Saves and spreads state that every member keeps outside the membership: registers, losses and tokens. The service that
  * owns the state merges and encodes it. A change takes effect at once, and its request is answered when the disk has it.
  */
+
 import type { Failure } from '../requests.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
+import { Waits } from '../waits.js'
 
 const WRITE_AGAIN_MS = 500
 
@@ -34,6 +36,8 @@ interface Waiting {
 }
 
 export class GossipedRecord {
+  /** Requests that wait for the disk. */
+  readonly waits = new Waits<Waiting>(({ done }) => done(NOT_SAVED))
   readonly #deps: GossipedRecordDeps
   /** Changes so far, and those that are on the disk. */
   #changes = 0
@@ -44,7 +48,6 @@ export class GossipedRecord {
   #gossipAtMs = 0
   #turn = 0
   readonly #linked = new Set<string>()
-  #waiting: Waiting[] = []
 
   constructor(deps: GossipedRecordDeps) {
     this.#deps = deps
@@ -56,11 +59,6 @@ export class GossipedRecord {
 
   get isSaved(): boolean {
     return this.#written === this.#changes
-  }
-
-  /** The number of requests that wait for the disk. The owner bounds it. */
-  get waiting(): number {
-    return this.#waiting.length
   }
 
   /** The stored state has been merged. A write before that would overwrite it. */
@@ -77,7 +75,7 @@ export class GossipedRecord {
   /** Calls back once all changes so far are on the disk, or at the deadline. */
   whenSaved(deadlineMs: number, done: Saved): void {
     if (this.isSaved) done({ status: 'ok' })
-    else this.#waiting.push({ change: this.#changes, deadlineMs, done })
+    else this.waits.add({ change: this.#changes, deadlineMs, done })
   }
 
   /** Adds a peer to the next gossip. If it is still joining, it cannot be told now. */
@@ -87,7 +85,6 @@ export class GossipedRecord {
 
   tick(nowMs: number): void {
     const { peers, gossipEveryMs, gossip } = this.#deps
-    if (this.#waiting.length > 0) this.#answer(({ deadlineMs }) => deadlineMs <= nowMs, NOT_SAVED)
     if (nowMs >= this.#writeAtMs) {
       this.#writeAtMs = nowMs + WRITE_AGAIN_MS
       this.#write()
@@ -109,14 +106,8 @@ export class GossipedRecord {
       this.#isWriting = false
       if (fault !== undefined) return notWritten?.(fault.message)
       this.#written = changes
-      this.#answer(({ change }) => change <= changes, { status: 'ok' })
+      for (const { done } of this.waits.take(({ change }) => change <= changes)) done({ status: 'ok' })
       this.#write()
     })
-  }
-
-  #answer(isDue: (waiting: Waiting) => boolean, outcome: Parameters<Saved>[0]): void {
-    const due = this.#waiting.filter(isDue)
-    this.#waiting = this.#waiting.filter((waiting) => !isDue(waiting))
-    for (const { done } of due) done(outcome)
   }
 }

@@ -26,6 +26,7 @@ import { WIRE_OF } from '../../wire/versions.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import { Waits } from '../waits.js'
 import type { Conversations } from './conversations.js'
 import type { Peers } from './peers.js'
 
@@ -58,6 +59,7 @@ type Done = (outcome: Answered | Failure) => void
 
 /** A request that this node proxies. */
 interface PendingRequest {
+  readonly id: number
   readonly to: string
   readonly request: MemberRequest
   readonly deadlineMs: number
@@ -80,8 +82,8 @@ export class MemberProxy implements Service {
     proxyAnswer: (from, message) => this.#answered(from, message),
     proxyAck: (from, message) => this.#arrived(from, message),
   }
+  readonly waits = new Waits<PendingRequest>((asked) => this.#end(asked, asked.isSent ? TIMEOUT : OVERLOADED))
   readonly #deps: MemberProxyDeps
-  readonly #asked = new Map<number, PendingRequest>()
   readonly #answers = new Map<number, Answer>()
   readonly #sendWindow = new SendWindow(limits.proxiedBytes)
 
@@ -95,23 +97,27 @@ export class MemberProxy implements Service {
     const refusal = isTooLarge ? TOO_LARGE : this.#refusal(to)
     if (refusal !== undefined) return done(refusal)
     const id = this.#deps.conversations.nextId()
-    this.#asked.set(id, { to, request, deadlineMs, done, isSent: false })
+    this.waits.add({ id, to, request, deadlineMs, done, isSent: false })
     this.#sendWhenAllowed(id)
   }
 
-  readonly idsInUse = () => [...this.#asked.keys(), ...this.#answers.keys()]
+  readonly idsInUse = () => [...this.waits.all.map(({ id }) => id), ...this.#answers.keys()]
 
   owns(id: number): boolean {
-    return this.#asked.has(id) || this.#answers.has(id)
+    return this.#asked(id) !== undefined || this.#answers.has(id)
+  }
+
+  #asked(id: number): PendingRequest | undefined {
+    return this.waits.all.find((asked) => asked.id === id)
   }
 
   /** Handles a message that could not be sent. */
   step(id: number, input: Input): void {
     if (input.kind !== 'unsent') return
-    const asked = this.#asked.get(id)
+    const asked = this.#asked(id)
     if (asked === undefined) this.#sendAgain(id)
-    else if (this.#deps.peers.isConnected(asked.to)) this.#end(id, this.#busy(asked.to))
-    else this.#end(id, this.#away(asked.to))
+    else
+      this.#end(asked, this.#deps.peers.isConnected(asked.to) ? this.#busy(asked.to) : this.#away(asked.to))
   }
 
   /** Everything in transit is lost with the connection. */
@@ -119,13 +125,11 @@ export class MemberProxy implements Service {
     if (kind !== 'lost') return
     this.#sendWindow.lost(peer)
     for (const [id, { to }] of this.#answers) if (to === peer) this.#answers.delete(id)
-    for (const [id, { to, request, isSent }] of this.#asked)
-      if (to === peer) this.#end(id, isSent && request.kind === 'restore' ? MEMBER_LOST : this.#away(to))
+    for (const asked of this.waits.take(({ to }) => to === peer))
+      this.#end(asked, asked.isSent && asked.request.kind === 'restore' ? MEMBER_LOST : this.#away(peer))
   }
 
   tick(nowMs: number): void {
-    for (const [id, { deadlineMs, isSent }] of this.#asked)
-      if (nowMs >= deadlineMs) this.#end(id, isSent ? TIMEOUT : OVERLOADED)
     for (const [id, answer] of this.#answers) {
       if (nowMs < answer.deadlineMs) continue
       if (answer.isSent) answer.message = undefined
@@ -145,22 +149,22 @@ export class MemberProxy implements Service {
     }
     if (wireWith(to) < WIRE_OF.memberProxy)
       return notPassedOn(`${this.#nameOf(to)} runs a build that has to be asked at its own address`)
-    let underWay = 0
-    for (const asked of this.#asked.values()) if (asked.to === to) underWay++
-    return underWay >= limits.proxiedAtOnce ? OVERLOADED : undefined
+    return this.waits.all.filter((asked) => asked.to === to).length >= limits.proxiedAtOnce
+      ? OVERLOADED
+      : undefined
   }
 
   #sendWhenAllowed(id: number): void {
-    const asked = this.#asked.get(id)
+    const asked = this.#asked(id)
     if (asked === undefined) return
     const { governor, scheduler } = this.#deps
     const task = taskOf(asked.request)
-    if (task === undefined || governor.may(task)) this.#send(id, asked)
+    if (task === undefined || governor.may(task)) this.#send(asked)
     else scheduler.after(RETRY_MS, () => this.#sendWhenAllowed(id))
   }
 
-  #send(id: number, asked: PendingRequest): void {
-    const { to, request, deadlineMs } = asked
+  #send(asked: PendingRequest): void {
+    const { id, to, request, deadlineMs } = asked
     const leave = () => {
       asked.isSent = true
       const leftMs = Math.max(0, Math.ceil(deadlineMs - this.#deps.clock.monotonicMs()))
@@ -178,17 +182,16 @@ export class MemberProxy implements Service {
 
   #answered(from: string, { id, number, outcome }: ProxyAnswer): void {
     this.#deps.post(from, { type: 'proxyAck', id: number }, 0)
-    const asked = this.#asked.get(id)
+    const asked = this.#asked(id)
     if (asked?.to !== from) return
     const { request } = asked
-    if (outcome.status === 'error') return this.#end(id, localFailure(outcome))
+    if (outcome.status === 'error') return this.#end(asked, localFailure(outcome))
     this.#spend(request, outcome.body.length)
-    this.#end(id, outcome)
+    this.#end(asked, outcome)
   }
 
-  #end(id: number, outcome: Answered | Failure): void {
-    const { to, done } = this.#asked.get(id)!
-    this.#asked.delete(id)
+  #end({ id, to, done }: PendingRequest, outcome: Answered | Failure): void {
+    this.waits.take((asked) => asked.id === id)
     this.#sendWindow.release(to, id)
     done(outcome)
   }

@@ -20,6 +20,7 @@
  * missing. It gives that up when partitions must move or an operator asks (`rotunda repair`), and the refill then
  * reports the loss.
  */
+
 import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -30,6 +31,7 @@ import type { Repaired } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import { Waits } from '../waits.js'
 
 /** The interval between checks that the other owners are up. */
 const CHECK_MS = 1_000
@@ -74,6 +76,8 @@ export class RepairHistory {
   repairedBefore: number | undefined
 }
 
+type Done = (outcome: Repaired | Failure) => void
+
 interface TableRepairDeps {
   readonly history: RepairHistory
   readonly clock: Clock
@@ -87,6 +91,8 @@ interface TableRepairDeps {
 }
 
 export class TableRepair implements Service {
+  /** The operator who waits for a repair. */
+  readonly waits = new Waits<{ deadlineMs: number; done: Done }>(({ done }) => done(GOES_ON))
   readonly #deps: TableRepairDeps
   #searchMs = 0
   /** Tables are checked once after startup. On a node that serves no listings, nothing else may scan for weeks. */
@@ -95,8 +101,6 @@ export class TableRepair implements Service {
   #waits = false
   /** The members whose present refill this node has refused because of its damage. */
   readonly #refused = new Set<string>()
-  /** The operator who waits for a repair. */
-  #asked: { readonly deadlineMs: number; readonly done: (outcome: Repaired | Failure) => void } | undefined
 
   constructor(deps: TableRepairDeps) {
     this.#deps = deps
@@ -114,13 +118,13 @@ export class TableRepair implements Service {
   }
 
   /** Gives up the unreadable rows of an only copy. Answers when the database is open again. */
-  begin(deadlineMs: number, done: (outcome: Repaired | Failure) => void): void {
+  begin(deadlineMs: number, done: Done): void {
     const { guard, membership, clock, canRepair } = this.#deps
-    if (guard.state !== 'open' || this.#asked !== undefined) return done(BUSY)
+    if (guard.state !== 'open' || this.waits.all.length > 0) return done(BUSY)
     if (guard.stats.tablesDamaged === 0) return done({ status: 'ok', tables: 0 })
     if (membership.ring.n > 1) return done(HAS_OTHER_COPIES)
     if (!canRepair) return done(BEYOND_REPAIR)
-    this.#asked = { deadlineMs, done }
+    this.waits.add({ deadlineMs, done })
     this.#repair(clock.monotonicMs())
   }
 
@@ -135,13 +139,10 @@ export class TableRepair implements Service {
   }
 
   #answer(outcome: Repaired | Failure): void {
-    const asked = this.#asked
-    this.#asked = undefined
-    asked?.done(outcome)
+    for (const { done } of this.waits.take()) done(outcome)
   }
 
   tick(nowMs: number): void {
-    if (this.#asked !== undefined && nowMs >= this.#asked.deadlineMs) this.#answer(GOES_ON)
     const { guard, log, canRepair, isCopying, history } = this.#deps
     const { tablesDamaged, rowsDamaged } = guard.stats
     for (const peer of this.#refused)

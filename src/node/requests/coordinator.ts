@@ -32,6 +32,8 @@ import type { Counts } from '../metrics.js'
 import { isOutOfRange, noSecondZone, ONE_COPY, OVERLOADED, outOfRange, unreachable } from '../refusals.js'
 import type { Replica } from '../replica/replica.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
+import type { Service } from '../service.js'
+import { Waits } from '../waits.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
 import { ReadReplicaSelector } from './read-replica-selector.js'
@@ -63,11 +65,25 @@ const PASSED_OVER: Failure = {
   begun: false,
 }
 
-export class Coordinator {
+const JOIN_TIMEOUT: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'A node was joining; nothing was written.',
+  begun: false,
+}
+const NO_CLUSTER: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The node has no cluster any more; nothing was written.',
+}
+
+export class Coordinator implements Service {
   readonly forwarder: Forwarder
-  readonly #deps: CoordinatorDeps
   /** Writes that wait until a member has joined. */
-  #deferred: { write: CoordinatedWrite; done: WriteDone }[] = []
+  readonly waits = new Waits<{ write: CoordinatedWrite; deadlineMs: number; done: WriteDone }>(
+    ({ done }, isAborted) => done(isAborted ? NO_CLUSTER : JOIN_TIMEOUT),
+  )
+  readonly #deps: CoordinatorDeps
   readonly #writes: WriteRunner
   readonly #replicaSelector: ReadReplicaSelector
 
@@ -286,29 +302,8 @@ export class Coordinator {
   /** Resumes or times out the writes that wait for a join, and those in the large write queue. */
   resumeDeferred(nowMs: number): void {
     this.#writes.tick()
-    if (this.#deferred.length === 0) return
-    const held = this.#deferred
-    this.#deferred = []
-    const open = !this.#holdsWrites
-    for (const { write, done } of held) {
-      if (nowMs >= write.deadlineMs)
-        done({
-          status: 'error',
-          code: 'TIMEOUT',
-          message: 'A node was joining; nothing was written.',
-          begun: false,
-        })
-      else if (open) this.route(write, done)
-      else this.#deferred.push({ write, done })
-    }
-  }
-
-  /** Fails the deferred writes when the node abandons its cluster. */
-  refuseDeferred(): void {
-    const held = this.#deferred
-    this.#deferred = []
-    const message = 'The node has no cluster any more; nothing was written.'
-    for (const { done } of held) done({ status: 'error', code: 'NOT_READY', message })
+    this.waits.expire(nowMs)
+    if (!this.#holdsWrites) for (const { write, done } of this.waits.take()) this.route(write, done)
   }
 
   /** Writes wait while a member joins, or until the expected members have arrived. */
@@ -319,7 +314,7 @@ export class Coordinator {
 
   get #isFull(): boolean {
     return (
-      this.#deps.conversations.unanswered + this.#deferred.length + this.#writes.changes.waiting >=
+      this.#deps.conversations.unanswered + this.waits.all.length + this.#writes.changes.waiting >=
       limits.requestsInFlight
     )
   }
@@ -330,10 +325,7 @@ export class Coordinator {
     const n = membership.ring.n
     if (isOutOfRange(write.w, write, n)) return answer(outOfRange('w', n))
     if (this.#isFull) return answer(OVERLOADED)
-    if (this.#holdsWrites) {
-      this.#deferred.push({ write, done: answer })
-      return
-    }
+    if (this.#holdsWrites) return void this.waits.add({ write, deadlineMs: write.deadlineMs, done: answer })
     const placement = this.placement(write.rowKey)
     const seeksFirstOwner = write.isOrdered && !write.forwarded
     const done = seeksFirstOwner ? markingUnordered(placement, answer) : answer

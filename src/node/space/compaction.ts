@@ -72,7 +72,7 @@ export class Compaction implements Service {
 
   /** A job that is under way starts over, since it may have passed values that were deleted meanwhile. */
   begin(isRetry = false): void {
-    this.stop()
+    this.abort()
     this.#job = this.#newJob(isRetry, Number.NEGATIVE_INFINITY)
     this.#deps.log.info('compaction-began')
     this.#record(UNDER_WAY)
@@ -198,7 +198,7 @@ export class Compaction implements Service {
         (path) => `has old rows in ${path}, which was set aside: delete it if it is no longer needed`,
       ),
     ]
-    this.stop()
+    this.abort()
     this.#last = { state: 'ended', done: failure === undefined ? 1 : job.done, waitsFor: '', problems }
     if (problems.length === 0) log.info('compaction-ended')
     else log.warn('compaction-incomplete', { reason: `this node ${problems.join('; it ')}` })
@@ -207,7 +207,7 @@ export class Compaction implements Service {
   }
 
   /** Leaves its record, so the next start begins the job again. */
-  stop(): void {
+  abort(): void {
     if (this.#job === undefined) return
     this.#job.oldValues.isCancelled = true
     this.#job.rewrite?.abandon()

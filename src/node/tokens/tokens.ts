@@ -81,6 +81,7 @@ export class TokenService implements Service {
   /** The records that are not retired. */
   #book = new TokenSet()
   #digest: Uint8Array = digestOf(encodeTokens([]))
+  readonly waits: GossipedRecord['waits']
   readonly #record: GossipedRecord
   readonly #revoked = new RevokedTokens()
   readonly #proposals = new Set<Proposal>()
@@ -95,6 +96,7 @@ export class TokenService implements Service {
       encode: () => [{ type: 'system', name: RECORDS.tokens, value: encodeTokens(this.#stored) }],
       notWritten: (reason) => deps.log.warn('tokens-not-written', { reason }),
     })
+    this.waits = this.#record.waits
     this.handlers = {
       tokensDigest: (from, { digest }) => {
         this.#revoked.shown(from, digest)
@@ -130,7 +132,7 @@ export class TokenService implements Service {
 
   /** Calls back once the change is on this node's disk. */
   change({ kind, record, deadlineMs }: TokenChange, done: Saved): void {
-    if (this.#record.waiting + this.#proposals.size >= limits.tokenChanges)
+    if (this.waits.all.length + this.#proposals.size >= limits.tokenChanges)
       return done({ status: 'error', code: 'OVERLOADED' })
     if (kind === 'revoke') {
       this.#publish(revoked(record))
@@ -192,15 +194,23 @@ export class TokenService implements Service {
 
   #advanceProposals(nowMs: number): void {
     for (const proposal of this.#proposals) {
-      const { record, deadlineMs, done, aloneAtMs } = proposal
-      if (!this.#record.isLoaded && nowMs < deadlineMs) continue
-      const verdict = this.#judge(record)
-      if (verdict === 'new' && nowMs < aloneAtMs && this.#askArbiter(proposal)) continue
-      this.#proposals.delete(proposal)
-      if (verdict === 'new') this.#publish(record)
-      if (typeof verdict === 'string') this.#record.whenSaved(deadlineMs, done)
-      else done(verdict)
+      if (!this.#record.isLoaded && nowMs < proposal.deadlineMs) continue
+      const isOpen = this.#judge(proposal.record) === 'new' && nowMs < proposal.aloneAtMs
+      if (!isOpen || !this.#askArbiter(proposal)) this.#decide(proposal)
     }
+  }
+
+  abort(): void {
+    for (const proposal of this.#proposals) this.#decide(proposal)
+  }
+
+  #decide(proposal: Proposal): void {
+    const { record, deadlineMs, done } = proposal
+    const verdict = this.#judge(record)
+    this.#proposals.delete(proposal)
+    if (verdict === 'new') this.#publish(record)
+    if (typeof verdict === 'string') this.#record.whenSaved(deadlineMs, done)
+    else done(verdict)
   }
 
   /** False if this node is the arbiter. */

@@ -156,6 +156,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // After the watches, which must know the placement of the writes that it lets go.
     parts.groups,
     parts.largeGroups,
+    parts.requests.coordinator,
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]

@@ -16,7 +16,7 @@ export const NODE_ORDER: readonly string[] = [
   ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts'],
   ['refusals.ts', 'features.ts', 'requests.ts'],
   ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],
-  ['peer-reports.ts', 'slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
+  ['peer-reports.ts', 'waits.ts', 'slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
 ].flat()
 
 /** 'watch/' for src/node/watch/topic.ts; undefined outside src/node. */

@@ -6,6 +6,7 @@
 import { makeRowKey } from '../../../src/kernel/index.js'
 import { InFlightTracker } from '../../../src/node/in-flight-tracker.js'
 import type { LocalRow } from '../../../src/node/replica/replica.js'
+import type { Service } from '../../../src/node/service.js'
 import { Slices } from '../../../src/node/slices.js'
 import { newStats } from '../../../src/node/storage/guard.js'
 import type { WriteOperation } from '../../../src/node/storage/index.js'
@@ -289,8 +290,9 @@ export class FakeNode {
     return writes.flatMap(({ operations }) => operations)
   }
 
-  tick(service: { tick(nowMs: number): void }, afterMs = 0): void {
+  tick(service: { waits?: Service['waits']; tick(nowMs: number): void }, afterMs = 0): void {
     this.timeline.advance(afterMs)
+    service.waits?.expire(this.nowMs)
     service.tick(this.nowMs)
   }
 }

@@ -1,6 +1,8 @@
 /** Services get only the events that they handle, in the order of their list. */
+
 import test from 'ava'
 import { type Service, Services } from '../../../src/node/service.js'
+import { Waits } from '../../../src/node/waits.js'
 import type { BackgroundTask } from '../../../src/protocol/background/governor.js'
 
 /** Records events in order. A slice is listed before the work done in it. */
@@ -74,4 +76,18 @@ test('one busy service keeps the node awake', (t) => {
   t.false(services.isBusy)
   isBusy = true
   t.true(services.isBusy)
+})
+
+test('Services gives up a wait at its deadline, and all others when the run ends', (t) => {
+  const told: string[] = []
+  const waits = new Waits<{ deadlineMs: number }>(({ deadlineMs }, isAborted) =>
+    told.push(`${deadlineMs} ${isAborted ? 'aborted' : 'late'}`),
+  )
+  for (const deadlineMs of [30, 10, 20, Number.POSITIVE_INFINITY]) waits.add({ deadlineMs })
+  const services = new Services({ run: (_, slice) => slice() }, [{ waits, abort: () => told.push('abort') }])
+  t.is(waits.take(({ deadlineMs }) => deadlineMs === 20).length, 1)
+  for (const nowMs of [9, 10, 29]) services.tick(nowMs, 0)
+  t.deepEqual(told.splice(0), ['10 late'])
+  services.abort()
+  t.deepEqual([told, waits.all], [['abort', '30 aborted', 'Infinity aborted'], []])
 })

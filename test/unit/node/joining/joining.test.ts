@@ -350,7 +350,7 @@ function removal(there: readonly string[], { force = false, isConfirmed = true }
     answer: (verdict: 'ready' | 'busy', id = 1) =>
       changes.voted(N2, { type: 'joinPrepared', id, verdict, state: new Uint8Array(0) }),
     end() {
-      changes.expire(2_500)
+      changes.advanceVote(2_500)
       return removed(membership.latest).includes(N3) ? 'removed' : refusal
     },
   }

@@ -80,7 +80,8 @@ function node(state = FIVE, up = [2, 3, 4], isConfirmed = true) {
   }
   const pass = (ms: number) => {
     world.nowMs += ms
-    changes.expire(world.nowMs)
+    changes.waits.expire(world.nowMs)
+    changes.advanceVote(world.nowMs)
   }
   /** Answers the open questions. Members that are not named agree. */
   const vote = (verdicts: Record<string, string> = {}) => {

@@ -120,9 +120,9 @@ test('entries that wait for the disk are bounded, and time out', (t) => {
   world.engine.holdBatches = true
   for (let count = 0; count <= limits.registerWrites; count++) set('x')
   run()
-  service.tick(999)
+  service.waits.expire(999)
   t.deepEqual(outcomes.splice(0), ['OVERLOADED'])
-  service.tick(1_000)
+  service.waits.expire(1_000)
   t.deepEqual(outcomes, Array(limits.registerWrites).fill('TIMEOUT'))
 })
 

@@ -147,7 +147,7 @@ test('a request that times out before it is sent counts as not done, and a late 
   state.grants = false
   const waits = ask(PAGE)
   state.nowMs = 1_000
-  n1.tick(state.nowMs)
+  n1.waits.expire(state.nowMs)
   t.deepEqual(codes([...left, ...waits]), ['TIMEOUT', 'OVERLOADED'])
   state.grants = true
   turnTimers()

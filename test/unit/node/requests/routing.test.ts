@@ -209,7 +209,7 @@ test('Coordinator holds a bounded number of writes during a join, until their de
   coordinator.resumeDeferred(10)
   services.startupMembers.isTooSmall = true
   put()
-  coordinator.refuseDeferred()
+  coordinator.waits.abort()
   t.is(node.begun.length, 1)
   t.like(answers, [OVERLOADED, { code: 'TIMEOUT', begun: false }, { code: 'NOT_READY' }])
 })
