@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.js'
 import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
+import { FENCED, ForwardedRequest, type NextStep } from '../../protocol/atomic/forwarded-request.js'
 import { atomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import {
   AtomicRound,
@@ -18,7 +19,7 @@ import {
   type RoundRequest,
 } from '../../protocol/atomic/round.js'
 import { Streaks } from '../../protocol/atomic/streak.js'
-import { ForwardMachine, remoteFailure, type Unreached } from '../../protocol/coordinator/forward.js'
+import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
@@ -59,7 +60,6 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
 }
 
 type Done = (outcome: AtomicDone | Failure) => void
-type Forwarded = (outcome: AtomicDone | Failure | Unreached) => void
 
 interface Waiting extends RoundRequest {
   readonly rowKey: Uint8Array
@@ -85,8 +85,6 @@ const FORGOTTEN: Failure = {
   message:
     'The write was interrupted, and the key has changed too often since to tell. It may or may not have happened.',
 }
-/** Only the forwarder sees it. */
-const FENCED: Failure = { status: 'error', code: 'REPEAT_TOO_LATE', begun: false }
 const GET: AtomicOperation = { kind: 'get' }
 const NONE: readonly never[] = []
 
@@ -281,76 +279,41 @@ export class AtomicKeys implements Service {
     const ticket = issued ?? request.ticket
     const body = { type: 'forwardAtomic', rowKey, operation, ...(ticket && { ticket }) } as const
     const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
-    let ended: Forwarded = (outcome) => {
-      if (issued !== undefined) {
-        if (outcome.status === 'error' && isInDoubt(outcome)) return this.#inquire(request, issued, outcome)
-        this.#tickets.close(issued)
-        if (outcome.status === 'error' && outcome.code === FENCED.code) return this.#forward(request, false)
-      }
-      if (outcome.status !== 'unreached' && !isCutOff(outcome)) return this.#answer(request, outcome)
-      request.mayPropose = true
-      this.#enqueue(request)
+    const [hasTicket, isLock] = [issued !== undefined, operation.kind === 'lock']
+    const forwarded = new ForwardedRequest<AtomicDone>({ hasTicket, isLock, deadlineMs })
+    const take = (step: NextStep<AtomicDone>): void => {
+      if (step.kind === 'wait') return
+      if (step.kind !== 'inquire') return this.#afterForward(request, issued, step)
+      this.counts.inquiries++
+      const told: Done = (outcome) => take(forwarded.inquiryEnded(outcome, clock.monotonicMs()))
+      this.#route(this.#open(rowKey, GET, issued, deadlineMs, told))
     }
     const watched = this.#overdue.watch(nowMs, deadlineMs, () => {
       const lateMs = clock.monotonicMs()
       if (lateMs >= deadlineMs) return
       const { awaited, mayBeApplied } = machine
       for (const owner of awaited) peers.health.choked(owner, lateMs, lateMs - nowMs)
-      // A lock's step may be made twice, so its first answer is not needed.
-      if (!mayBeApplied || (issued !== undefined && operation.kind === 'lock'))
-        for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)
-      else if (issued !== undefined) ended = this.#inquireMeanwhile(request, issued, ended)
+      const kind = forwarded.overdue(mayBeApplied)
+      if (kind !== 'give-up') take({ kind })
+      else for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)
     })
     conversations.begin(machine, nowMs, (outcome) => {
       watched.onOverdue = undefined
-      ended(outcome)
+      take(forwarded.forwardEnded(outcome, clock.monotonicMs()))
     })
   }
 
-  /**
-   * Asks the key about an overdue write, and goes on listening to its owner, which may only be slow. The first
-   * certain answer counts. Returns the listener that takes the place of `ended`.
-   */
-  #inquireMeanwhile(request: Waiting, ticket: Ticket, ended: Forwarded): Forwarded {
-    let state: 'inquiring' | 'unknown' | 'settled' = 'inquiring'
-    let failure: Failure | Unreached | undefined
-    const told: Done = (outcome) => {
-      if (state === 'settled') return
-      state = outcome.status === 'ok' ? 'settled' : 'unknown'
-      if (outcome.status !== 'ok') return failure && ended(failure)
-      this.#tickets.close(ticket)
-      if (outcome.result === 'read') this.#route(request)
-      else this.#answer(request, outcome)
+  #afterForward(request: Waiting, issued: Ticket | undefined, step: NextStep<AtomicDone>): void {
+    if (issued !== undefined) this.#tickets.close(issued)
+    if (step.kind === 'answer') return this.#answer(request, step.outcome)
+    if (step.kind === 'forward-without-ticket') return this.#forward(request, false)
+    if (step.kind === 'send-again') {
+      const [done, { failure }] = [request.done!, step]
+      if (failure !== undefined) request.done = (second) => done(second.status === 'error' ? failure : second)
+      return this.#route(request)
     }
-    this.counts.inquiries++
-    this.#route(this.#open(request.rowKey, GET, ticket, request.deadlineMs, told))
-    return (outcome) => {
-      if (state === 'inquiring' && outcome.status !== 'ok') failure = outcome
-      else if (state !== 'settled') {
-        state = 'settled'
-        ended(outcome)
-      }
-    }
-  }
-
-  /** Asks the key whether a forwarded write was applied, and sends it anew if not. Otherwise `failure` stands. */
-  #inquire(request: Waiting, ticket: Ticket, failure: Failure): void {
-    const { rowKey, operation, deadlineMs } = request
-    const isLate = () => this.#deps.clock.monotonicMs() >= deadlineMs
-    const told: Done = (outcome) => {
-      this.#tickets.close(ticket)
-      if (outcome.status === 'ok')
-        return outcome.result === 'read' ? this.#route(request) : this.#answer(request, outcome)
-      if (operation.kind !== 'lock' || outcome.code !== 'TIMEOUT' || isLate())
-        return this.#answer(request, failure)
-      // The result of a lock's step is often too large for a receipt, but the step may be made twice.
-      const done = request.done!
-      request.done = (second) => done(second.status === 'error' ? failure : second)
-      this.#route(request)
-    }
-    if (isLate()) return told(failure)
-    this.counts.inquiries++
-    this.#route(this.#open(rowKey, GET, ticket, deadlineMs, told))
+    request.mayPropose = true
+    this.#enqueue(request)
   }
 
   #forwarded(from: string, message: ForwardAtomic): void {
@@ -521,14 +484,4 @@ export class AtomicKeys implements Service {
       hasStreaks: this.#wireOf(rowKey) >= WIRE_OF.streaks,
     }
   }
-}
-
-/** True if the owner may have applied the write, and has lost its connections or its majority. */
-function isInDoubt({ code, begun }: Failure): boolean {
-  return begun !== false && (code === 'TIMEOUT' || code === 'QUORUM_UNMET')
-}
-
-/** True if the owner lacked a majority before it proposed anything. This node may reach more. */
-function isCutOff(outcome: AtomicDone | Failure): boolean {
-  return outcome.status === 'error' && outcome.code === 'QUORUM_UNMET' && outcome.begun === false
 }
