@@ -145,7 +145,7 @@ export class RotundaNode implements Database {
   }
 
   readonly bucketNames: Database['bucketNames'] = (request, done) =>
-    this.#admit('bucketNames', request, done, ({ bucketNames }) => bucketNames.ask(request, done))
+    this.#admit('bucketNames', request, done, ({ bucketNames }) => bucketNames(request, done))
 
   readonly watch: Database['watch'] = (request, wake) => {
     const parts = this.#enter()

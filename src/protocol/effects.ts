@@ -166,7 +166,8 @@ export type IoEffect = Exclude<Effect, { kind: 'done' | 'close' }>
 
 export interface StateMachine<Outcome = unknown> {
   readonly id: number
-  readonly rowKey: Uint8Array
+  /** Absent in a conversation of a service. That one is no request in flight, and closes when it answers. */
+  readonly rowKey?: Uint8Array
   /** When `expire` is due, on the node's monotonic clock. */
   readonly deadlineMs: number
   /** When to send `late`, so that it can hedge; Infinity or absent: never. It may change with each step. */
@@ -186,5 +187,7 @@ export interface StateMachine<Outcome = unknown> {
   /** Called at the deadline. It must answer, if it has not, and close. */
   expire(nowMs: number, out: Effect<Outcome>[]): void
 }
+
+export type KeyMachine = StateMachine & { readonly rowKey: Uint8Array }
 
 export type { Failure }

@@ -4,141 +4,95 @@
  */
 
 import { latin1 } from '../../common/encoding/bytes.js'
+import { type Answers, AskAll } from '../../protocol/ask-all.js'
 import { agreedState } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
-import type { Input } from '../../protocol/effects.js'
 import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { KeyState } from '../../wire/messages.js'
 import { WIRE_OF } from '../../wire/versions.js'
 import { wireAmong } from '../features.js'
+import type { Conversations } from '../peers/conversations.js'
 import { timed } from '../replica/page-time.js'
 import type { BucketNamesRequest, BucketsFound, Failure } from '../requests.js'
-import type { PeerUnavailable, Service } from '../service.js'
 import type { ListingDeps } from './listing.js'
 
-export type BucketNamesDeps = Pick<
-  ListingDeps,
-  'clock' | 'membership' | 'conversations' | 'perform' | 'wireInUse' | 'wireWith'
->
-
-interface Question {
-  readonly request: BucketNamesRequest
-  readonly ring: Ring
-  readonly done: (outcome: BucketsFound | Failure) => void
-  readonly awaited: Set<string>
-  /** Half of its time. From then on a majority is enough, as if the others were down. */
-  readonly patientUntilMs: number
-  /** The members that have given a complete answer. */
-  readonly complete: Set<string>
-  /** By `latin1` of a bucket's name, which sorts like the bytes: each member's first key in it. */
-  readonly buckets: Map<string, Map<string, KeyState>>
+interface BucketNamesDeps extends Pick<ListingDeps, 'clock' | 'membership' | 'wireInUse' | 'wireWith'> {
+  readonly conversations: Conversations
 }
 
-export class BucketNames implements Service {
-  readonly #deps: BucketNamesDeps
-  readonly #questions = new Map<number, Question>()
+interface Found {
+  readonly ring: Ring
+  /** The members that have given a complete answer. */
+  readonly complete: ReadonlySet<string>
+  /** By `latin1` of a bucket's name, which sorts like the bytes: each member's first key in it. */
+  readonly buckets: ReadonlyMap<string, ReadonlyMap<string, KeyState>>
+}
 
-  constructor(deps: BucketNamesDeps) {
-    this.#deps = deps
-  }
-
-  ask(request: BucketNamesRequest, done: Question['done']): void {
-    const { membership, conversations, perform, wireInUse, wireWith } = this.#deps
-    const { ring, self } = membership
-    const id = conversations.nextId()
-    const awaited = new Set(ring.members)
-    const patientUntilMs = (this.#deps.clock.monotonicMs() + request.deadlineMs) / 2
-    this.#questions.set(id, {
-      request,
-      patientUntilMs,
-      ring,
-      done,
-      awaited,
-      complete: new Set(),
-      buckets: new Map(),
-    })
-    const range = { id, from: request.from, to: request.to, limit: request.limit }
-    for (const to of ring.members) {
-      const wire = wireAmong([to], (member) => member !== self, wireWith, wireInUse())
+export function askBucketNames(
+  deps: BucketNamesDeps,
+  { from, to, limit, deadlineMs }: BucketNamesRequest,
+  done: (outcome: BucketsFound | Failure) => void,
+): void {
+  const { clock, membership, conversations, wireInUse, wireWith } = deps
+  const [{ ring, self }, nowMs] = [membership, clock.monotonicMs()]
+  // From half of its time on a majority is enough, as if the others were down.
+  const patientUntilMs = (nowMs + deadlineMs) / 2
+  const outcome = (answers: Answers<'bucketPage' | 'firstKeys'>) =>
+    outcomeOf(foundIn(answers, ring), membership, limit)
+  const machine = new AskAll(conversations.nextId(), {
+    members: ring.members,
+    question: (id, member) => {
+      const wire = wireAmong([member], (one) => one !== self, wireWith, wireInUse())
       const message =
         wire < WIRE_OF.ranges
-          ? ({ type: 'listBuckets', ...range } as const)
-          : ({ type: 'listFirstKeys', ring: ring.digest, ...range } as const)
-      if (wire < WIRE_OF.bucketNames) this.#heard(id, to)
-      else
-        perform({
-          kind: 'send',
-          conversation: id,
-          to,
-          message: timed(this.#deps, to, message, request.deadlineMs),
-        })
-    }
-  }
+          ? ({ type: 'listBuckets', id, from, to, limit } as const)
+          : ({ type: 'listFirstKeys', ring: ring.digest, id, from, to, limit } as const)
+      return wire < WIRE_OF.bucketNames ? undefined : timed(deps, member, message, deadlineMs)
+    },
+    answerTypes: ['bucketPage', 'firstKeys'],
+    deadlineMs,
+    patientUntilMs,
+    isEnough: (answers, _, nowMs) => nowMs >= patientUntilMs && outcome(answers).status === 'ok',
+  })
+  conversations.begin(machine, nowMs, (asked) => {
+    if (asked.status === 'error') done(asked)
+    else done(asked.isLate ? { status: 'error', code: 'TIMEOUT' } : outcome(asked.answers))
+  })
+}
 
-  readonly idsInUse = () => this.#questions.keys()
-
-  owns(id: number): boolean {
-    return this.#questions.has(id)
-  }
-
-  step(id: number, input: Input): void {
-    if (input.kind === 'unsent') return this.#heard(id, input.to)
-    if (input.kind !== 'answer') return
-    const { from, message } = input
-    const question = this.#questions.get(id)
-    if (question === undefined || (message.type !== 'bucketPage' && message.type !== 'firstKeys')) return
+function foundIn(answers: Answers<'bucketPage' | 'firstKeys'>, ring: Ring): Found {
+  const [complete, buckets] = [new Set<string>(), new Map<string, Map<string, KeyState>>()]
+  for (const [member, message] of answers) {
     const found: readonly { bucket: Uint8Array; first?: KeyState }[] =
       message.type === 'firstKeys' ? message.buckets : message.names.map((bucket) => ({ bucket }))
     for (const { bucket, first } of found) {
-      const firsts = question.buckets.get(latin1(bucket)) ?? new Map()
-      question.buckets.set(latin1(bucket), first === undefined ? firsts : firsts.set(from, first))
+      const firsts = buckets.get(latin1(bucket)) ?? new Map()
+      buckets.set(latin1(bucket), first === undefined ? firsts : firsts.set(member, first))
     }
-    if (!message.incomplete) question.complete.add(from)
-    this.#heard(id, from)
+    if (!message.incomplete) complete.add(member)
   }
-
-  away({ to }: PeerUnavailable): void {
-    for (const id of [...this.#questions.keys()]) this.#heard(id, to)
-  }
-
-  tick(nowMs: number): void {
-    for (const [id, question] of this.#questions) {
-      const { request, done } = question
-      if (nowMs < question.patientUntilMs) continue
-      const outcome = nowMs < request.deadlineMs ? outcomeOf(question, this.#deps.membership) : undefined
-      if (outcome?.status === 'error') continue
-      this.#questions.delete(id)
-      done(outcome ?? { status: 'error', code: 'TIMEOUT' })
-    }
-  }
-
-  #heard(id: number, member: string): void {
-    const question = this.#questions.get(id)
-    if (!question?.awaited.delete(member) || question.awaited.size > 0) return
-    this.#questions.delete(id)
-    question.done(outcomeOf(question, this.#deps.membership))
-  }
+  return { ring, complete, buckets }
 }
 
-function outcomeOf(question: Question, membership: LayoutSource): BucketsFound | Failure {
-  const { ring, complete, buckets, request } = question
+function outcomeOf(found: Found, membership: LayoutSource, limit: number): BucketsFound | Failure {
+  const { ring, complete, buckets } = found
   const numbers = shortfallOf(ring.owners, 'quorum', (member) => complete.has(member))
   if (numbers !== undefined)
     return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
-  const first = [...buckets.keys()].sort().slice(0, request.limit)
+  const first = [...buckets.keys()].sort().slice(0, limit)
   const names = first.map((name) => Buffer.from(name, 'latin1'))
   return {
     status: 'ok',
     names,
-    live: new Set(names.filter((name) => beginsLive(question, membership, name))),
+    live: new Set(names.filter((name) => beginsLive(found, membership, name))),
   }
 }
 
 function beginsLive(
-  { ring, complete, buckets }: Question,
+  { ring, complete, buckets }: Found,
   membership: LayoutSource,
   bucket: Uint8Array,
 ): boolean {

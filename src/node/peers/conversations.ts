@@ -6,7 +6,7 @@
 import { backoffMs } from '../../common/backoff.js'
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect, KeyMachine, StateMachine } from '../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import { HeldRows } from '../held-rows.js'
 
@@ -55,7 +55,7 @@ export class Conversations {
   readonly #perform: Perform
   readonly #effects: Effect[] = []
   readonly #bug: (error: unknown) => void
-  readonly #begun: (machine: StateMachine) => void
+  readonly #begun: (machine: KeyMachine) => void
   #performing = false
   /** The ring from the last call of `place`. */
   #ring: Ring | undefined
@@ -65,16 +65,18 @@ export class Conversations {
   #answered = 0
   #answeredBytes = 0
   #patient = 0
+  /** Conversations without a key. They steer neither admission nor batching. */
+  #ofServices = 0
 
   /**
    * `firstId` is random, so that replies meant for an earlier run of this node match nothing. `bug` gets what a state
-   * machine throws; only that conversation ends, with INTERNAL. `begun` gets each new conversation.
+   * machine throws; only that conversation ends, with INTERNAL. `begun` gets each new conversation about a key.
    */
   constructor(
     firstId: number,
     perform: Perform,
     bug: (error: unknown) => void,
-    begun: (machine: StateMachine) => void = () => {},
+    begun: (machine: KeyMachine) => void = () => {},
     ids: IdRules = {},
   ) {
     this.#entries = new ConversationTable(firstId, ids)
@@ -84,17 +86,17 @@ export class Conversations {
   }
 
   get size(): number {
-    return this.#entries.size
+    return this.#entries.size - this.#ofServices
   }
 
   /** Conversations whose caller still waits. */
   get unanswered(): number {
-    return this.#entries.size - this.#answered
+    return this.size - this.#answered
   }
 
   /** True if one of them may soon be late. */
   get isBusy(): boolean {
-    return this.#entries.size > this.#patient
+    return this.size > this.#patient
   }
 
   has(id: number): boolean {
@@ -127,7 +129,8 @@ export class Conversations {
     nowMs: number,
     done: (outcome: Outcome | typeof BUG) => void,
   ): void {
-    this.#begun(machine)
+    if (hasKey(machine)) this.#begun(machine)
+    else this.#ofServices++
     const entry: Entry = {
       machine,
       sinceMs: nowMs,
@@ -190,7 +193,7 @@ export class Conversations {
       if (machine === undefined) continue
       if (nowMs >= machine.deadlineMs) this.#expire(machine, nowMs)
       else if (nowMs - pausedMs >= (machine.lateMs ?? Number.POSITIVE_INFINITY)) {
-        this.late++
+        if (hasKey(machine)) this.late++
         this.step(id, LATE, nowMs)
       }
     }
@@ -210,8 +213,11 @@ export class Conversations {
       for (const member of machine.overdue?.(nowMs) ?? []) found(member, machine.id)
   }
 
-  machines(): StateMachine[] {
-    return this.#entries.ids().map((id) => this.#entries.get(id)!.machine)
+  machines(): KeyMachine[] {
+    return this.#entries
+      .ids()
+      .map((id) => this.#entries.get(id)!.machine)
+      .filter(hasKey)
   }
 
   rowKeyOf(id: number): Uint8Array | undefined {
@@ -259,6 +265,10 @@ export class Conversations {
   #done(id: number, outcome: unknown): void {
     const entry = this.#entries.get(id)
     if (entry === undefined || entry.answered) return
+    if (!hasKey(entry.machine)) {
+      this.#close(id)
+      return entry.done(outcome)
+    }
     entry.answered = true
     this.#answered++
     entry.answeredBytes = entry.machine.heldBytes ?? 0
@@ -279,6 +289,7 @@ export class Conversations {
       this.#answeredBytes -= entry.answeredBytes
       if (entry.isPatient) this.#patient--
     }
+    if (entry !== undefined && !hasKey(entry.machine)) this.#ofServices--
     this.#entries.delete(id)
     this.#releaseRows(id)
   }
@@ -287,6 +298,10 @@ export class Conversations {
     this.#heldRows.requests.release(id)
     this.#heldRows.hints.release(id)
   }
+}
+
+function hasKey(machine: StateMachine): machine is KeyMachine {
+  return machine.rowKey !== undefined
 }
 
 /**

@@ -15,7 +15,7 @@ import { limits } from '../../common/limits.js'
 import { KernelError, liveCount } from '../../kernel/index.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect, KeyMachine } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
@@ -147,7 +147,7 @@ export class RequestPath {
       wake,
     })
     this.replica = this.#newReplica(guard, started, options)
-    const begun = ({ rowKey, onlyReads }: StateMachine) => {
+    const begun = ({ rowKey, onlyReads }: KeyMachine) => {
       this.replica.gcWatchList.touched(rowKey, onlyReads)
       this.#checkLateSoon()
     }

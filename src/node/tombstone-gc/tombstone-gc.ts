@@ -20,8 +20,7 @@ import { mayLeaveOut, Patience, RecentBlockers } from '../../protocol/tombstone-
 import { type Cadence, cadenceOf, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
-  FlushBarrier,
-  type FlushEffect,
+  flushBarrier,
   type GcCandidate,
   type GcEffect,
   type GcOutcome,
@@ -115,10 +114,9 @@ export class TombstoneGc implements Service {
   readonly #responder: GcResponder
   #round: GcRound | undefined
   #readingCandidates = false
-  #flush: FlushBarrier | undefined
-  #flushing: Flushing | undefined
+  #isFlushing = false
   /** Callers that came during a flush. Their messages may be behind it, so they need the next one. */
-  #flushNext: Flushing[] = []
+  readonly #flushNext: Flushing[] = []
   #nextMs = 0
   /** When this node last looked for tombstones that are due. */
   #lookedMs = 0
@@ -193,30 +191,21 @@ export class TombstoneGc implements Service {
   }
 
   get isBusy(): boolean {
-    return (
-      this.#round !== undefined ||
-      this.#flush !== undefined ||
-      this.#hasExpired ||
-      this.#responder.isGathering
-    )
+    return this.#round !== undefined || this.#isFlushing || this.#hasExpired || this.#responder.isGathering
   }
 
-  readonly idsInUse = () => [this.#round?.task.id ?? [], this.#flush?.id ?? []].flat()
+  readonly idsInUse = () => (this.#round === undefined ? [] : [this.#round.task.id])
 
   owns(id: number): boolean {
-    return this.#round?.task.id === id || this.#flush?.id === id
+    return this.#round?.task.id === id
   }
 
-  step(id: number, input: Input): void {
-    const [round, flush] = [this.#round, this.#flush]
-    if (round?.task.id === id) this.#run((out) => round.step(input, out))
-    if (flush?.id === id) this.#runFlush((out) => flush.step(input, out))
+  step(_: number, input: Input): void {
+    this.#run((round, out) => round.step(input, out))
   }
 
   away(input: PeerUnavailable): void {
-    const [round, flush] = [this.#round, this.#flush]
-    if (round !== undefined) this.#run((out) => round.step(input, out))
-    if (flush !== undefined) this.#runFlush((out) => flush.step(input, out))
+    this.#run((round, out) => round.step(input, out))
   }
 
   dropFinished(ticket: number, gone: boolean): void {
@@ -225,17 +214,14 @@ export class TombstoneGc implements Service {
 
   /** Abandons the round, whose answers were given under the old membership. */
   adopted(): void {
-    const round = this.#round
-    if (round !== undefined) this.#run((out) => round.abandon(out))
+    this.#run((round, out) => round.abandon(out))
   }
 
   tick(nowMs: number): void {
     const { replica, everyMs, governor, trees } = this.#deps
-    const [round, flush] = [this.#round, this.#flush]
     replica.gcWatchList.tick(nowMs)
     this.#responder.tick(nowMs)
-    if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
-    if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
+    this.#run((round, out) => round.tick(nowMs, out))
     if (everyMs === 0) return
     this.#patience.tick(
       nowMs,
@@ -397,20 +383,19 @@ export class TombstoneGc implements Service {
     const members = this.#membersWithout(without ?? [])
     const deadlineMs = clock.monotonicMs() + limits.gcRoundMs
     const { self, digest: state } = membership
-    const round = new GcRound({ id, self, members, without, state, keys, deadlineMs })
-    this.#round = round
+    this.#round = new GcRound({ id, self, members, without, state, keys, deadlineMs })
     this.counts.rounds++
     this.expiredRows.spend(1 + keys.length / READS_PER_UNIT)
-    this.#run((out) => round.start(out))
+    this.#run((round, out) => round.start(out))
   }
 
   #membersWithout(without: readonly string[]): string[] {
     return presentMembers(this.#deps.membership.state).flatMap(({ id }) => (without.includes(id) ? [] : [id]))
   }
 
-  #run(step: (out: GcEffect[]) => void): void {
+  #run(step: (round: GcRound, out: GcEffect[]) => void): void {
     const out: GcEffect[] = []
-    step(out)
+    if (this.#round !== undefined) step(this.#round, out)
     for (const effect of out) {
       if (effect.kind === 'send') this.#deps.perform(effect)
       else if (this.#wasExpiry) this.#expiryEnded(effect.outcome)
@@ -466,7 +451,7 @@ export class TombstoneGc implements Service {
    * flush for each, rounds could arrive faster than a far site answers, and the queue would grow without end.
    */
   #flushAll(flushing: Flushing): void {
-    if (this.#flush !== undefined) {
+    if (this.#isFlushing) {
       const alike = this.#flushNext.find(({ without }) => without.join() === flushing.without.join())
       if (alike === undefined) this.#flushNext.push(flushing)
       else alike.callers.push(...flushing.callers)
@@ -476,29 +461,19 @@ export class TombstoneGc implements Service {
     const others = this.#membersWithout([membership.self, ...flushing.without])
     // The barrier also shows that all have heard this node's GC mark.
     progress.tell(others)
-    const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.gcFlushMs)
-    this.#flush = flush
-    this.#flushing = flushing
-    this.#runFlush((out) => flush.start(out))
-  }
-
-  #runFlush(step: (out: FlushEffect[]) => void): void {
-    const out: FlushEffect[] = []
-    step(out)
-    for (const effect of out) {
-      if (effect.kind === 'send') this.#deps.perform(effect)
-      else this.#flushed(effect.complete)
-    }
-  }
-
-  #flushed(complete: boolean): void {
-    const flushed = this.#flushing
-    const next = this.#flushNext
-    this.#flush = undefined
-    this.#flushing = undefined
-    this.#flushNext = []
-    for (const done of flushed?.callers ?? []) done(complete)
-    for (const flushing of next) this.#flushAll(flushing)
+    const nowMs = clock.monotonicMs()
+    this.#isFlushing = true
+    conversations.begin(
+      flushBarrier(conversations.nextId(), others, nowMs + limits.gcFlushMs),
+      nowMs,
+      (asked) => {
+        const next = this.#flushNext.splice(0)
+        this.#isFlushing = false
+        for (const done of flushing.callers)
+          done(asked.status === 'ok' && asked.answers.size === others.length)
+        for (const one of next) this.#flushAll(one)
+      },
+    )
   }
 }
 

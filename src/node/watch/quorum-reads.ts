@@ -3,16 +3,18 @@
  * They are strict quorum reads. With a sloppy one, a fallback's "missing" would show a key as deleted, and no replica
  * would ever correct that.
  */
+
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { checkObject, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import { type Answers, AskAll, type Asking } from '../../protocol/ask-all.js'
 import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
 import { ExplainMachine } from '../../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
-import { type Effect, holdersOf, type Input } from '../../protocol/effects.js'
+import { type Effect, holdersOf } from '../../protocol/effects.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
@@ -34,7 +36,7 @@ import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import type { Coordinator } from '../requests/coordinator.js'
-import type { PeerUnavailable, Service } from '../service.js'
+import type { Service } from '../service.js'
 
 export interface QuorumReadsDeps {
   readonly clock: Clock
@@ -50,7 +52,7 @@ export interface QuorumReadsDeps {
   readonly peers: Pick<Peers, 'isUp' | 'health'>
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
-  perform(effect: Effect & { kind: 'send' | 'learn' }): void
+  perform(effect: Effect & { kind: 'learn' }): void
 }
 
 export interface KeyRead {
@@ -87,16 +89,6 @@ export interface Replay {
     | undefined
 }
 
-interface Question {
-  readonly awaited: Set<string>
-  readonly answers: Map<string, Message>
-  readonly deadlineMs: number
-  readonly done: (answers: ReadonlyMap<string, Message>) => void
-  /** Then it waits for the other members only until `patientUntilMs`, and not for suspected ones. */
-  readonly isEnough: ((answers: ReadonlyMap<string, Message>) => boolean) | undefined
-  readonly patientUntilMs: number
-}
-
 const FAILED: Page = { status: 'failed' }
 /** Keys that a replay reads at a time. The first step is smaller, because their size is unknown. */
 const FIRST_KEYS = 4
@@ -106,7 +98,6 @@ export class QuorumReads implements Service {
   /** Quorum reads since the start. */
   reads = 0
   readonly #deps: QuorumReadsDeps
-  readonly #questions = new Map<number, Question>()
   readonly #keyJobs: Jobs
   readonly #pageJobs: Jobs
 
@@ -135,12 +126,12 @@ export class QuorumReads implements Service {
   replay(range: KeyRange, { from, once }: Replay, begins: () => boolean, done: (page: Page) => void): void {
     this.#pageJobs.add(begins, (finish) =>
       this.#ask(
-        [...from.keys()],
-        (id, member) => ({ type: 'watchReplay', id, range, from: from.get(member)! }),
-        (answers) => {
-          const logs = ofType(answers, 'watchReplayed')
-          this.#readChanged(once === undefined ? logs : unreadPart(logs, once), finish(done))
+        {
+          members: [...from.keys()],
+          question: (id, member) => ({ type: 'watchReplay', id, range, from: from.get(member)! }),
+          answerTypes: ['watchReplayed'],
         },
+        (logs) => this.#readChanged(once === undefined ? logs : unreadPart(logs, once), finish(done)),
       ),
     )
   }
@@ -151,35 +142,13 @@ export class QuorumReads implements Service {
     members: readonly string[],
     done: (answers: ReadonlyMap<string, WatchGapAnswer>) => void,
   ): void {
-    const { digest } = this.#deps.membership.ring
-    this.#ask(
-      members,
-      (id) => ({ type: 'watchGap', id, ring: digest, member }),
-      (answers) => done(ofType(answers, 'watchGapAnswer')),
-      { wire: WIRE_OF.logGaps },
-    )
+    const { digest: ring } = this.#deps.membership.ring
+    const question = (id: number) => ({ type: 'watchGap', id, ring, member }) as const
+    this.#ask({ members, question, answerTypes: ['watchGapAnswer'] }, done, WIRE_OF.logGaps)
   }
 
-  readonly idsInUse = () => this.#questions.keys()
-
-  owns(id: number): boolean {
-    return this.#questions.has(id)
-  }
-
-  step(id: number, input: Input): void {
-    if (input.kind === 'answer') this.#heard(id, input.from, input.message)
-    else if (input.kind === 'unsent') this.#heard(id, input.to, undefined)
-  }
-
-  away({ to }: PeerUnavailable): void {
-    for (const id of [...this.#questions.keys()]) this.#heard(id, to, undefined)
-  }
-
-  tick(nowMs: number): void {
+  tick(): void {
     this.#pageJobs.schedule()
-    for (const [id, { awaited, deadlineMs, patientUntilMs }] of [...this.#questions])
-      if (nowMs >= deadlineMs) for (const member of [...awaited]) this.#heard(id, member, undefined)
-      else if (nowMs >= patientUntilMs) this.#review(id)
   }
 
   /**
@@ -244,32 +213,37 @@ export class QuorumReads implements Service {
 
   /** Merges the rows of the scope's members, up to where the shortest unfinished answer ends. */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
-    const { membership, wireInUse } = this.#deps
+    const { clock, membership, peers, wireInUse } = this.#deps
     const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
     const { ring, members } = scope
     const digest = digestToAsk(ring, wireInUse() >= WIRE_OF.scansInMoves)
     const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
-    const isEnough = (answers: ReadonlyMap<string, Message>) => {
+    const hasQuorum = (answers: Answers<'watchRows'>) => {
       const reports = new Map<string, Uint8Array>()
-      for (const [from, { status, incomplete, state }] of ofType(answers, 'watchRows'))
+      for (const [from, { status, incomplete, state }] of answers)
         if (status === ReplicaStatus.ok && !incomplete) reports.set(from, state)
       const owners = countedOwners(scope, digest, { r, reports }) ?? scope.owners
       return shortfallOf(owners, r, (member) => reports.has(member)) === undefined
     }
-    const answered: Question['done'] = (answers) => {
-      const pages = ofType(answers, 'watchRows')
+    const answered = (answers: Answers<'watchRows'>) => {
+      const pages = new Map(answers)
       for (const [from, { status, state }] of pages) {
         if (status === ReplicaStatus.stale)
           this.#deps.perform({ kind: 'learn', conversation: 0, from, state })
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
-      const page = isEnough(answers) ? mergePages([...pages.values()]) : FAILED
+      const page = hasQuorum(answers) ? mergePages([...pages.values()]) : FAILED
       if (isAtomicBucket(range.bucket)) this.#readEach(page, done)
       else done(page)
     }
-    this.#ask(members, question, answered, { isEnough })
+    // With a quorum it waits for the others only for a while, and not for sick or suspected ones.
+    const patientUntilMs = clock.monotonicMs() + limits.stragglerMs
+    const mayAnswer = (id: string) => !peers.health.isSick(id) && (id === membership.self || peers.isUp(id))
+    const isEnough: Asking<'watchRows'>['isEnough'] = (answers, awaited, nowMs) =>
+      (nowMs >= patientUntilMs || !awaited.some(mayAnswer)) && hasQuorum(answers)
+    this.#ask({ members, question, answerTypes: ['watchRows'], isEnough, patientUntilMs }, answered)
   }
 
   /** Reads the keys in the order of their changes until the page is full. A log is covered up to its first unread key. */
@@ -309,48 +283,18 @@ export class QuorumReads implements Service {
     return this.#deps.clock.monotonicMs() + limits.defaultTimeoutMs
   }
 
-  /** Calls `done` when each member has answered or cannot be expected to, or if the answers are enough and the rest is slow. */
-  #ask(
-    members: readonly string[],
-    make: (id: number, member: string) => Message,
-    done: Question['done'],
-    { wire = WIRE_OF.watches, isEnough }: { wire?: number; isEnough?: Question['isEnough'] } = {},
+  /** Leaves out the members that do not speak `wire`. At the deadline, the answers so far count. */
+  #ask<Type extends Message['type']>(
+    asking: Omit<Asking<Type>, 'deadlineMs'>,
+    done: (answers: Answers<Type>) => void,
+    wire: number = WIRE_OF.watches,
   ): void {
-    const { clock, conversations, speaks, perform } = this.#deps
-    const id = conversations.nextId()
-    this.#questions.set(id, {
-      awaited: new Set(members),
-      answers: new Map(),
-      deadlineMs: this.#deadlineMs,
-      done,
-      isEnough,
-      patientUntilMs: clock.monotonicMs() + limits.stragglerMs,
-    })
-    for (const to of members) {
-      if (speaks(to, wire)) perform({ kind: 'send', conversation: id, to, message: make(id, to) })
-      else this.#heard(id, to, undefined)
-    }
-  }
-
-  #heard(id: number, member: string, answer: Message | undefined): void {
-    const question = this.#questions.get(id)
-    if (!question?.awaited.delete(member)) return
-    if (answer !== undefined) question.answers.set(member, answer)
-    this.#review(id)
-  }
-
-  #review(id: number): void {
-    const question = this.#questions.get(id)
-    if (question === undefined) return
-    const { clock, membership, peers } = this.#deps
-    const { awaited, answers, isEnough, patientUntilMs } = question
-    const isWorthWaiting = (member: string) =>
-      clock.monotonicMs() < patientUntilMs &&
-      !peers.health.isSick(member) &&
-      (member === membership.self || peers.isUp(member))
-    if (awaited.size > 0 && ([...awaited].some(isWorthWaiting) || !isEnough?.(answers))) return
-    this.#questions.delete(id)
-    question.done(question.answers)
+    const { clock, conversations, speaks } = this.#deps
+    const members = asking.members.filter((member) => speaks(member, wire))
+    const machine = new AskAll(conversations.nextId(), { ...asking, members, deadlineMs: this.#deadlineMs })
+    conversations.begin(machine, clock.monotonicMs(), (asked) =>
+      done(asked.status === 'ok' ? asked.answers : new Map()),
+    )
   }
 }
 
@@ -360,13 +304,6 @@ function always(): boolean {
 
 function isValid(object: Uint8Array | undefined): boolean {
   return object !== undefined && checkObject(object) === 0
-}
-
-function ofType<Type extends Message['type']>(answers: ReadonlyMap<string, Message>, type: Type) {
-  return new Map([...answers].filter(([, answer]) => answer.type === type)) as Map<
-    string,
-    Message & { type: Type }
-  >
 }
 
 function mergePages(pages: readonly WatchRows[]): Page {

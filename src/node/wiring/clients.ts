@@ -9,7 +9,7 @@ import { BucketSettings } from '../buckets/bucket-settings.js'
 import { GroupsFirstUse } from '../groups/first-use.js'
 import { LargeGroups } from '../groups/large-groups.js'
 import type { AtomicAvailability } from '../health/atomic-availability.js'
-import { BucketNames } from '../listing/bucket-names.js'
+import { askBucketNames } from '../listing/bucket-names.js'
 import { KeyLister } from '../listing/key-lister.js'
 import { Listing } from '../listing/listing.js'
 import { SpareMembers } from '../listing/spare-members.js'
@@ -105,7 +105,7 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
   const { steadyMs = limits.steadyMs } = base.options
   const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
   return {
-    bucketNames: new BucketNames({ clock, membership, conversations, perform, wireInUse, wireWith }),
+    bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations, wireInUse, wireWith }),
     keyLister: new KeyLister({ clock, guard, replica, membership, wireWith, reply }),
     listing: new Listing({
       clock,

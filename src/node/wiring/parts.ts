@@ -106,7 +106,6 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.indexBuilder,
     parts.requests.inFlight,
     parts.listing,
-    parts.bucketNames,
     parts.keyLister,
     parts.buckets,
     parts.tokens,

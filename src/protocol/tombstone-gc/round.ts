@@ -23,7 +23,9 @@
  * A member that does not answer stops the round. Nothing is lost, and the next round starts over. Riak asks only the
  * owners (riak_kv#1094): there a tombstone left on a fallback came back and deleted a recreated key.
  */
+
 import { type GcKey, type Message, ReplicaStatus } from '../../wire/messages.js'
+import { AskAll } from '../ask-all.js'
 import type { Effect, Input } from '../effects.js'
 
 export interface GcCandidate extends GcKey {
@@ -207,58 +209,19 @@ function nameOf(status: ReplicaStatus): GcRefusal {
   return names.find((name) => ReplicaStatus[name] === status)!
 }
 
-export type FlushEffect =
-  | Extract<Effect, { kind: 'send' }>
-  | { readonly kind: 'flushed'; readonly complete: boolean }
-
 /**
  * Sends every other member a message that overtakes nothing and is answered at once. When all have answered, this
  * node's earlier messages have been processed, except for requests that will be refused as too early. Messages on a
- * broken connection cannot arrive later: it is not read once its replacement is open.
+ * broken connection cannot arrive later: it is not read once its replacement is open. It ends with the first that is lost.
  */
-export class FlushBarrier {
-  readonly id: number
-  readonly #deadlineMs: number
-  readonly #waiting: Set<string>
-  #ended = false
-
-  /** `others`: every member but this node. */
-  constructor(id: number, others: readonly string[], deadlineMs: number) {
-    this.id = id
-    this.#waiting = new Set(others)
-    this.#deadlineMs = deadlineMs
-  }
-
-  start(out: FlushEffect[]): void {
-    if (this.#waiting.size === 0) this.#end(true, out)
-    for (const to of this.#waiting)
-      out.push({ kind: 'send', conversation: this.id, to, message: { type: 'gcFlush', id: this.id } })
-  }
-
-  step(input: Input, out: FlushEffect[]): void {
-    switch (input.kind) {
-      case 'answer':
-        if (input.message.type !== 'gcFlushed' || !this.#waiting.delete(input.from)) return
-        if (this.#waiting.size === 0) this.#end(true, out)
-        return
-      case 'unsent':
-      case 'lost':
-      case 'suspected':
-        if (this.#waiting.has(input.to)) this.#end(false, out)
-        return
-      default:
-    }
-  }
-
-  tick(nowMs: number, out: FlushEffect[]): void {
-    if (nowMs >= this.#deadlineMs) this.#end(false, out)
-  }
-
-  #end(complete: boolean, out: FlushEffect[]): void {
-    if (this.#ended) return
-    this.#ended = true
-    out.push({ kind: 'flushed', complete })
-  }
+export function flushBarrier(id: number, others: readonly string[], deadlineMs: number) {
+  return new AskAll(id, {
+    members: others,
+    question: () => ({ type: 'gcFlush', id }),
+    answerTypes: ['gcFlushed'],
+    deadlineMs,
+    isEnough: (answers, awaited) => answers.size + awaited.length < others.length,
+  })
 }
 
 /** A subset of a round's keys, one bit each, starting at the lowest bit. A peer's set may have the wrong length. */

@@ -177,7 +177,7 @@ test('Rebuilder bounds the rows that it queues and asks for, and they take turns
   t.deepEqual([rebuilder.suspectRows, node.begun.length], [100_000, 16])
   for (const { done } of node.begun.splice(0)) done('later')
   node.tick(rebuilder, 5_000)
-  t.is(Buffer.from(node.begun[0]!.machine.rowKey).toString(), '16')
+  t.is(Buffer.from(node.begun[0]!.machine.rowKey!).toString(), '16')
 })
 
 test('Rebuilder recovers an atomic key under one new revision, from owners that know it', (t) => {

@@ -4,6 +4,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
 import { ExpiredRows } from '../../../../src/node/expiry/expired-rows.js'
+import { Conversations } from '../../../../src/node/peers/conversations.js'
 import { ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { expiryKey } from '../../../../src/node/storage/format.js'
@@ -301,11 +302,12 @@ test('TombstoneGc raises the floor to the promise of a deleted atomic key before
 })
 
 test('rounds that wait for a flush share the next one if they leave out the same members', (t) => {
-  const { node, gc } = collecting(
-    false,
-    ({ conversations }) => Object.assign(conversations, { machines: () => [] }),
-    { everyMs: 0, progress: { tell() {} } },
+  const conversations: Conversations = new Conversations(
+    0,
+    (effect) => node.perform(effect),
+    (error) => t.fail(String(error)),
   )
+  const { node, gc } = collecting(false, AS_IS, { everyMs: 0, progress: { tell() {} }, conversations })
   Object.assign(gc.expiredRows, { agreedMs: () => 0 })
   for (const [from, absent] of [
     [B, C],
@@ -321,12 +323,12 @@ test('rounds that wait for a flush share the next one if they leave out the same
       keys: [],
     })
   const { id } = node.messages[0]!
-  t.deepEqual([node.told(), gc.owns(id), gc.owns(id + 1)], [['b:gcFlush'], true, false])
-  gc.step(id, { kind: 'answer', from: B, message: { type: 'gcFlushed', id } })
+  t.deepEqual([node.told(), gc.isBusy, conversations.unanswered], [['b:gcFlush'], true, 0])
+  conversations.step(id, { kind: 'answer', from: B, message: { type: 'gcFlushed', id } }, 0)
   t.deepEqual(node.told(), ['b:gcAnswer', 'b:gcFlush'])
-  gc.away({ kind: 'lost', to: B })
+  conversations.stepAll({ kind: 'lost', to: B }, 0)
   t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcAnswer', 'c:gcFlush'])
-  node.tick(gc, limits.gcFlushMs)
+  conversations.expire(node.nowMs + limits.gcFlushMs)
   t.deepEqual([node.status, gc.isBusy], ['unavailable', false])
 })
 

@@ -1,11 +1,11 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../../../src/kernel/index.js'
 import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
+import type { Input } from '../../../../src/protocol/effects.js'
 import {
   allKeys,
   bothKeys,
-  FlushBarrier,
-  type FlushEffect,
+  flushBarrier,
   type GcEffect,
   GcRound,
   hasKey,
@@ -193,27 +193,25 @@ test('what was agreed to go is known for a while, that very state only', (t) => 
   t.false(gcWatchList.isCollected(key('k1'), object))
 })
 
+/** The members that have answered a flush when it ends. Undefined if it goes on. */
+function flushed(others: string[], inputs: Input[], isLate = false): string[] | undefined {
+  const flush = flushBarrier(5, others, 1_000)
+  const out: Parameters<typeof flush.start>[1] = []
+  flush.start(0, out)
+  for (const input of inputs) flush.step(input, 0, out)
+  if (isLate) flush.expire(1_000, out)
+  const end = out.find((effect) => effect.kind === 'done')
+  return end && [...end.outcome.answers.keys()]
+}
+
 test('a flush is complete when all others have answered, and fails with the first that is away', (t) => {
-  const out: FlushEffect[] = []
-  const flush = new FlushBarrier(5, ['b', 'c'], 1_000)
-  flush.start(out)
-  t.is(out.length, 2)
-  const flushed = (from: string) =>
-    flush.step({ kind: 'answer', from, message: { type: 'gcFlushed', id: 5 } }, out)
-  flushed('b')
-  flushed('b')
-  t.is(out.length, 2)
-  flushed('c')
-  t.deepEqual(out.at(-1), { kind: 'flushed', complete: true })
-  const failing = new FlushBarrier(6, ['b'], 1_000)
-  const told: FlushEffect[] = []
-  failing.start(told)
-  failing.step({ kind: 'lost', to: 'b' }, told)
-  failing.tick(1_000, told)
-  t.deepEqual(told.slice(1), [{ kind: 'flushed', complete: false }])
-  const alone: FlushEffect[] = []
-  new FlushBarrier(7, [], 1_000).start(alone)
-  t.deepEqual(alone, [{ kind: 'flushed', complete: true }])
+  const answer = (from: string): Input => ({ kind: 'answer', from, message: { type: 'gcFlushed', id: 5 } })
+  t.is(flushed(['b', 'c'], [answer('b'), answer('b'), answer('z')]), undefined)
+  t.deepEqual(flushed(['b', 'c'], [answer('b'), answer('c')]), ['b', 'c'])
+  for (const kind of ['unsent', 'lost', 'suspected'] as const)
+    t.deepEqual(flushed(['b', 'c'], [{ kind, to: 'b' }, answer('b'), answer('c')]), [])
+  t.is(flushed(['b', 'c'], [answer('b'), { kind: 'lost', to: 'b' }]), undefined)
+  t.deepEqual(flushed([], []), [])
 })
 
 test('a drain waits for what is under way, and not for what begins afterwards', (t) => {
@@ -242,15 +240,12 @@ test('sets of keys: any bytes of a peer will do', (t) => {
   t.false(hasKey(new Uint8Array(0), 500))
 })
 
-test('a flush fails once at its deadline, and heeds only the members that it waits for', (t) => {
-  const flush = new FlushBarrier(1, ['b'], 10)
-  const out: FlushEffect[] = []
-  flush.step({ kind: 'lost', to: 'z' }, out)
-  flush.step({ kind: 'answer', from: 'b', message: { type: 'pong', id: 1 } }, out)
-  flush.tick(9, out)
-  t.is(out.length, 0)
-  for (const nowMs of [10, 11]) flush.tick(nowMs, out)
-  t.deepEqual(out, [{ kind: 'flushed', complete: false }])
+test('a flush fails at its deadline, and heeds only the members that it waits for', (t) => {
+  const inputs: Input[] = [
+    { kind: 'lost', to: 'z' },
+    { kind: 'answer', from: 'b', message: { type: 'pong', id: 5 } },
+  ]
+  t.deepEqual([flushed(['b'], inputs), flushed(['b'], inputs, true)], [undefined, []])
 })
 
 test('the last step goes to members that are no owners only if they may remove hints', (t) => {
