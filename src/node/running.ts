@@ -1,7 +1,7 @@
 /** A node that has a cluster. It passes the events of peers, storage and time to its parts, which wiring/ creates. */
 
 import type { Channel, DialFailure, Hello } from '../ports/network.js'
-import type { LifeCycle, Phase, Standing } from '../protocol/life-cycle.js'
+import type { LifeCycle, LifeFacts, Phase } from '../protocol/life-cycle.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
 import { answerHello } from './identity/handshake.js'
 import type { ReopenReport } from './storage/index.js'
@@ -16,7 +16,7 @@ export type RunningListener = Pick<
   'fatal' | 'coresChanged' | 'unready' | 'isStopping' | 'view' | 'activitySource'
 >
 
-export class RunningNode implements Standing {
+export class RunningNode implements LifeFacts {
   readonly parts: Readonly<NodeParts>
   readonly #ports: InnerPorts
   readonly #life: LifeCycle

@@ -1,7 +1,7 @@
 /**
  * A node's life cycle: the one place that decides whether it may serve clients. docs/internals/architecture.md draws it.
  *
- * Events come from the node's start and stop. The three waiting phases end by the node's `Standing`, and each says what
+ * Events come from the node's start and stop. The three waiting phases end by the node's `LifeFacts`, and each says what
  * it waits for. A node in the phase `serving` still refuses clients while a member objects to it.
  */
 import { limits } from '../common/limits.js'
@@ -42,7 +42,7 @@ export const TRANSITIONS: Readonly<Record<Phase, Partial<Record<LifeEvent, Phase
 }
 
 /** What a node with a cluster knows of its place in it. */
-export interface Standing {
+export interface LifeFacts {
   /** Why a member objects to this process or its directory. */
   readonly objection: string | undefined
   /** It is about to adopt its own removal. */
@@ -91,30 +91,30 @@ export class LifeCycle {
   }
 
   /** Ends the waits that are over. */
-  advance(standing: Standing, nowMs: number): void {
-    if (this.#phase === 'asking' && standing.objection === undefined) {
+  advance(facts: LifeFacts, nowMs: number): void {
+    if (this.#phase === 'asking' && facts.objection === undefined) {
       const isLate = nowMs - this.#sinceMs >= limits.askSeedsMs
-      if (isLate || standing.hasAskedSeeds || standing.hasLearnedMembers) this.on('greet', nowMs)
+      if (isLate || facts.hasAskedSeeds || facts.hasLearnedMembers) this.on('greet', nowMs)
     }
-    if (this.#phase === 'lost' && standing.isConfirmed && standing.hasLearnedMembers) this.on('greet', nowMs)
+    if (this.#phase === 'lost' && facts.isConfirmed && facts.hasLearnedMembers) this.on('greet', nowMs)
     if (this.#phase === 'greeting') {
       const isLate = nowMs - this.#sinceMs >= limits.hearMembersMs
-      if (isLate || (standing.isConfirmed && standing.hasTriedMembers)) this.on('serve', nowMs)
+      if (isLate || (facts.isConfirmed && facts.hasTriedMembers)) this.on('serve', nowMs)
     }
   }
 
-  /** Why the node must not serve clients now; undefined if it may. `standing` is undefined while it has no cluster. */
-  refusal(standing: Standing | undefined): string | undefined {
+  /** Why the node must not serve clients now; undefined if it may. `facts` is undefined while it has no cluster. */
+  refusal(facts: LifeFacts | undefined): string | undefined {
     if (this.isOver) return 'the node is stopping'
     if (this.#phase === 'switching') return this.#mistake
-    if (standing === undefined || this.#phase === 'opening' || this.#phase === 'joining')
+    if (facts === undefined || this.#phase === 'opening' || this.#phase === 'joining')
       return 'the node is starting'
-    const { objection } = standing
+    const { objection } = facts
     if (objection !== undefined) return objection
     if (this.#phase === 'lost') return LOST
     if (this.#phase === 'asking')
       return `it is the only member that it knows, and asks its --join addresses for others, for up to ${limits.askSeedsMs / 1_000} s`
-    const isServing = this.#phase === 'serving' && !standing.isOut
+    const isServing = this.#phase === 'serving' && !facts.isOut
     return isServing ? undefined : 'the other members have not been reached yet'
   }
 }

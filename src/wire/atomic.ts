@@ -59,7 +59,7 @@ export interface AtomicVote {
 }
 
 /** Names one forwarding of a write. See src/protocol/atomic/receipts.ts. */
-export interface Ticket {
+export interface ForwardTicket {
   /** Drawn at each start of the forwarder. */
   readonly node: number
   readonly number: number
@@ -76,7 +76,7 @@ export interface ForwardAtomic {
   readonly rowKey: Uint8Array
   readonly operation: AtomicOperation
   /** From WIRE_OF.streaks on. With a get it asks for the outcome of the write that had this ticket. */
-  readonly ticket?: Ticket
+  readonly ticket?: ForwardTicket
 }
 
 export interface ForwardAtomicDone {
@@ -226,12 +226,12 @@ function readVote(id: number, body: ByteReader): AtomicVote {
   }
 }
 
-function writeTicket(writer: ByteWriter, ticket: Ticket | undefined): void {
+function writeTicket(writer: ByteWriter, ticket: ForwardTicket | undefined): void {
   if (ticket === undefined) return
   for (const field of [ticket.node, ticket.number, ticket.oldestOpen, ticket.sentMs]) writer.u53(field)
 }
 
-function readTicket(body: ByteReader): Ticket {
+function readTicket(body: ByteReader): ForwardTicket {
   return { node: body.u53(), number: body.u53(), oldestOpen: body.u53(), sentMs: body.u53() }
 }
 

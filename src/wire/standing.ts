@@ -4,7 +4,7 @@ import { WireError } from './bytes.js'
 import { choice, type Field, f64, familyCodec, flag, record, repeated, text, u53 } from './layout.js'
 
 /** Sent on every new connection, and again when it changes. Wire version 13. */
-export interface Standing {
+export interface SettlingReport {
   readonly type: 'standing'
   readonly id: number
   /** The sender has hints to replay to the receiver. */
@@ -76,7 +76,12 @@ export interface LargePartitions {
   readonly sizes: readonly PartitionSize[]
 }
 
-export type StandingMessage = LargePartitions | Standing | RefillProgressMessage | OnlyCrashed | JobReport
+export type StandingMessage =
+  | LargePartitions
+  | SettlingReport
+  | RefillProgressMessage
+  | OnlyCrashed
+  | JobReport
 
 const share: Field<number> = {
   write: f64.write,

@@ -22,7 +22,7 @@ import { Streaks } from '../../protocol/atomic/streak.js'
 import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
-import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
+import type { ForwardAtomic, ForwardAtomicDone, ForwardTicket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
 import { WIRE_OF } from '../../wire/versions.js'
@@ -73,7 +73,7 @@ interface Waiting extends RoundRequest {
   done: Done | undefined
 }
 
-interface KeyQueue {
+interface RoundQueue {
   running: readonly Waiting[]
   waiting: Waiting[]
 }
@@ -100,7 +100,7 @@ export class AtomicKeys implements Service {
   readonly #deps: AtomicKeysDeps
   readonly #voter: Voter
   readonly #context: RoundContext
-  readonly #queues = new Map<string, KeyQueue>()
+  readonly #queues = new Map<string, RoundQueue>()
   /** Unanswered increments by key, also those that this node has forwarded. */
   readonly #increments = new Map<string, number>()
   readonly #streaks = new Streaks()
@@ -219,7 +219,7 @@ export class AtomicKeys implements Service {
   #open(
     rowKey: Uint8Array,
     operation: AtomicOperation,
-    ticket: Ticket | undefined,
+    ticket: ForwardTicket | undefined,
     deadlineMs: number,
     done: Done,
   ): Waiting {
@@ -303,7 +303,7 @@ export class AtomicKeys implements Service {
     })
   }
 
-  #afterForward(request: Waiting, issued: Ticket | undefined, step: NextStep<AtomicDone>): void {
+  #afterForward(request: Waiting, issued: ForwardTicket | undefined, step: NextStep<AtomicDone>): void {
     if (issued !== undefined) this.#tickets.close(issued)
     if (step.kind === 'answer') return this.#answer(request, step.outcome)
     if (step.kind === 'forward-without-ticket') return this.#forward(request, false)
@@ -362,7 +362,7 @@ export class AtomicKeys implements Service {
   }
 
   /** A round takes only requests that came before it began. A later one might have to see a newer state. */
-  #run(name: string, queue: KeyQueue): void {
+  #run(name: string, queue: RoundQueue): void {
     const { conversations, clock } = this.#deps
     const requests = queue.waiting.filter(({ done }) => done !== undefined)
     if (requests.length === 0) return void this.#queues.delete(name)
@@ -421,7 +421,7 @@ export class AtomicKeys implements Service {
     for (const owner of leftOut) this.#deps.outbox.hold(owner, message)
   }
 
-  #ended(queue: KeyQueue, outcome: RoundOutcome): void {
+  #ended(queue: RoundQueue, outcome: RoundOutcome): void {
     const { running } = queue
     if (outcome.status === 'error') for (const request of running) this.#fail(request, outcome)
     else if (outcome.status === 'unsettled') {

@@ -2,7 +2,7 @@
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import type { Signature } from '../../protocol/atomic/receipts.js'
-import type { Ticket } from '../../wire/atomic.js'
+import type { ForwardTicket } from '../../wire/atomic.js'
 
 export class Tickets {
   readonly #clock: Pick<Clock, 'wallMs'>
@@ -18,13 +18,13 @@ export class Tickets {
     this.#random = random
   }
 
-  issue(): Ticket {
+  issue(): ForwardTicket {
     const number = this.#next++
     this.#open.add(number)
     return { node: this.#node, number, oldestOpen: this.#oldestOpen, sentMs: this.#nowMs }
   }
 
-  close({ number }: Ticket): void {
+  close({ number }: ForwardTicket): void {
     this.#open.delete(number)
     while (this.#oldestOpen < this.#next && !this.#open.has(this.#oldestOpen)) this.#oldestOpen++
   }

@@ -19,7 +19,7 @@ import {
   removed,
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
-import type { Standing } from '../../wire/standing.js'
+import type { SettlingReport } from '../../wire/standing.js'
 import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
@@ -49,12 +49,12 @@ export interface SettlingDeps {
   hasOnlyCrashed(): boolean
   hasHintsFor(peer: string): boolean
   wireWith(peer: string): number
-  send(to: string, message: Standing): void
+  send(to: string, message: SettlingReport): void
 }
 
 export class Settling implements Service {
   readonly handlers: MessageHandlers = { standing: (from, message) => this.peerReports.hear(from, message) }
-  readonly peerReports = new PeerReports<Standing>((to, report) => this.#deps.send(to, report))
+  readonly peerReports = new PeerReports<SettlingReport>((to, report) => this.#deps.send(to, report))
   readonly #deps: SettlingDeps
   /** The other processes of this member. */
   #siblings: readonly MemberFacts[] = []
@@ -195,7 +195,7 @@ export class Settling implements Service {
   }
 }
 
-/** Reads `Standing.reason`. */
+/** Reads `SettlingReport.reason`. */
 function parsed(reason: string): Reason {
   const lack = reason === '' ? 'nothing' : LACKS.find((one) => reason.startsWith(`${one}:`))
   return lack === undefined ? ['service', reason] : [lack, reason.slice(lack.length + 1)]

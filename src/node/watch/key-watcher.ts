@@ -3,7 +3,7 @@ import { isKeyCursor, keyCursor } from '../../protocol/watch/cursor.js'
 import type { WatchRequest } from '../requests.js'
 import type { Change } from './backlog.js'
 import type { Topic } from './topic.js'
-import { type Standing, Watcher, type WatcherHost } from './watcher.js'
+import { type CatchUp, Watcher, type WatcherHost } from './watcher.js'
 
 /** Differs from the cursor of every state. */
 const UNKNOWN = new Uint8Array(0)
@@ -33,7 +33,7 @@ export class KeyWatcher extends Watcher {
     this.#hasRead = false
   }
 
-  protected catchUp(): Standing {
+  protected catchUp(): CatchUp {
     if (this.#hasRead) return 'caught-up'
     if (!this.topic.isSubscribed) return 'blocked'
     return this.readPage(

@@ -21,7 +21,7 @@ import type { WatchRequest } from '../requests.js'
 import type { Change } from './backlog.js'
 import { sizeOf } from './backlog.js'
 import { isFound, type Topic } from './topic.js'
-import { type GoodPage, type RestartReason, type Standing, Watcher, type WatcherHost } from './watcher.js'
+import { type CatchUp, type GoodPage, type RestartReason, Watcher, type WatcherHost } from './watcher.js'
 
 type Intake = 'live' | 'paused' | 'rejoined'
 
@@ -120,7 +120,7 @@ export class PrefixWatcher extends Watcher {
     if (cursor !== undefined) this.#goBackTo(cursor, 'members')
   }
 
-  protected catchUp(): Standing {
+  protected catchUp(): CatchUp {
     if (!this.isReady && !this.topic.isSubscribed) return 'blocked'
     const progress = this.#progress ?? this.#begin()
     if (!this.#reviewGaps(progress)) return 'blocked'
@@ -189,7 +189,7 @@ export class PrefixWatcher extends Watcher {
     if (this.#progress === undefined || !sameRules(this.#progress.rules, rules)) this.restart(reason)
   }
 
-  #rejoin(): Standing {
+  #rejoin(): CatchUp {
     this.topic.resumed()
     this.backlog.forgetNoted()
     this.#intake = 'rejoined'
@@ -228,7 +228,7 @@ export class PrefixWatcher extends Watcher {
   }
 
   /** After a pause each key is read once, however often the logs name it. Otherwise a slow client might never get through. */
-  #replay(progress: Progress, from: ReadonlyMap<string, LogPosition>): Standing {
+  #replay(progress: Progress, from: ReadonlyMap<string, LogPosition>): CatchUp {
     const once =
       this.#intake !== 'live' ? { until: new Map(this.#liveAfter), read: this.backlog.noted } : undefined
     this.#tookEarlyState = false
@@ -252,7 +252,7 @@ export class PrefixWatcher extends Watcher {
     )
   }
 
-  #scan(progress: Progress, after: Uint8Array): Standing {
+  #scan(progress: Progress, after: Uint8Array): CatchUp {
     if (this.#intake === 'live') this.#liveSince ??= this.topic.moment()
     return this.readPage(
       (done) => this.topic.scan(after, this.#liveSince, done),

@@ -61,7 +61,7 @@ type PageState =
   | { readonly name: 'failed' }
 
 /** `behind`: a page was asked for. `blocked`: the members must answer first. */
-export type Standing = 'caught-up' | 'behind' | 'blocked'
+export type CatchUp = 'caught-up' | 'behind' | 'blocked'
 
 export type GoodPage = Page<Change> & { readonly status: 'ok' }
 
@@ -91,7 +91,7 @@ export abstract class Watcher implements Watch, TopicListener {
   readonly #wake: () => void
   #phase: Phase
   #page = NO_PAGE
-  #standing: Standing = 'behind'
+  #standing: CatchUp = 'behind'
   #stuckSinceMs: number | undefined
   /** `next` has returned undefined, and `wake` has not been called since. */
   #isAsleep = false
@@ -117,7 +117,7 @@ export abstract class Watcher implements Watch, TopicListener {
   /** Starts from nothing, after a `restart`. */
   protected abstract reset(): void
   /** Asks for the next page, if one is needed and can be read. */
-  protected abstract catchUp(): Standing
+  protected abstract catchUp(): CatchUp
   /** Covers all that has gone into the backlog. Undefined before the watch has begun. */
   protected abstract cursor(): Uint8Array | undefined
   /** Takes a state from the topic. */
@@ -274,7 +274,7 @@ export abstract class Watcher implements Watch, TopicListener {
   protected readPage(
     read: (done: (page: Page<Change>) => void) => void,
     take: (page: GoodPage, overtaken: ReadonlySet<string>) => void,
-  ): Standing {
+  ): CatchUp {
     const reading = { name: 'reading', overtaken: new Set<string>() } as const
     this.#page = reading
     read((page) => {

@@ -22,13 +22,13 @@
 import { varintLength, writeVarint } from '../../common/encoding/varint.js'
 import { limits } from '../../common/limits.js'
 import { KernelError, Reader } from '../../kernel/index.js'
-import { decodeResult, encodeResult, type Ticket } from '../../wire/atomic.js'
+import { decodeResult, encodeResult, type ForwardTicket } from '../../wire/atomic.js'
 import type { AtomicResult } from '../../wire/atomic-operation.js'
 import { type Candidate, type Decision, decide, type Moment, type Verdict } from './decide.js'
 import type { Register } from './register.js'
 
 export interface TicketedCandidate extends Candidate {
-  readonly ticket?: Ticket | undefined
+  readonly ticket?: ForwardTicket | undefined
 }
 
 /** `fenced`: the write was not applied, and cannot be under its ticket. */
@@ -41,9 +41,9 @@ export interface TicketedDecision extends Omit<Decision, 'verdicts'> {
 }
 
 /** Names the coordinator's own receipts, whose numbers are ballots. `sentMs` is when its round began. */
-export type Signature = Pick<Ticket, 'node' | 'sentMs'>
+export type Signature = Pick<ForwardTicket, 'node' | 'sentMs'>
 
-interface Receipt extends Omit<Ticket, 'oldestOpen'> {
+interface Receipt extends Omit<ForwardTicket, 'oldestOpen'> {
   /** Empty for a coordinator's own, and if the result is too large to keep. */
   readonly result: Uint8Array
 }
@@ -121,11 +121,14 @@ function knownVerdict(
   return proposals.length === 0 ? 'fenced' : 'unknown'
 }
 
-function find({ list }: Receipts, { node, number }: Pick<Ticket, 'node' | 'number'>): Receipt | undefined {
+function find(
+  { list }: Receipts,
+  { node, number }: Pick<ForwardTicket, 'node' | 'number'>,
+): Receipt | undefined {
   return list.find((receipt) => receipt.number === number && receipt.node === node)
 }
 
-function receiptFor({ node, number, sentMs }: Ticket, result: AtomicResult): Receipt {
+function receiptFor({ node, number, sentMs }: ForwardTicket, result: AtomicResult): Receipt {
   const bytes = encodeResult(result)
   return { node, number, sentMs, result: bytes.length > limits.receiptResultBytes ? NOTHING : bytes }
 }

@@ -6,8 +6,8 @@ import {
   decideResume,
   LifeCycle,
   type LifeEvent,
+  type LifeFacts,
   type Phase,
-  type Standing,
   TRANSITIONS,
 } from '../../../src/protocol/life-cycle.js'
 
@@ -18,7 +18,7 @@ function every<Name extends string>(names: readonly Name[]): Record<Name, boolea
   )
 }
 
-const STANDINGS: Standing[] = every([
+const STANDINGS: LifeFacts[] = every([
   'objects',
   'isOut',
   'isConfirmed',

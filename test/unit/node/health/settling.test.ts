@@ -11,7 +11,7 @@ import {
   withChangeWithoutTransfer,
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
-import type { Standing } from '../../../../src/wire/standing.js'
+import type { SettlingReport } from '../../../../src/wire/standing.js'
 
 const idOf = (name: string) => Buffer.from(name).toString('hex').padStart(32, '0')
 
@@ -47,7 +47,7 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
     damage: [] as string[],
     isFull: false,
     hintsFor: '',
-    sent: [] as Standing[],
+    sent: [] as SettlingReport[],
   }
   const peers = {
     get ids() {
@@ -75,7 +75,7 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
     wires.delete(idOf(peer))
     settling.peerReports.forget(idOf(peer))
   }
-  const hear = (peer: string, said: Partial<Standing> = {}) =>
+  const hear = (peer: string, said: Partial<SettlingReport> = {}) =>
     settling.handlers.standing!(idOf(peer), { type: 'standing', id: 0, hasHints: false, reason: '', ...said })
   return { settling, membership, world, connect, lose, hear, why: () => settling.reasons.join('; ') }
 }

@@ -8,7 +8,7 @@ import {
 } from '../../../../src/protocol/atomic/receipts.js'
 import { decodeRegister, encodeAccepted, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
 import { Streaks } from '../../../../src/protocol/atomic/streak.js'
-import type { Ticket } from '../../../../src/wire/atomic.js'
+import type { ForwardTicket } from '../../../../src/wire/atomic.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { NOTHING } from '../state-machines.js'
 
@@ -27,7 +27,7 @@ class Key {
   wallMs = 100
 
   /** Decides at the next ballot, in a round that begins now. */
-  ask(operation: AtomicOperation, ticket?: Ticket, proposedAt?: number, node = 1): string | number {
+  ask(operation: AtomicOperation, ticket?: ForwardTicket, proposedAt?: number, node = 1): string | number {
     const ballot = this.register.accepted + 1
     const result = { result: 'counted', count: -1, version: 0, expiryMs: 0 } as const
     const proposals = proposedAt === undefined ? [] : [{ ballot: proposedAt, result }]
