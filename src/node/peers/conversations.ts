@@ -162,8 +162,9 @@ export class Conversations {
     return true
   }
 
-  stepAll(input: Input, nowMs: number): void {
-    for (const id of this.#entries.ids()) this.step(id, input, nowMs)
+  stepAll(input: Input, nowMs: number, of: 'keys' | 'services' = 'keys'): void {
+    for (const id of this.#entries.ids())
+      if ((this.rowKeyOf(id) === undefined) === (of === 'services')) this.step(id, input, nowMs)
   }
 
   /**

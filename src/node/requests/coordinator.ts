@@ -32,7 +32,6 @@ import type { Counts } from '../metrics.js'
 import { isOutOfRange, noSecondZone, ONE_COPY, OVERLOADED, outOfRange, unreachable } from '../refusals.js'
 import type { Replica } from '../replica/replica.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
-import type { Service } from '../service.js'
 import { Waits } from '../waits.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
@@ -77,7 +76,7 @@ const NO_CLUSTER: Failure = {
   message: 'The node has no cluster any more; nothing was written.',
 }
 
-export class Coordinator implements Service {
+export class Coordinator {
   readonly forwarder: Forwarder
   /** Writes that wait until a member has joined. */
   readonly waits = new Waits<{ write: CoordinatedWrite; deadlineMs: number; done: WriteDone }>(

@@ -351,6 +351,7 @@ export class RequestPath {
   get deferred(): Service {
     const { coordinator } = this
     return {
+      waits: coordinator.waits,
       adopted: () => {
         this.#replicaHandler.adopted()
         coordinator.resumeDeferred(this.#ports.clock.monotonicMs())

@@ -18,6 +18,7 @@ import type { NodeOptions, NodePorts, StartFailure } from '../options.js'
 import { Peers } from '../peers/peers.js'
 import { RepairHistory } from '../repair/table-repair.js'
 import { type NodeServices, RequestPath } from '../requests/request-path.js'
+import type { Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
@@ -100,5 +101,8 @@ export function wireRequests({ ports, guard, started, options }: Shared, later: 
     requests.outbox.post(to, 'control', message)
     requests.wake()
   }
-  return { requests, send }
+  const serviceConversations: Service = {
+    away: (input) => requests.conversations.stepAll(input, ports.clock.monotonicMs(), 'services'),
+  }
+  return { requests, send, serviceConversations }
 }

@@ -142,6 +142,8 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.jobs,
     parts.partitionSizes,
     parts.tombstoneGc,
+    // After tombstone GC, whose round would take the failure of this node's flush for this node's fault.
+    parts.serviceConversations,
     parts.expiryBacklog,
     parts.settling,
     parts.readiness,
@@ -155,7 +157,6 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // After the watches, which must know the placement of the writes that it lets go.
     parts.groups,
     parts.largeGroups,
-    parts.requests.coordinator,
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]

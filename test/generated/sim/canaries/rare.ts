@@ -716,6 +716,19 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/supervisor.js', find: 'return this.#lastKnown;', replace: 'return undefined;' },
   ),
   canary(
+    'gc-blames-its-own-node',
+    'A flush hears of a lost member before the round does, which then reports its own node as unavailable.',
+    [
+      'node/tombstone-gc/lost-flush',
+      'a round that loses a member during the flush blames that member, and not its own node',
+    ],
+    {
+      file: 'src/node/peers/conversations.js',
+      find: "(this.rowKeyOf(id) === undefined) === (of === 'services')",
+      replace: 'true',
+    },
+  ),
+  canary(
     'subscription-id-reissued',
     'After ids have wrapped, a new subscription silences the old one with its id.',
     ['node/watch/wrapped-ids', 'a watch goes on when the ids of its subscriptions come round again'],

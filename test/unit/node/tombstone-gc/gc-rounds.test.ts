@@ -326,7 +326,7 @@ test('rounds that wait for a flush share the next one if they leave out the same
   t.deepEqual([node.told(), gc.isBusy, conversations.unanswered], [['b:gcFlush'], true, 0])
   conversations.step(id, { kind: 'answer', from: B, message: { type: 'gcFlushed', id } }, 0)
   t.deepEqual(node.told(), ['b:gcAnswer', 'b:gcFlush'])
-  conversations.stepAll({ kind: 'lost', to: B }, 0)
+  conversations.stepAll({ kind: 'lost', to: B }, 0, 'services')
   t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcAnswer', 'c:gcFlush'])
   conversations.expire(node.nowMs + limits.gcFlushMs)
   t.deepEqual([node.status, gc.isBusy], ['unavailable', false])
