@@ -58,6 +58,8 @@ export class ShortAttempts {
   took(fields: Fields, target: Target, ms: number): void {
     if (!isPlainWrite(fields)) return
     this.#saved = Math.min(MOST_SAVED, this.#saved + SHARE)
+    // A delete of a missing key writes nothing, so it is quick on slow disks too.
+    if (fields.op === 'delete' && ms < QUICK_MS) return
     this.#wasLastQuick = ms < QUICK_MS
     if (this.#wasLastQuick || this.#quick.has(target)) this.#quick.set(target, this.#wasLastQuick)
   }

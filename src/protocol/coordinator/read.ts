@@ -414,20 +414,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     for (const { from, object } of this.#answers) {
       if (!this.#placement.owners.includes(from)) continue
       if (object === merged || (object !== undefined && Buffer.compare(object, merged) === 0)) continue
-      if (from === this.#self)
-        out.push({ kind: 'merge', conversation: 0, rowKey: this.rowKey, object: merged })
-      else {
-        const message = {
-          type: 'replicaWrite',
-          id: 0,
-          leftMs: 0,
-          ring: this.#placement.ring,
-          rowKey: this.rowKey,
-          object: merged,
-          durable: false,
-        } as const
-        out.push({ kind: 'send', conversation: 0, to: from, message })
-      }
+      out.push(repairOf(from, this.#self, this.#placement, this.rowKey, merged))
     }
   }
 }
@@ -451,6 +438,19 @@ const NO_LOCAL_OWNER = {
 function unmetRead(tally: QuorumTally, n: number): Failure {
   const numbers = { needed: tally.needed, got: tally.reachable, n }
   return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
+}
+
+/** Gives an owner the object, and waits for no answer. */
+export function repairOf(
+  to: string,
+  self: string,
+  { ring }: Placement,
+  rowKey: Uint8Array,
+  object: Uint8Array,
+): Effect<never> {
+  if (to === self) return { kind: 'merge', conversation: 0, rowKey, object }
+  const message = { type: 'replicaWrite', id: 0, leftMs: 0, ring, rowKey, object, durable: false } as const
+  return { kind: 'send', conversation: 0, to, message }
 }
 
 export function timedOut(tally: QuorumTally, n: number): Failure {

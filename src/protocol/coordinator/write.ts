@@ -26,7 +26,7 @@ import { sameDigest } from '../membership/ring.js'
 import { DurableCopy } from './durable-copy.js'
 import { LocalCopy } from './local-copy.js'
 import { markedIf, QuorumTally, quorumOf } from './quorum.js'
-import { timedOut } from './read.js'
+import { repairOf, timedOut } from './read.js'
 import { withRetryMark } from './retry-marks.js'
 import { contextForClient, notApplied, notBegun, quorumUnmet } from './write-outcomes.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
@@ -160,9 +160,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       const { write, context, base } = this.#task
       out.push({ kind: 'write', conversation, rowKey, write, context, base, hintFor })
     } else {
-      const object = this.#marked(this.#task.object)
-      this.#sender.object = object
-      out.push({ kind: 'merge', conversation, rowKey, object, hintFor })
+      this.#sender.object = this.#task.object
+      out.push({ kind: 'merge', conversation, rowKey, object: this.#task.object, hintFor })
       this.#replicate(nowMs, out)
     }
   }
@@ -180,7 +179,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#refuse(notApplied(code, object, this.#task), out)
       return
     }
-    const marked = this.#marked(object)
+    const marked = code === CODES.ALREADY ? object : this.#marked(object)
     if (marked !== object)
       out.push({
         kind: 'merge',
@@ -288,7 +287,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     const object = this.#object
     if (this.#phase === 'writing' && object !== undefined) {
       if (this.#durable.isOpen) this.#askNextDisk(object, nowMs, out)
-      if (tally.enough && this.#durable.exists) this.#reply(this.#written(object), out)
+      if (tally.enough && this.#durable.exists) this.#succeed(object, out)
       else if (tally.hopeless || (tally.allAnswered && this.#durable.isHopeless))
         this.#reply(quorumUnmet(tally, this.#hasMetFullDisk), out)
     }
@@ -296,6 +295,15 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#reportFullyReplicated(out)
       this.#close(out)
     }
+  }
+
+  /** A retry that has found an earlier attempt marks the key only now, so that it waits for no further commit. */
+  #succeed(object: Uint8Array, out: Effects): void {
+    const marked = this.#marked(object)
+    if (marked !== object)
+      for (const owner of this.#owners)
+        out.push(repairOf(owner, this.#self, this.#sender.placement, this.rowKey, marked))
+    this.#reply(this.#written(object), out)
   }
 
   /** Asks the next owner for the durable copy, even if it has the write in memory already. */

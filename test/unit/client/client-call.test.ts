@@ -56,7 +56,7 @@ function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}, i
     hedges: new HedgeBudget(),
     shortAttempts: new ShortAttempts(),
   }
-  if (isQuick) for (const target of all) request.shortAttempts.took(fields, target, 1)
+  if (isQuick) for (const target of all) request.shortAttempts.took({ op: 'put' }, target, 1)
   new Call(platform, targets, request, (outcome) => outcomes.push(outcome)).start()
   const answer = (reply: Reply | Lost) => tries.at(-1)!.answer(reply)
   return { time, tries, probes, outcomes, answer, asked: () => tries.map(({ to }) => to).join('') }

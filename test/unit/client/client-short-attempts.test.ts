@@ -26,6 +26,7 @@ test('a node gets short attempts only after a quick write', (t) => {
   const { attempts, target, begins } = afterQuickWrite()
   t.false(attempts.begin(PUT, {} as Target))
   attempts.took(PUT, target, 100)
+  attempts.took({ op: 'delete' }, target, 1)
   t.false(begins())
 })
 

@@ -20,7 +20,13 @@ const valuesIn = (object: Uint8Array | undefined) =>
     ? decodeObject(object).siblings.flatMap((one) => (one.tombstone ? [] : `${Buffer.from(one.value)}`))
     : []
 
-const FIRST = ['set', 'delete', 'delete of a missing key', 'delete of a deleted key'] as const
+const FIRST = [
+  'set',
+  'delete',
+  'delete of a missing key',
+  'delete of a deleted key',
+  'set, found by its retry',
+] as const
 const LATER = ['set', 'update', 'delete', 'many sets'] as const
 
 const TITLES = {
@@ -52,13 +58,19 @@ for (const members of [3, 5] as const)
           ...more,
         })
       const attempt = ({ first, key }: (typeof cases)[0], isRetry: boolean, at?: SimHost) =>
-        write(key, first === 'set' ? 'first' : undefined, { operation: Buffer.from(key), isRetry }, at)
+        write(
+          key,
+          first.startsWith('set') ? 'first' : undefined,
+          { operation: Buffer.from(key), isRetry },
+          at,
+        )
       cluster.cut([late], others)
       cluster.wait(3_000)
       for (const one of cases) {
         const { first, later, key } = one
         if (!/missing/.test(first)) write(key, 'before', {})
         if (/deleted/.test(first)) write(key, undefined, {})
+        if (/found/.test(first)) attempt(one, false)
         attempt(one, true)
         const context = readContext(read(cluster, prng.pick(others), key + late.name)!)
         for (let left = later === 'many sets' ? 40 : 1; left > 0; left--)
