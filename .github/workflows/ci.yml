@@ -24,7 +24,8 @@ jobs:
   commands:
     name: ${{ matrix.os }}, Node ${{ matrix.node }}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    # Linux needs about half an hour on two cores. Elsewhere, each of the many processes takes longer to start.
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
@@ -104,7 +105,8 @@ jobs:
   everything:
     name: everything, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # Above the time after which .ci/run kills a part that hangs, so that its report is printed.
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:

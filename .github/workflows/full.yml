@@ -16,7 +16,8 @@ jobs:
   parts:
     name: ${{ matrix.parts }}, Node ${{ matrix.node }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # Leaves a test file that hangs its whole deadline of an hour, so that the log names it.
+    timeout-minutes: 150
     env:
       FULL: '1'
       STRICT: '1' # a check that cannot run fails
