@@ -39,7 +39,9 @@ test('a MANIFEST without its last edits is refused, unless a crash before them e
   const path = join(directory, 'edits')
   const copyOf = (...sources: string[]) => {
     const copy = mkdtempSync(join(directory, 'image-'))
-    for (const source of sources) cpSync(source, copy, { recursive: true })
+    // Windows lets nobody read the lock of an open database.
+    const filter = (file: string) => !file.endsWith('LOCK')
+    for (const source of sources) cpSync(source, copy, { recursive: true, filter })
     return copy
   }
   // The first open creates the database, and the second replays a log.

@@ -77,7 +77,10 @@ test('stopped and started again it has its data, and what is called meanwhile is
   const bucket = first.bucket<string>('b')
   await bucket.set('k', 'v')
   const twice = await t.throwsAsync(startNode(settings))
-  t.regex(twice!.message, /another node of this process has .* open: stop it/)
+  // Windows does not tell who holds a file.
+  const said =
+    process.platform === 'win32' ? /is locked: stop/ : /another node of this process has .* open: stop it/
+  t.regex(twice!.message, said)
   await first.stop()
   await first.stop()
   t.is(await first.ended, undefined)
