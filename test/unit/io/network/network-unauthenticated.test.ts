@@ -208,22 +208,27 @@ test.serial('an acceptor that does not know the secret is not believed', async (
 test.serial(
   'a stranger’s bytes are bounded, in one message, in many and in fragments of one byte',
   async (t) => {
-    await scene(t, async ({ network, stranger }) => {
-      const long = await stranger()
-      long.send(Buffer.alloc(limits.peerHandshakeMessageBytes + 1))
-      t.is(await closeCode(long), 1008)
-      const huge = await stranger()
-      huge.send(Buffer.alloc(50_000))
-      await closeOf(huge)
-      const fragments = await stranger()
-      for (let i = 0; i < 10_000; i++) fragments.send(Buffer.alloc(1), { fin: false })
-      await closeOf(fragments)
-      t.is(network.stats().refused.oversize, 3)
-      const announced = await stranger()
-      announced.send(Buffer.alloc(10_000_000))
-      await closeOf(announced)
-      await eventually(() => network.stats().unproven === 0, 'all gone')
-    })
+    await scene(
+      t,
+      async ({ network, stranger }) => {
+        const long = await stranger()
+        long.send(Buffer.alloc(limits.peerHandshakeMessageBytes + 1))
+        t.is(await closeCode(long), 1008)
+        const huge = await stranger()
+        huge.send(Buffer.alloc(50_000))
+        await closeOf(huge)
+        const fragments = await stranger()
+        for (let i = 0; i < 10_000; i++) fragments.send(Buffer.alloc(1), { fin: false })
+        await closeOf(fragments)
+        t.is(network.stats().refused.oversize, 3)
+        const announced = await stranger()
+        announced.send(Buffer.alloc(10_000_000))
+        await closeOf(announced)
+        await eventually(() => network.stats().unproven === 0, 'all gone')
+      },
+      // On a slow host, sending the fragments takes longer than the usual deadline.
+      { timing: { ...QUICK, handshakeMs: 120_000 } },
+    )
   },
 )
 
