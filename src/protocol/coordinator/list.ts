@@ -250,6 +250,7 @@ export class ListMachine {
     if (failure !== undefined) return this.#finish(out, failure)
     const horizon = this.#horizon()
     const taken = query && !query.isOneTerm ? new Set<string>() : undefined
+    const ownersOfAll = commonVoters(this.#task.voters)
     let [room, last] = [limit, horizon]
     this.#next = horizon
     const cursors = [...this.#pages].map(([member, page]) => ({ member, page, at: 0 }))
@@ -261,7 +262,7 @@ export class ListMachine {
       }
       last = position
       const key = query ? keyAt(position) : position
-      const owners = this.#task.voters[partitionOf(key)]!
+      const owners = ownersOfAll ?? this.#task.voters[partitionOf(key)]!
       const held = advance(cursors, position, owners)
       if (taken !== undefined && taken.size === taken.add(latin1(key)).size) continue
       const candidate: Candidate = {
@@ -364,6 +365,18 @@ export class ListMachine {
     this.#closed = true
     out.push({ kind: 'done', conversation: this.id, outcome })
   }
+}
+
+const COMMON_VOTERS = new WeakMap<ListTask['voters'], readonly string[] | undefined>()
+
+/** The voters of every partition, if they are the same, as with no more nodes than copies. No key is hashed then. */
+function commonVoters(voters: ListTask['voters']): readonly string[] | undefined {
+  if (!COMMON_VOTERS.has(voters)) {
+    const [first = []] = voters
+    const sorted = first.toSorted().join()
+    COMMON_VOTERS.set(voters, voters.every((other) => other.toSorted().join() === sorted) ? first : undefined)
+  }
+  return COMMON_VOTERS.get(voters)
 }
 
 /** Moves the cursors past a position. Only the complete pages of its owners count for the result. */

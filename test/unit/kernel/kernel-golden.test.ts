@@ -25,6 +25,7 @@ import {
   metadataOf,
   objectClock,
   objectDigest,
+  onlyValue,
   type Prunable,
   partitionOf,
   placementTable,
@@ -112,6 +113,10 @@ test('objects: decoded as described; what is none is refused', (t) => {
     t.is(checkObject(object), 0, c.name)
     t.is(hex(objectClock(object)), c.clock)
     t.is(siblingCount(object), c.siblings.length)
+    const [first, second] = decodeObject(object).siblings
+    const only =
+      first && !second && !first.tombstone ? { attributes: first.attributes, value: first.value } : undefined
+    t.deepEqual(onlyValue(object), only, c.name)
     const siblings = decodeObject(object).siblings.map((s) => ({
       actor: hex(s.dot.actor),
       counter: s.dot.counter,
