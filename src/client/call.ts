@@ -65,6 +65,8 @@ const RACE_SHARE = 0.2
 const MISS_CHECKS = 2
 /** Two of five nodes may fall sick together. */
 const MAX_SHORT_ATTEMPTS = 2
+/** What a long attempt gets with the default timeout. */
+const LATE_MS = 2_250
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
@@ -133,6 +135,8 @@ export class Call {
   #wasHasty = false
   /** A node has refused the age of its blind write. */
   #isAgeRefused = false
+  /** Until then a short attempt may be on its way to a coordinator. */
+  #lateUntilMs = Number.NEGATIVE_INFINITY
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -368,6 +372,8 @@ export class Call {
     const hasTimedOut =
       reply.status === 'lost' ? ms >= one.timeout! : (reply as ErrorReply).code === 'TIMEOUT'
     this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
+    // Only a coordinator says how many answers it has `got`.
+    if (hasTimedOut && this.#shortAt && !('got' in reply)) this.#lateUntilMs = one.sinceMs + LATE_MS
     this.#endShort(hasTimedOut)
     this.#request.shortAttempts.took(fields, one.target, ms)
     if ((reply as Reply).sloppy) this.#request.shortAttempts.pause(nowMs)
@@ -406,13 +412,12 @@ export class Call {
 
   /** A cluster with members before 0.10.0 marks no retry. So a short attempt gets the time of a long one to arrive. */
   #retryWithoutAge(nowMs: number): void {
-    const { shortAttempts, deadline } = this.#request
     this.#isAgeRefused = true
     this.#endShort(false)
-    shortAttempts.pause(nowMs)
+    this.#request.shortAttempts.pause(nowMs)
     this.#tried.pop()
-    if (this.#shortTimeouts === 0) this.#ask()
-    else this.#pause(this.#startMs + deadline.timeoutMs * SHARE_OF_TIME - nowMs)
+    if (nowMs >= this.#lateUntilMs) this.#ask()
+    else this.#pause(Math.min(this.#lateUntilMs - nowMs, this.#leftMs * SHARE_OF_TIME))
   }
 
   #noteFailure({ target, sinceMs }: Try, { error, reason, mayHaveBegun }: Failure, ms: number): void {

@@ -139,6 +139,8 @@ export class Client implements Caller {
   readonly #options: ClientOptions
   readonly #token: TokenSource | undefined
   readonly unsettled = new UnsettledChanges()
+  /** Apart, so that they displace no change. */
+  readonly #unsettledBlind = new UnsettledChanges()
   readonly warnings = new Warnings()
   readonly #queues = new Map<string, KeyQueue>()
   readonly closing: Closing
@@ -248,13 +250,13 @@ export class Client implements Caller {
     // The error is created here, so that its stack includes the caller.
     if ('reply' in outcome) return outcome.reply as CallReply
     if (isBlind(fields) && ('aborted' in outcome || outcome.failure.isIndeterminate))
-      this.unsettled.add('', `${fields.operation}`, { sinceMs: this.#platform.wallMs() })
+      this.#unsettledBlind.add('', `${fields.operation}`, { sinceMs: this.#platform.wallMs() })
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
   }
 
   /** The program's repeat of a blind write is a retry too. */
   #withAge(fields: Fields): Fields {
-    return isBlind(fields) && this.unsettled.has(`${fields.operation}`) ? { ...fields, age: 0 } : fields
+    return isBlind(fields) && this.#unsettledBlind.has(`${fields.operation}`) ? { ...fields, age: 0 } : fields
   }
 
   #withQuorum(fields: Fields, isWrite: boolean): Fields {

@@ -171,7 +171,7 @@ export class Forwarder {
     const willing = unless((owner) => peers.isStopping(owner), up)
     // A write cannot be hedged, so it rather goes far than to an owner that may have just frozen.
     const isAwaited = (owner: string) => body.type === 'forwardWrite' && peers.health.of(owner).isAwaited
-    const near = peers.near(unless(isAwaited, willing))
+    const near = peers.near(unless(isAwaited, unless(peers.health.isSick, willing)))
     // The changes of a document still meet at one owner if the preferred one is passed over.
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]

@@ -1,5 +1,5 @@
 /**
- * Forwards a request to an owner of its key, one hop only (paper 4.5). It prefers the owner that answered the
+ * Forwards a request to an owner of its key (paper 4.5), which passes on only ordered writes. It prefers the owner that answered the
  * preceding read fastest.
  *
  * A failed read is retried on another owner. A write is retried only if the first owner has certainly not started it:

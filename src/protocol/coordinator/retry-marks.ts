@@ -4,7 +4,7 @@
  * finds the mark of its operation writes nothing.
  *
  * Marks are extensions of the object, which every release keeps through writes and merges. So a mark travels with
- * each version that was written after it. A merge keeps the greater extension of each type, and can remove none. So
+ * each version that a node with the mark has written. A merge keeps the greater extension of each type, and can remove none. So
  * there are few types, and a mark begins with its time: a newer one takes the place of an older one.
  */
 import { digestOf, extensionsOf, withExtension } from '../../kernel/index.js'

@@ -205,14 +205,20 @@ test('the retry of a put or delete tells its age only if it has no context', (t)
   }
 })
 
-for (const [isQuick, resentMs] of [
-  [false, 400],
-  [true, 2_250],
+for (const [first, isQuick, reply, resentMs] of [
+  ['a long attempt', false, LOST, 400],
+  [
+    'a short attempt that its coordinator has ended',
+    true,
+    error('TIMEOUT', { written: 'maybe', got: 1 }),
+    400,
+  ],
+  ['a short attempt that may be on its way', true, LOST, 2_250],
 ] as const)
-  test(`an older cluster gets a retry without its age, ${resentMs} ms after a ${isQuick ? 'short' : 'long'} attempt`, (t) => {
+  test(`an older cluster gets a retry without its age, ${resentMs} ms after ${first}`, (t) => {
     const { time, tries, outcomes, answer } = started({ op: 'delete' }, 'ab', {}, isQuick)
     time.advance(400)
-    answer(LOST)
+    answer(reply)
     answer(error('BAD_PARAM'))
     while (tries.length < 3 && time.nowMs < 5_000) time.advance(10)
     t.deepEqual(

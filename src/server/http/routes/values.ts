@@ -412,7 +412,7 @@ export const deleteValue: Route = {
   ...DELETE,
   summary: 'Delete a key',
   description:
-    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing. If a document has changes that the context has not seen, it fails with DOCUMENT_CHANGED.',
+    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing, unless it is a retry with age. If a document has changes that the context has not seen, it fails with DOCUMENT_CHANGED.',
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
   answers: { 204: WRITTEN },
