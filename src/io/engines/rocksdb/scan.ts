@@ -192,13 +192,19 @@ async function* stopsFrom(
     for (const table of new Set([densest.table, ...around])) {
       const near = (await keysNear(deps, table, direction, edge)).filter((key) => !isBeyond(key, edge))
       const candidates = near.filter((key) => isBeyond(key, at)).slice(0, CANDIDATES)
-      const stop = candidates[(await deps.areLive(candidates)).indexOf(true)]
+      // Each costs a read of the disk, and the first is nearly always live.
+      const stop =
+        (await firstLive(deps, candidates.slice(0, 1))) ?? (await firstLive(deps, candidates.slice(1)))
       if (stop === undefined) continue
       yield stop
       break
     }
     if (isBeyond(edge, at)) at = edge
   }
+}
+
+async function firstLive(deps: ScanDeps, keys: readonly Buffer[]): Promise<Buffer | undefined> {
+  return keys[(await deps.areLive(keys)).indexOf(true)]
 }
 
 /** Like `stopsFrom`, but the keys need not be live, and none lies beyond `end`. */
