@@ -404,7 +404,7 @@ export class RecordReads {
   constructor(deps: RecordReadsDeps) {
     this.#deps = deps
     const start = (lane: Lane<RecordRequest>) => this.#startNext(lane)
-    this.#get = deps.threads.lane(limits.storageLookups, 1, start)
+    this.#get = deps.threads.lane(1, 1, start)
     this.#job = deps.threads.lane(1, JOB_SHARE, start)
   }
 
