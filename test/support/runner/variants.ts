@@ -34,6 +34,7 @@ export const VARIANTS: Readonly<Record<string, readonly string[]>> = {
     'killed, a backup goes on with the newest values',
   ],
   'real/cluster/operations/health': ['three of five nodes come back empty'],
+  'real/cluster/storage/cliffs': ['jobs between members keep a slow disk busy'],
   'real/cluster/storage/hung-disk': ['a leave that waits for a hung disk'],
   'real/cluster/membership/member-proxy': ['members that tell the address of another one'],
   'real/cluster/membership/membership': ['five nodes that start at once'],
