@@ -4,13 +4,22 @@ import type { Effect, Input, LocalFault } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Conversations } from '../peers/conversations.js'
-import type { LocalRow, Replica } from '../replica/replica.js'
+import type { Hints } from './hints.js'
 
 const NOTHING = new Uint8Array(0)
 const LOCAL = { peer: '', messageId: 0 } as const
 
+interface OwnRow {
+  readonly object: Uint8Array | undefined
+  readonly known: boolean
+  readonly isDamaged?: true
+}
+
 export interface HintEffectsDeps {
-  readonly replica: Pick<Replica, 'hints' | 'readOwn'>
+  readonly replica: {
+    readonly hints: Hints
+    readOwn(rowKey: Uint8Array, done: (row: OwnRow) => void, isWanted: undefined, lane: 'job'): void
+  }
   readonly conversations: Conversations
   /** Gives an input to the conversation with this id. */
   route(conversation: number, input: Input): void
@@ -58,7 +67,7 @@ export class HintEffects {
       else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
       else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
       else {
-        const take = ({ object, known, isDamaged }: LocalRow): void => {
+        const take = ({ object, known, isDamaged }: OwnRow): void => {
           if (object !== undefined) tell('held', object, record.number)
           else tell(known || isDamaged ? 'gone' : 'unknown', NOTHING, record.number)
         }
