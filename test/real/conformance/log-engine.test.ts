@@ -35,7 +35,7 @@ test('compaction that fails is told of, and that it works again', async (t) => {
   for (let row = 0; row < ROWS; row++) await put()
   await until(() => told.length > 0)
   t.is(told.length, 1)
-  t.regex(told[0] ?? '', /directory/i)
+  t.regex(told[0] ?? '', process.platform === 'win32' ? /os error 5\)/ : /directory/i)
   rmSync(inTheWay, { recursive: true })
   await until(() => told.length > 1)
   t.deepEqual(told.slice(1), [null])
