@@ -202,7 +202,7 @@ export class Listing implements Service {
   }
 
   abort(): void {
-    for (const id of [...this.#rounds.keys()]) this.#run(id, (machine, out) => machine.expire(out))
+    for (const round of [...this.#rounds.values()]) this.#ended(round, { status: 'error', code: 'TIMEOUT' })
   }
 
   /** Begins the round again if it waits only for late members, and can do without them. */

@@ -35,6 +35,9 @@ export interface IdRules {
   readonly candidate?: ((isInUse: (id: number) => boolean) => number) | undefined
 }
 
+/** More than the conversations of one request that can follow a timeout. A job that retries at once must not spin. */
+const ABORT_PASSES = 4
+
 const LATE: Input = { kind: 'late' }
 
 /**
@@ -200,12 +203,13 @@ export class Conversations {
     }
   }
 
-  /** Ends each conversation as if its deadline had come. */
+  /** Ends each conversation as if its deadline had come, and those that their callbacks begin. */
   abort(): void {
-    for (const id of this.#entries.ids()) {
-      const machine = this.#entries.get(id)?.machine
-      if (machine !== undefined) this.#expire(machine, machine.deadlineMs)
-    }
+    for (let pass = 0; pass < ABORT_PASSES; pass++)
+      for (const id of this.#entries.ids()) {
+        const machine = this.#entries.get(id)?.machine
+        if (machine !== undefined) this.#expire(machine, machine.deadlineMs)
+      }
   }
 
   /** Reports the members that conversations wait for too long. Call it before `expire`, which moves on to others. */
