@@ -18,6 +18,10 @@ const REFUSALS = {
   documentRemovals: upgrade.NO_REPLACE,
   documents: upgrade.NO_DOCUMENTS,
   dryRestores: { code: 'NOT_READY', message: `A dry run of a restore works ${UNTIL_UPGRADED}.` },
+  exactScopes: {
+    code: 'BAD_PARAM',
+    message: 'A scope for one bucket (read=BUCKET) works once all members are upgraded; nothing was changed.',
+  },
   expiry: {
     code: 'BAD_PARAM',
     message: `Expiry and resolve: newest work ${UNTIL_UPGRADED}; nothing was written.`,
@@ -25,6 +29,10 @@ const REFUSALS = {
   groupedIndexes: upgrade.NO_GROUPED_INDEXES,
   indexes: upgrade.NO_INDEXES,
   ranges: upgrade.NO_RANGES,
+  repairRequests: {
+    code: 'NOT_PASSED_ON',
+    message: 'That member is down, or runs a release before 0.4.0; nothing was done.',
+  },
   retryMarks: {
     code: 'BAD_PARAM',
     reason: 'age-needs-upgrade',

@@ -6,7 +6,7 @@ import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import type { Database } from './database.js'
 import { lacksAny, type Needs } from './features.js'
-import { mayHaveTooManyTerms, type Put, withinTermLimit } from './indexes/term-limit.js'
+import { mayHaveTooManyTerms, type Put } from './indexes/term-limit.js'
 import { needsRanges } from './listing/listing.js'
 import type { Failure } from './requests.js'
 import type { RunningNode } from './running.js'
@@ -27,10 +27,10 @@ interface Gates<Request> {
   needsTime?(request: Request, running: RunningNode): boolean
   /** What all members must speak. The coordinator checks what depends on a bucket's defaults or on a key's owners. */
   readonly needs?: Needs<Request>
-  /** The buckets that it writes to, if that may be the cluster's first use of groups. */
-  bucketsWritten?(request: Request): readonly Uint8Array[]
-  /** The value that it stores, which may have too many terms for an index. */
-  put?(request: Request): Put | undefined
+  /** The bucket that it writes to, if that may be the cluster's first use of groups. */
+  bucketWritten?(request: Request, running: RunningNode): Uint8Array | undefined
+  /** The value that it stores, if that may have too many terms for an index. It is checked last. */
+  largePut?(request: Request): Put | undefined
   /** Added to each refusal. */
   readonly refusal?: Partial<Failure>
 }
@@ -39,20 +39,24 @@ const OF_WRITES: Gates<RequestOf<'write' | 'changeDocument'>> = {
   isUnsafeLate: ({ operation }) => operation !== undefined,
   needsTime: ({ bucket, expiryMs }, { parts }) =>
     expiryMs !== 0 && (expiryMs ?? parts.buckets.view(bucket)?.ttlMs) !== undefined,
-  bucketsWritten: ({ bucket }) => [bucket],
+  bucketWritten: ({ bucket }) => bucket,
 }
 
 export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   get: {},
-  write: { ...OF_WRITES, isReserved: ({ bucket }) => isAtomicBucket(bucket), put: (request) => request },
+  write: {
+    ...OF_WRITES,
+    isReserved: ({ bucket }) => isAtomicBucket(bucket),
+    largePut: (request) => (mayHaveTooManyTerms(request.value) ? request : undefined),
+  },
   changeDocument: OF_WRITES,
   atomic: {
     isUnsafeLate: ({ operation }) => operation.kind !== 'get',
     needsTime: ({ operation }) => operation.kind !== 'get',
-    bucketsWritten: ({ operation, bucket }) =>
-      operation.kind !== 'get' && isGroupedBucket(bucket) ? [atomicBucket(bucket)] : [],
-    put: ({ operation, bucket, key, deadlineMs }) =>
-      'value' in operation
+    bucketWritten: ({ operation, bucket }) =>
+      operation.kind !== 'get' && isGroupedBucket(bucket) ? atomicBucket(bucket) : undefined,
+    largePut: ({ operation, bucket, key, deadlineMs }) =>
+      'value' in operation && mayHaveTooManyTerms(operation.value)
         ? { bucket: atomicBucket(bucket), key, value: operation.value, deadlineMs }
         : undefined,
     refusal: { begun: false },
@@ -77,26 +81,28 @@ export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   },
   restore: {
     neverWaits: true,
-    bucketsWritten: ({ isDryRun, rows }) =>
-      isDryRun ? [] : rows.map(({ rowKey }) => splitRowKey(rowKey).bucket),
+    bucketWritten: ({ isDryRun, rows }, { parts }) =>
+      isDryRun
+        ? undefined
+        : rows.map(({ rowKey }) => splitRowKey(rowKey).bucket).find((one) => parts.groups.mustHold(one)),
   },
 }
 
-/** Refuses the request, has it made again later, or lets it `run`. */
-export function passGates<Request extends { readonly deadlineMs: number }>(
+/** False if the request was refused, or will be made again later. */
+export function passesGates<Request extends { readonly deadlineMs: number }>(
   gates: Gates<Request>,
   request: Request,
   running: RunningNode,
-  { refuse, retry, run }: { refuse(failure: Failure): void; retry(): void; run(): void },
-): void {
+  refuse: (failure: Failure) => void,
+  retry: () => void,
+): boolean {
+  const { groups } = running.parts
   const refusal = refusalAt(gates, request, running)
-  if (refusal !== undefined) return refuse({ ...refusal, ...gates.refusal })
-  const { groups, requests } = running.parts
-  const bucket = gates.bucketsWritten?.(request).find((one) => groups.mustHold(one))
-  if (bucket !== undefined) return groups.hold({ bucket, deadlineMs: request.deadlineMs, retry, refuse })
-  const put = gates.put?.(request)
-  if (put !== undefined && mayHaveTooManyTerms(put.value)) withinTermLimit(requests, put, refuse, run)
-  else run()
+  const bucket = gates.bucketWritten?.(request, running)
+  if (refusal !== undefined) refuse({ ...refusal, ...gates.refusal })
+  else if (bucket === undefined || !groups.mustHold(bucket)) return true
+  else groups.hold({ bucket, deadlineMs: request.deadlineMs, retry, refuse })
+  return false
 }
 
 export function refusalAt<Request>(gates: Gates<Request>, request: Request, running: RunningNode) {

@@ -25,7 +25,8 @@ import { placedIn } from './backups/restorer.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
-import { GATES, type GatedCall, passGates, type RequestOf, refusalAt } from './gates.js'
+import { GATES, type GatedCall, passesGates, type RequestOf, refusalAt } from './gates.js'
+import { withinTermLimit } from './indexes/term-limit.js'
 import type { NodeOptions, NodePorts } from './options.js'
 import { plan } from './rebalance/planning.js'
 import type { Failure } from './requests.js'
@@ -106,12 +107,16 @@ export class RotundaNode implements Database {
       if (gates.neverWaits || gates.isUnsafeLate?.(request)) return refuse()
       return this.supervisor.hold(request.deadlineMs, retry, refuse)
     }
-    const [{ parts }, beganMs] = [running, running.enter()]
+    const { parts } = running
+    const beganMs = running.enter()
     const timed: typeof done = (outcome) => {
       if (outcome.status === 'ok') parts.governor.served(this.clock.monotonicMs() - beganMs)
       done(outcome)
     }
-    passGates(gates, request, running, { refuse: done, retry, run: () => run(parts, timed) })
+    if (!passesGates(gates, request, running, done, retry)) return
+    const put = gates.largePut?.(request)
+    if (put === undefined) run(parts, timed)
+    else withinTermLimit(parts.requests, put, done, () => run(parts, timed))
   }
 
   /** The only gate of all other requests. Undefined unless the node serves. */

@@ -1,3 +1,13 @@
+/**
+ * Starts a node, joins it to a cluster, and stops it, as its life cycle (protocol/life-cycle.ts) decides. A *run* lasts
+ * from a start to a stop, a switch of clusters, or a loss of rows.
+ *
+ * The one way back after such a loss is a restart within the process. Trees, hints, counts and indexes are then derived
+ * from the disk as at any start, and no service has to know what the loss has voided. Clients stay connected meanwhile,
+ * and a load balancer has no warning. So requests wait, and the node shows what it last knew of its cluster. A client
+ * that was shown no members would forget them.
+ */
+
 import { limits } from '../common/limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'

@@ -18,7 +18,6 @@ import {
   RESTORED,
 } from '../../wire/member-proxy.js'
 import type { MemberRequest } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type {
   BackupRecord,
   CopiedRange,
@@ -52,11 +51,6 @@ const NO_MEMBER: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The node does not know yet whether it still is a member; nothing was done.',
-}
-const NO_REPAIR: Failure = {
-  status: 'error',
-  code: 'NOT_PASSED_ON',
-  message: 'That member is down, or runs a release before 0.4.0; nothing was done.',
 }
 const NOT_RECORDED: Failure = { status: 'error', code: 'TIMEOUT' }
 const NOTHING = new Uint8Array(0)
@@ -145,8 +139,9 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     const { tableRepair, membershipService } = this.#deps
     this.#deps.enter()
     const other = this.#other(member)
-    if (other === undefined) tableRepair.begin(deadlineMs, done)
-    else if (membershipService.versions.wireWith(other) < WIRE_OF.repairRequests) done(NO_REPAIR)
+    if (other === undefined) return tableRepair.begin(deadlineMs, done)
+    const tooOld = lacks('repairRequests', membershipService.versions.wireWith(other))
+    if (tooOld) done(tooOld)
     else
       this.#memberProxy.pass(other, { kind: 'repair' }, deadlineMs, (outcome) =>
         done(read(outcome, decodeRepaired)),

@@ -29,12 +29,8 @@ interface AtomicAvailabilityDeps {
 }
 
 export class AtomicAvailability implements Service {
-  readonly handlers: MessageHandlers = {
-    neverVotes: (from, message) => {
-      this.#unsynced.add(from)
-      this.peerReports.hear(from, message)
-    },
-  }
+  readonly handlers: MessageHandlers = { neverVotes: (from) => void this.#unsynced.add(from) }
+  /** Most peers send no such report, so none is told twice. One that has dropped it only gives a vaguer reason. */
   readonly peerReports = new PeerReports<Message>((to, message) => this.#deps.send(to, message))
   readonly #deps: AtomicAvailabilityDeps
   /** Members with durability `os`. */

@@ -39,8 +39,9 @@ export class HealthProbes implements Service {
     healthAnswer: (from, message) => this.#answered(from, message),
   }
   /** Every probe and answer carries the opinions too, so a peer that has dropped them soon hears them again. */
-  readonly peerReports = new PeerReports<Opinions>((to, opinions) =>
-    this.#deps.reply(to, { type: 'healthAsk', id: 0, ...opinions }),
+  readonly peerReports = new PeerReports<Opinions>(
+    (to, opinions) => this.#deps.reply(to, { type: 'healthAsk', id: 0, ...opinions }),
+    areSame,
   )
   readonly #deps: HealthProbesDeps
   #diskProbe = { sinceMs: Number.NEGATIVE_INFINITY, commits: 0 }
@@ -203,6 +204,11 @@ export class HealthProbes implements Service {
     }
     return { readMs, writeMs, refuses }
   }
+}
+
+function areSame(one: Opinions, { isSick, findsYouSick, failing }: Opinions): boolean {
+  const isFailingSame = one.failing?.self === failing?.self && one.failing?.you === failing?.you
+  return one.isSick === isSick && one.findsYouSick === findsYouSick && isFailingSame
 }
 
 /** A probe is named by its time. */

@@ -54,7 +54,10 @@ export interface SettlingDeps {
 
 export class Settling implements Service {
   readonly handlers: MessageHandlers = { standing: (from, message) => this.peerReports.hear(from, message) }
-  readonly peerReports = new PeerReports<SettlingReport>((to, report) => this.#deps.send(to, report))
+  readonly peerReports = new PeerReports<SettlingReport>(
+    (to, report) => this.#deps.send(to, report),
+    (told, { hasHints, reason }) => told.hasHints === hasHints && told.reason === reason,
+  )
   readonly #deps: SettlingDeps
   /** The other processes of this member. */
   #siblings: readonly MemberFacts[] = []

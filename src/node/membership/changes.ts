@@ -364,7 +364,7 @@ export class MembershipChanges {
   }
 
   abort(): void {
-    this.#voting?.done(NOT_SAVED)
+    this.#voting?.done(notReady('The node is restarting or changing its cluster; nothing was changed.'))
     this.#voting = undefined
   }
 

@@ -378,7 +378,8 @@ export class Coordinator {
    * a fallback.
    */
   #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
-    const wire = this.forwarder.wireOf(placement.owners)
+    const isPlain = !write.expiryMs && write.order === undefined && write.kind !== 'replace'
+    const wire = isPlain ? Number.POSITIVE_INFINITY : this.forwarder.wireOf(placement.owners)
     const tooOld =
       (write.expiryMs && lacks('expiry', wire)) ||
       (write.order && lacksAny(NEEDS_OF_CHANGES, write.order, wire))

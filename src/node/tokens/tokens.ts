@@ -38,6 +38,7 @@ import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
 import { WIRE_OF } from '../../wire/versions.js'
 import type { TokenChange } from '../administration.js'
+import { lacks } from '../features.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
@@ -138,8 +139,8 @@ export class TokenService implements Service {
       this.#publish(revoked(record))
       return this.#record.whenSaved(deadlineMs, done)
     }
-    if (record.grants.some(({ exact }) => exact) && this.#deps.wireInUse() < WIRE_OF.exactScopes)
-      return done(refusal('A scope for one bucket (read=BUCKET) works once all members are upgraded'))
+    const tooOld = record.grants.some(({ exact }) => exact) && lacks('exactScopes', this.#deps.wireInUse())
+    if (tooOld) return done(tooOld)
     const nowMs = this.#deps.clock.monotonicMs()
     this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
     this.#advanceProposals(nowMs)
