@@ -140,17 +140,14 @@ test('an act whose asker has hung up is in it all the same', async (t) => {
   const slow = new MemoryDatabase()
   const change = slow.change.bind(slow)
   let carryOut = (): void => {}
+  const hangUp = new AbortController()
   slow.change = (request, done) => {
     carryOut = () => change(request, done)
+    hangUp.abort()
   }
   const server = await TestServer.during(t, {}, slow)
   const body = '{"member":"n1","weight":2}'
-  const gone = server.send(
-    'POST',
-    '/v1/cluster/weight',
-    { body },
-    { timeout: 300, signal: AbortSignal.timeout(300) },
-  )
+  const gone = server.send('POST', '/v1/cluster/weight', { body }, { signal: hangUp.signal })
   await t.throwsAsync(gone)
   t.is(server.acts.length, 0)
   carryOut()
