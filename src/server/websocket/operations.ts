@@ -77,7 +77,8 @@ const OF_VALUE = ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'm
 /** The fields beside an operation's parameters. HTTP has them in the path, the headers or the body. */
 const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   get: ['bucket', 'key', 'values'],
-  put: [...OF_VALUE, 'context', 'operation', 'return'],
+  // Programs copy a version by spreading it into a put, which ignores its `document`.
+  put: [...OF_VALUE, 'context', 'operation', 'return', 'document'],
   delete: ['bucket', 'key', 'context', 'operation'],
   touch: ['bucket', 'key'],
   change: [

@@ -131,7 +131,7 @@ export class RandomBucket {
       const place = { bucket: this.name, key }
       const { versions = [], context } = await call(world, { op: 'get', ...place })
       const nowMs = Date.now()
-      for (const [at, { writtenAt: _, document: _mark, ...version }] of versions.entries()) {
+      for (const [at, { writtenAt: _, ...version }] of versions.entries()) {
         world.setClock(nowMs - at)
         const ttl = version.expiresAt ? undefined : 'none'
         await call(world, { op: 'put', ...place, ...version, ttl, context, operation: world.db.operation() })
