@@ -38,7 +38,10 @@ export interface Service {
   readonly delaysStop?: true
   /** All that it holds from `Conversations.nextId`. They are not issued again when ids wrap. */
   idsInUse?(): Iterable<number>
-  /** True if it runs the conversation with this id. */
+  /**
+   * True if it runs the conversation with this id. Prefer `Conversations`. That fits no machine whose sends are paced,
+   * that has several ids or effects of its own, or whose steps must be timed under `task`.
+   */
   owns?(conversation: number): boolean
   /** An input for such a conversation. */
   step?(conversation: number, input: Input): void
