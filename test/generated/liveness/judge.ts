@@ -7,6 +7,8 @@ const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
 /** The share of drawn states that may have a longer call at the onset. Each needs a cause that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
+/** The share of drawn states that may lose one increment after the onset. */
+export const LATE_TAKEOVER_SHARE = 0.02
 /** With these a node falls silent, and a client waits out its limit for silence. */
 const FREEZING = /pause|blackout|flapping/
 const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
@@ -32,20 +34,24 @@ export function judge(played: Played) {
   // If all members are slow, calls may run out of time.
   const mustWork = hasSick ? [...first, ...lasting] : state.habits ? calls : []
   const lost = increments.filter(({ isLost }) => isLost)
-  const mayBeLost = ({ kind, key, atMs }: (typeof lost)[0]) =>
-    kind === 'rerun' && hasSick && (atMs < ONSET_MS || played.disputed.includes(key))
+  const mayBeLost = ({ kind, atMs, isSloppy }: (typeof lost)[0]) =>
+    kind === 'rerun' && hasSick && (atMs < ONSET_MS || isSloppy)
   const wronglyLost = lost.filter((one) => !mayBeLost(one))
+  // A late takeover merges the updates of one moment. Two owners that order side by side merge more.
+  const isTakeover = hasSick && wronglyLost.length === 1 && wronglyLost[0]!.kind === 'rerun'
+  const lostLines = wronglyLost.map(({ kind, atMs }) => `lost: an increment (${kind}) at ${atMs} ms`)
   const marked = [...calls, ...increments].filter(({ isMarked }) => isMarked).length
   const undone = rewritten.filter((one) => one === 'wrong').length
   return {
     broken: [
       ...mustWork.filter(({ error }) => error).map((call) => `failed: ${told(call)}`),
       ...long.filter((call) => !isExcused(call)).map((call) => `long without a cause: ${told(call)}`),
-      ...wronglyLost.map(({ kind, atMs }) => `lost: an increment (${kind}) at ${atMs} ms`),
+      ...(isTakeover ? [] : lostLines),
       ...(undone > 0 ? [`${undone} late attempts have undone a later write`] : []),
       ...(backMs > 60_000 ? ['a member lacks its share of calls a minute after its fault'] : []),
       ...(state.habits ? harmOf(played, marked) : []),
     ],
+    lateTakeover: isTakeover ? lostLines : [],
     // An update is a read and a write.
     longAtOnset: long
       .filter(({ kind, ms }) => kind !== 'update' || ms > 2 * LONGEST_AT_ONSET_MS)

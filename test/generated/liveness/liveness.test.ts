@@ -38,8 +38,8 @@ const LONGEST_AT_ONSET_MS: Record<string, number> = {
 
 for (const [title, state] of Object.entries(NAMED))
   test.serial(title, async (t) => {
-    const { broken, longAtOnset, slow, longestCutShortMs } = judge(await play(state))
-    t.deepEqual([...broken, ...longAtOnset, ...slow], [])
+    const { broken, lateTakeover, longAtOnset, slow, longestCutShortMs } = judge(await play(state))
+    t.deepEqual([...broken, ...lateTakeover, ...longAtOnset, ...slow], [])
     const mostMs = LONGEST_AT_ONSET_MS[`${state.faults}`] ?? Number.POSITIVE_INFINITY
     t.true(longestCutShortMs <= mostMs, `a call at the onset took ${longestCutShortMs} ms`)
   })

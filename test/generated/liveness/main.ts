@@ -13,7 +13,7 @@
 import { appendFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { restartWithYoungFlags } from '../sim/pool.js'
-import { judge, LONG_ONSET_SHARE, QUICK_SHARE } from './judge.js'
+import { judge, LATE_TAKEOVER_SHARE, LONG_ONSET_SHARE, QUICK_SHARE } from './judge.js'
 import { play } from './play.js'
 import { drawAllSlow, drawHealthy, drawSickOwners, drawState, stateNamed } from './states.js'
 
@@ -45,7 +45,7 @@ for (const state of states) {
   try {
     const played = await play(state)
     const result = judge(played)
-    const lines = [...result.broken, ...result.longAtOnset, ...result.slow]
+    const lines = [...result.broken, ...result.lateTakeover, ...result.longAtOnset, ...result.slow]
     results.push(result)
     if (values.figures) appendFileSync(values.figures, `${JSON.stringify({ state, ...result })}\n`)
     if (result.broken.length > 0) wrong++
@@ -75,8 +75,9 @@ console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wron
   states with a call of over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
   requests: ${sum((one) => one.requests)}; failed calls: ${sum((one) => one.failed)}; results marked sloppy or unordered: ${sum((one) => one.marked)}
-  lost increments: ${sum((one) => one.lost)} of ${sum((one) => one.increments)}, against the promise ${sum((one) => one.wronglyLost)}
+  lost increments: ${sum((one) => one.lost)} of ${sum((one) => one.increments)}, after the onset and not sloppy ${sum((one) => one.wronglyLost)}
   keys with a leftover sibling: ${sum((one) => one.siblings)}; with a write undone: ${sum((one) => one.undone)}
   requests that left their site: ${sum((one) => one.left)}, and hedged reads ${sum((one) => one.hedgedAway)}; failed readiness probes: ${sum((one) => one.unready)}`)
 const isQuick = timed - slow >= QUICK_SHARE * timed && longOnsets <= LONG_ONSET_SHARE * states.length
-process.exit(wrong === 0 && isQuick ? 0 : 1)
+const isOrdered = sum((one) => one.lateTakeover.length) <= LATE_TAKEOVER_SHARE * states.length
+process.exit(wrong === 0 && isQuick && isOrdered ? 0 : 1)

@@ -47,8 +47,6 @@ export interface Played {
   readonly story: string
   readonly calls: readonly Call[]
   readonly increments: readonly Increment[]
-  /** The counters whose first owner some members reach, and others do not. */
-  readonly disputed: readonly string[]
   readonly rewritten: readonly Rewritten[]
   /** The requests of the calls, with all their attempts. */
   readonly requests: number
@@ -108,7 +106,6 @@ class Scene {
   readonly #pinned: readonly Way[]
   readonly #shown = new Map<unknown, () => void>()
   readonly #pauses: Delay[] = []
-  readonly #disputed = new Set<string>()
   #onsetMs = 0
   #keys = 0
   #cursor = ''
@@ -168,7 +165,7 @@ class Scene {
         ...[[socket], [http], this.#pinned].map((some) => this.#keepRewriting(some, rewrittenKeys)),
       ]),
       Promise.all(counters.map((counter) => countTogether(network, counter.clients, counter, FAULT_MS))),
-      this.#keepWatching(counters, untilMs),
+      this.#keepProbing(untilMs),
     ])
     const requests = ways.flatMap(({ sent }) => sent.filter(isOfCall)).length
     const away = [socket, http].flatMap((way) => this.#sentAway(way))
@@ -189,7 +186,7 @@ class Scene {
         requests,
         unready,
       },
-      ...{ calls: calls.flat(), increments: increments.flat(), disputed: [...this.#disputed] },
+      ...{ calls: calls.flat(), increments: increments.flat() },
       left: away.flatMap(({ isHedge, told }) => (isHedge ? [] : told)),
       hedgedAway: away.filter(({ isHedge }) => isHedge).length,
     }
@@ -241,24 +238,12 @@ class Scene {
     ]
   }
 
-  /** Notes the counters that are disputed, and probes the readiness of members that are well. */
-  async #keepWatching([counter]: readonly Counter[], untilMs: number): Promise<string[]> {
-    const { fabric, hosts } = this.#cluster
-    const {
-      key,
-      hosts: [first],
-    } = counter!
-    const isCut = (from: SimHost, to: SimHost) =>
-      fabric.link(from.identity.peerAddress, to.identity.peerAddress).cut
+  /** Probes the readiness of members that are well. */
+  async #keepProbing(untilMs: number): Promise<string[]> {
     const unready: string[] = []
-    for (; this.#nowMs < untilMs; await this.network.sleep(100)) {
-      const others = hosts.filter((host) => host !== first && host.state === 'up')
-      if (new Set(others.map((host) => isCut(host, first!) || isCut(first!, host))).size > 1)
-        this.#disputed.add(key)
-      if (this.#state.habits === undefined) continue
-      for (const { name, node } of hosts)
+    for (; this.#state.habits && this.#nowMs < untilMs; await this.network.sleep(100))
+      for (const { name, node } of this.#cluster.hosts)
         unready.push(...(node as RotundaNode).unsettled(true).map((why) => `${name}: ${why}`))
-    }
     return unready
   }
 

@@ -15,6 +15,8 @@ export interface Increment {
   /** An earlier one has read the same count, so the two added only one. */
   readonly isLost: boolean
   readonly isMarked: boolean
+  /** It or that earlier one was sloppy: its node lacked a majority of the owners. */
+  readonly isSloppy: boolean
 }
 
 /** Each second, all clients add one at the same time. One that is still busy leaves the round out. */
@@ -24,7 +26,7 @@ export async function countTogether(
   { kind, key }: Pick<Increment, 'kind' | 'key'>,
   forMs: number,
 ): Promise<Increment[]> {
-  const [increments, read] = [[] as Increment[], new Set<number>()]
+  const [increments, read] = [[] as Increment[], new Map<number, boolean>()]
   const busy = new Map<Client, Promise<unknown>>()
   const add = async (db: Client, atMs: number) => {
     let count = 0
@@ -36,8 +38,9 @@ export async function countTogether(
       ? db.documents(COUNTED, { rerun: true }).update(key, addOne)
       : db.atomic(`${COUNTED} atomic`).update(key, addOne))
     const { sloppy, unordered } = Object(result)
-    increments.push({ kind, key, atMs, isLost: read.has(count), isMarked: Boolean(sloppy || unordered) })
-    read.add(count)
+    const [isMarked, isSloppy] = [Boolean(sloppy || unordered), Boolean(sloppy || read.get(count))]
+    increments.push({ kind, key, atMs, isLost: read.has(count), isMarked, isSloppy })
+    read.set(count, isSloppy)
   }
   const everyMs = kind === 'rerun' ? ROUND_MS : 2 * ROUND_MS
   for (let atMs = 0; atMs < forMs; atMs += everyMs) {
