@@ -25,15 +25,14 @@ export class Load {
   async fill(
     database: Database,
     tables: readonly TableName[],
-    order: keyof typeof FILLS = 'by-owner',
+    order: keyof typeof FILLS = 'over-time',
     make: (table: TableName, key: Key) => Fields = recordFor,
   ): Promise<void> {
-    let next = 0
+    const runs = FILLS[order](this.#records)
     await this.#inParallel(async () => {
-      while (next < this.#records) {
-        const key = keyOf(FILLS[order](next++, this.#records))
-        for (const table of tables) await database.write(table, key, make(table, key))
-      }
+      for (const run of runs)
+        for (const key of run.map(keyOf))
+          for (const table of tables) await database.write(table, key, make(table, key))
     })
     await database.afterFill?.()
   }

@@ -32,15 +32,18 @@ export function keyOf(number: number): Key {
   return [`u${Math.floor(number / OWNER_RECORDS)}`, String(number % OWNER_RECORDS).padStart(2, '0')]
 }
 
-/** For each order in which a table can be filled: the number of the record that is written at this step. */
+/** For each order in which a table can be filled: runs of records by their numbers. One connection writes each run. */
 export const FILLS = {
   /** As orders arrive: every owner gets a record before any gets the next. */
-  'over-time': (step: number, records: number) => {
-    const owners = records / OWNER_RECORDS
-    return (step % owners) * OWNER_RECORDS + Math.floor(step / owners)
+  *'over-time'(records: number) {
+    for (let id = 0; id < OWNER_RECORDS; id++)
+      for (let first = 0; first < records; first += OWNER_RECORDS) yield [first + id]
   },
   /** As an import of sorted data does. */
-  'by-owner': (step: number) => step,
+  *'by-owner'(records: number) {
+    for (let first = 0; first < records; first += OWNER_RECORDS)
+      yield Array.from({ length: OWNER_RECORDS }, (_, id) => first + id)
+  },
 }
 
 export class Keys {
