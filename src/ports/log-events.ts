@@ -108,6 +108,8 @@ export const LOG_EVENTS = {
   'storage-version-recorded': 'the data directory was upgraded to a later storage version',
   'tokens-not-written': 'the API tokens could not be written to disk; the node tries again',
   'tokens-unreadable': 'the stored API tokens are damaged',
+  'rows-sizing': 'reading all rows once to learn their sizes; pages of uncached data are slower until then',
+  'rows-sized': 'the sizes of all rows are known',
   'trees-building': 'building the hash trees for anti-entropy',
   'trees-kept': 'the hash trees for anti-entropy were loaded from disk',
   'trees-ready': 'the hash trees for anti-entropy are complete',

@@ -67,9 +67,10 @@ export async function* listPages(
     const fields = { op: 'list', bucket, prefix, start, end, reverse: reverse || undefined, limit, cursor }
     const ask = (values?: true) =>
       client.call({ ...fields, atomic: range.atomic || undefined, values }, false, client.deadline({}))
-    // Nodes of 0.2.0 refuse the field `values`.
+    // Nodes of 0.2.0 refuse the field `values`. A small node refuses a page with a very large value, which a get returns.
     const page = (await ask(withValues || undefined).catch((error: unknown) => {
-      if (withValues && error instanceof RotundaError && lacksRanges(error)) return ask()
+      if (withValues && error instanceof RotundaError && (lacksRanges(error) || error.code === 'OVERLOADED'))
+        return ask()
       throw error
     })) as unknown as Page
     yield page

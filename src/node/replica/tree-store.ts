@@ -132,6 +132,7 @@ export class TreeStore {
   /** Failed scans in a row. */
   #failures = 0
   #building = false
+  #isSizing = false
   #indexHasGaps: boolean
   /** The partition whose periodic rebuild is next. */
   #oldest: number
@@ -177,6 +178,10 @@ export class TreeStore {
     if (trees.stale > 0 !== this.#building) {
       this.#building = !this.#building
       log.info(this.#building ? 'trees-building' : 'trees-ready', { partitions: trees.shape.partitions })
+    }
+    if ((this.#deps.guard.bounds.cursor !== undefined) !== this.#isSizing) {
+      this.#isSizing = !this.#isSizing
+      log.info(this.#isSizing ? 'rows-sizing' : 'rows-sized')
     }
     if (this.#indexHasGaps && trees.stale === 0 && this.#deps.guard.state === 'open') this.#indexRepaired()
     if (!this.#scanning && nowMs >= this.#retryAtMs) this.#scan()

@@ -68,7 +68,7 @@ interface Bounds {
 
 /** A queued engine scan. */
 interface Waiting {
-  readonly range: ScanRange & { readonly isWanted?: IsWanted | undefined }
+  readonly range: ScanRange & { readonly isWanted?: IsWanted | undefined; readonly isShort?: boolean }
   readonly done: (result: ScanResult | undefined) => void
 }
 
@@ -117,12 +117,8 @@ export class ScanQueue {
     if (!whole) return turn.after(() => done({ keys: [], ...FAILED }))
     // While the storage is fenced, the cache lacks the batch that has failed.
     if (!mayWrite()) return scan()
-    // What a long scan finds would flood the cache. But most listings without a limit end after a few keys.
-    if (asked.maxRows > limits.quickScanRows) {
-      if (!asked.isListing || asked.after !== undefined) return scan()
-      const tried = (page: IndexPage) => (page.next !== undefined || page.damaged ? scan() : done(page))
-      return this.index({ ...asked, maxRows: limits.quickScanRows }, tried, whole)
-    }
+    if (asked.maxRows > limits.quickScanRows)
+      return asked.isListing && asked.after === undefined ? this.#tryShort(asked, range, done) : scan()
     const known = ranges.find(range)
     if (known !== undefined) return turn.after(() => done(cachedPage(head, known)), true)
     const unknown = ranges.unknownPart(range)
@@ -137,15 +133,36 @@ export class ScanQueue {
     })
   }
 
+  /**
+   * Most listings without a limit end after a few keys, so they are first tried in the lane of pages. The try verifies
+   * its blocks: a damaged one could end a quick scan early, and with it an export or a clear. What a long listing finds
+   * would flood the cache, so only a try that ends is kept.
+   */
+  #tryShort(asked: IndexRange, whole: TextRange, done: (page: IndexPage) => void): void {
+    const { ranges, turn } = this.#deps
+    const [head, range] = [latin1(headOf(asked)), { ...whole, maxRows: limits.quickScanRows }]
+    const known = ranges.find(range)
+    if (known?.done) return turn.after(() => done(cachedPage(head, known)), true)
+    if (known !== undefined) return this.#scanIndex(asked, whole, done)
+    const remember = ranges.expect(range)
+    this.#scanIndex(asked, range, (page) => {
+      const isAll = page.next === undefined && !page.damaged && !page.failed
+      remember(isAll ? { keys: page.keys.map((key) => head + latin1(key)), done: true } : undefined)
+      if (isAll) done(page)
+      else this.#scanIndex(asked, whole, done)
+    })
+  }
+
   #scanIndex(asked: IndexRange, part: TextRange, done: (page: IndexPage) => void): void {
     const { reverse, maxRows } = part
     const [from, to] = [Buffer.from(part.from, 'latin1'), Buffer.from(part.to, 'latin1')]
-    const quick = maxRows <= limits.quickScanRows
+    const quick = asked.maxRows <= limits.quickScanRows
     const range = {
       from,
       to,
       reverse,
       quick,
+      isShort: maxRows <= limits.quickScanRows,
       maxRows,
       maxBytes: limits.storageScanBytes,
       isWanted: asked.isWanted,
@@ -246,7 +263,7 @@ export class ScanQueue {
   }
 
   #enqueue(range: Waiting['range'] | undefined, done: (result: ScanResult | undefined) => void): void {
-    const lane = range?.quick ? this.#quick : this.#long
+    const lane = range?.quick || range?.isShort ? this.#quick : this.#long
     if (range === undefined || lane.waiting.length >= limits.storageQueueScans) {
       this.#deps.turn.after(() => done(undefined))
       return
@@ -257,7 +274,7 @@ export class ScanQueue {
 
   #start(lane: Lane<Waiting>): true {
     const {
-      range: { isWanted, ...range },
+      range: { isWanted, isShort, ...range },
       done,
     } = lane.waiting.shift()!
     if (!this.#deps.mayRead() || isWanted?.() === false) {

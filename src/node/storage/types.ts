@@ -258,7 +258,7 @@ export type ReadLane = 'get' | 'page' | 'job'
 
 export interface IndexRange {
   readonly isWanted?: IsWanted
-  /** A client waits for it, and its quorum makes up for a key that is missing here. */
+  /** A client waits for it, so it does not wait behind long scans if it has few keys. */
   readonly isListing?: boolean
   readonly bucket: Uint8Array
   /** The id of an index's build. The range and its page then have positions in the place of keys. */

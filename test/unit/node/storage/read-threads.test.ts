@@ -40,7 +40,10 @@ class HeldReads {
       this.calls.push({ buckets, end: () => getMany(keys, done) })
     }
     engine.scan = (range, done) =>
-      void this.calls.push({ buckets: [range.quick ? 'quick' : 'long'], end: () => scan(range, done) })
+      void this.calls.push({
+        buckets: [range.maxRows <= limits.quickScanRows ? 'short' : 'long'],
+        end: () => scan(range, done),
+      })
   }
 
   #rowKey(bucket: string, key: string): Uint8Array {
@@ -114,9 +117,9 @@ test('short listings scan side by side, and one without a limit does not wait fo
   const reads = new HeldReads({})
   times(5, () => reads.list(1_001))
   reads.list(1_001, true)
-  t.deepEqual([reads.inFlight('long').length, reads.inFlight('quick').length], [1, 1])
+  t.deepEqual([reads.inFlight('long').length, reads.inFlight('short').length], [1, 1])
   times(30, () => reads.list(21))
-  t.is(reads.inFlight('quick').length, THREADS / 2)
+  t.is(reads.inFlight('short').length, THREADS / 2)
 })
 
 test('waiting pages are less of a sign of overload than as many gets', (t) => {
