@@ -1,6 +1,7 @@
 /** Trees over restarts: kept where the stop was clean and nothing was committed since, else built by a scan. */
 
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import { INDEX_HAS_GAPS, RECORDS } from '../../../../src/node/records.js'
 import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
@@ -172,6 +173,17 @@ test('after any other end they are built by a scan, and are the same', (t) => {
   t.deepEqual(unclean.events, ['trees-building'])
   unclean.tick()
   t.deepEqual(unclean.events, ['trees-building', 'trees-ready'])
+})
+
+test('rows of unknown size are scanned although the trees were kept, and the log says so', (t) => {
+  const { disk } = filled()
+  const node = new Node(disk)
+  const { bounds } = node.world.guard
+  bounds.resume(undefined, 0, { boot: 1, hasRows: true })
+  t.is(bounds.of(rowKeyOf('any')), undefined)
+  for (const _ of [1, 2]) node.tick()
+  t.deepEqual(node.events, ['trees-kept', 'rows-sizing', 'rows-sized'])
+  t.is(bounds.of(rowKeyOf('any')), limits.rowBoundBytes)
 })
 
 test('the rebuild after a crash runs at the pace of moving data, and that of a single tree does not', (t) => {
