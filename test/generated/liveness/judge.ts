@@ -7,7 +7,7 @@ const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
 /** The share of drawn states that may have a longer call at the onset. Each needs a cause that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
-/** The share of drawn states that may lose one increment after the onset. */
+/** The share of drawn states whose count may be set back once after the onset. */
 export const LATE_TAKEOVER_SHARE = 0.02
 /** With these a node falls silent, and a client waits out its limit for silence. */
 const FREEZING = /pause|blackout|flapping/
@@ -37,8 +37,11 @@ export function judge(played: Played) {
   const mayBeLost = ({ kind, atMs, isSloppy }: (typeof lost)[0]) =>
     kind === 'rerun' && hasSick && (atMs < ONSET_MS || isSloppy)
   const wronglyLost = lost.filter((one) => !mayBeLost(one))
-  // A late takeover merges the updates of one moment. Two owners that order side by side merge more.
-  const isTakeover = hasSick && wronglyLost.length === 1 && wronglyLost[0]!.kind === 'rerun'
+  // At a takeover, one late write sets the count back once. Two owners that order side by side do so again and again.
+  const setbacks = wronglyLost.filter(
+    (one) => !wronglyLost.includes(increments[increments.indexOf(one) - 1]!),
+  )
+  const isTakeover = hasSick && setbacks.length === 1 && wronglyLost.every(({ kind }) => kind === 'rerun')
   const lostLines = wronglyLost.map(({ kind, atMs }) => `lost: an increment (${kind}) at ${atMs} ms`)
   const marked = [...calls, ...increments].filter(({ isMarked }) => isMarked).length
   const undone = rewritten.filter((one) => one === 'wrong').length
