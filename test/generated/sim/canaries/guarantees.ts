@@ -226,16 +226,21 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     }),
   ],
   'a read': [
-    besideSick(
-      'late-reads-are-not-hedged',
-      'A read waits for the node that it went to first.',
-      'links of 400 ms',
-      {
-        file: 'src/client/call.js',
-        find: 'const [first, second] = this.#tries;',
-        replace: 'return; const [first, second] = this.#tries;',
+    {
+      name: 'late-reads-are-not-hedged',
+      description: 'A read waits for the node that it went to first.',
+      test: {
+        file: 'unit/client/client-call',
+        title: 'a late read goes to one more node, the first answer wins, and the other attempt is withdrawn',
       },
-    ),
+      patches: [
+        {
+          file: 'src/client/call.js',
+          find: 'const [first, second] = this.#tries;',
+          replace: 'return; const [first, second] = this.#tries;',
+        },
+      ],
+    },
   ],
   'a small write': [
     besideSick(
