@@ -374,9 +374,13 @@ export class Call {
     this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
     // Only a coordinator says how many answers it has `got`.
     if (hasTimedOut && this.#shortAt && !('got' in reply)) this.#lateUntilMs = one.sinceMs + LATE_MS
+    const wasShort = this.#shortAt !== undefined
     this.#endShort(hasTimedOut)
     this.#request.shortAttempts.took(fields, one.target, ms)
-    if ((reply as Reply).sloppy) this.#request.shortAttempts.pause(nowMs)
+    if ((reply as Reply).sloppy) {
+      this.#request.shortAttempts.pause(nowMs)
+      if (wasShort) return this.#retryForExact(one)
+    }
     // The token was accepted at first, and has ended during a long wait.
     if (ms >= ACCEPTED_MS) this.#renewed = []
     const meaning = meaningOf(reply, {
@@ -408,6 +412,13 @@ export class Call {
       case 'retryable':
         if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(meaning.error)
     }
+  }
+
+  /** A fallback may have stood in only because the attempt was short. A long one waits for the owners. */
+  #retryForExact({ sinceMs }: Try): void {
+    this.#writtenSinceMs ??= sinceMs
+    this.#tried.pop()
+    this.#ask()
   }
 
   /** A cluster with members before 0.10.0 marks no retry. So a short attempt gets the time of a long one to arrive. */

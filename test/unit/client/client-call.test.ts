@@ -233,6 +233,16 @@ for (const [first, isQuick, reply, resentMs] of [
     t.like(outcomes, [{ failure: { code: 'BAD_PARAM', isIndeterminate: true } }])
   })
 
+test('a sloppy answer to a short attempt is followed by a long one, whose answer counts', (t) => {
+  const { tries, outcomes, answer } = started({ op: 'put', context: 'seen' }, 'ab', {}, true)
+  for (const _ of 'ab') answer({ status: 'written', sloppy: true })
+  t.deepEqual(
+    tries.map(({ to, fields }) => `${to} ${fields.timeout}`),
+    ['a 400', 'a 2250'],
+  )
+  t.like(outcomes, [{ reply: { sloppy: true } }])
+})
+
 test("the program's repeat of a set that may have been written is a retry", async (t) => {
   const ages: unknown[] = []
   const replies = [error('INTERNAL', { written: 'maybe' }), { status: 'written' }, { status: 'written' }]
