@@ -25,7 +25,7 @@ function poolTakesSize() {
   const threads = '/proc/self/task'
   if (process.platform === 'linux' && fs.existsSync(threads)) {
     const before = fs.readdirSync(threads).length
-    fs.access(__filename, () => {})
+    fs.access(__dirname, () => {})
     return fs.readdirSync(threads).length >= before + POOL_THREADS
   }
   // On Windows, libuv before 1.52 sees only the environment that the process began with.

@@ -291,11 +291,8 @@ export class ReadQueue {
 
 /** The share of a full lookup that a row takes. */
 function loadOf(usualBytes: number, mostBytes: number): number {
-  const { storageLookupRows, storageLookupBytes, storageLookupMostBytes } = limits
-  return Math.min(
-    1,
-    Math.max(1 / storageLookupRows, usualBytes / storageLookupBytes, mostBytes / storageLookupMostBytes),
-  )
+  const ofBytes = Math.max(usualBytes / limits.storageLookupBytes, mostBytes / limits.storageLookupMostBytes)
+  return Math.min(1, Math.max(1 / limits.storageLookupRows, ofBytes))
 }
 
 function isStarved({ inFlight, waiting }: Lane<Miss>): boolean {

@@ -180,6 +180,8 @@ test('a malformed request closes the connection of its sender', (t) => {
 test('frequent writes have a spare owner, which is hurried when another is slow', (t) => {
   const cluster = ScriptedCluster.formed(3)
   const [first, second] = cluster.hosts as [SimHost, SimHost]
+  // An owner whose round trip is not yet measured counts as distant, and is always the spare one.
+  cluster.wait(3_000)
   for (let at = 0; at < 40; at++) {
     if (at === 36) second.pause()
     cluster.write(first, 'put', `k${at}`, 'quorum')

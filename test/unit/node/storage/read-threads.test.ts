@@ -1,5 +1,5 @@
 /** How gets, pages, jobs and scans share the engine's threads, and the memory of lookups. */
-import test from 'ava'
+import ava, { type ExecutionContext } from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import type { ReadLane } from '../../../../src/node/storage/index.js'
@@ -7,8 +7,19 @@ import { Prng } from '../../../generated/sim/prng.js'
 import { World } from './storage-world.js'
 
 const [KiB, MiB, THREADS] = [1024, 1024 * 1024, 18]
-/** As in a process of 256 MiB. */
-Object.assign(limits, { storageLookupBytes: 2 * MiB, storageLookupMostBytes: 4 * MiB })
+
+/** Runs with the limits of a process of 256 MiB, and undoes that for the tests that share its process. */
+function test(title: string, body: (t: ExecutionContext) => void): void {
+  ava(title, (t) => {
+    const { storageLookupBytes, storageLookupMostBytes } = limits
+    Object.assign(limits, { storageLookupBytes: 2 * MiB, storageLookupMostBytes: 4 * MiB })
+    try {
+      body(t)
+    } finally {
+      Object.assign(limits, { storageLookupBytes, storageLookupMostBytes })
+    }
+  })
+}
 
 /** A guard whose engine answers a call only when the test says so. */
 class HeldReads {
