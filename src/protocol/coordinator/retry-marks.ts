@@ -23,9 +23,9 @@ function hashOf(operation: Uint8Array): Uint8Array {
 
 /** True if a retry of this operation was applied to the object. */
 export function hasRetryMark(object: Uint8Array, operation: Uint8Array): boolean {
-  return [...extensionsOf(object).values()].some(
-    (mark) => Buffer.compare(mark.subarray(TIME_BYTES), hashOf(operation)) === 0,
-  )
+  const marks = [...extensionsOf(object).values()]
+  const hash = marks.length > 0 && hashOf(operation)
+  return hash && marks.some((mark) => Buffer.compare(mark.subarray(TIME_BYTES), hash) === 0)
 }
 
 /** Call it only for an object to which the operation was applied. */

@@ -33,11 +33,9 @@ export function contextForClient(
 ): Uint8Array {
   if (actor !== undefined && siblingCount(object) === 1) return readContext(object)
   const { operation = NOTHING } = task.kind === 'write' ? task.write : task
-  return contextAfterWrite(
-    object,
-    ownDot(object, actor, operation),
-    task.kind === 'write' ? task.context : given,
-  )
+  // The repeat of a blind write has not replaced what it has read, and its client has not seen that.
+  const isCovered = task.kind === 'write' && (actor !== undefined || given.length > 0)
+  return contextAfterWrite(object, ownDot(object, actor, operation), isCovered ? task.context : given)
 }
 
 /** This write's dot: the newest of the local actor or, for a retry, that of the sibling with its operation id. */

@@ -228,7 +228,7 @@ export class ScriptedCluster {
     key: string,
     w: QuorumChoice = 'all',
     more: Partial<WriteRequest> = {},
-  ): void {
+  ): Written {
     const value = Buffer.from(kind === 'put' ? key : '')
     const fixed = { context: undefined, operation: undefined, preferred: '', returnObject: false, wallMs: 1 }
     const request = {
@@ -244,6 +244,7 @@ export class ScriptedCluster {
       node.write({ ...request, ...more, deadlineMs }, done),
     )
     if (outcome.status !== 'ok') throw new Error(`the ${kind} of ${key} failed with ${outcome.code}`)
+    return outcome
   }
 
   /** Whether the key has a value, or the code of the failure. */

@@ -87,6 +87,25 @@ for (const members of [3, 5] as const)
     }
   })
 
+for (const kind of ['replace', 'delete'] as const)
+  test(`the context of a retried blind ${kind} covers no value that was written since`, (t) => {
+    const cluster = ScriptedCluster.formed(3)
+    const host = cluster.hosts[0]!
+    const write = (value: string, more: Partial<WriteRequest>) =>
+      cluster.write(host, 'put', 'key', 'all', {
+        ...{ kind: 'replace', value: Buffer.from(value), operation: Buffer.from(`writes ${value}`) },
+        ...more,
+      })
+    const mine = kind === 'delete' ? '' : 'mine'
+    write('before', {})
+    write(mine, { kind })
+    write('theirs', {})
+    const { context } = write(mine, { kind, isRetry: true })
+    t.deepEqual(valuesIn(read(cluster, host, 'key')), ['theirs'])
+    write('next', { kind: 'put', context })
+    t.deepEqual(valuesIn(read(cluster, host, 'key')).sort(), ['next', 'theirs'])
+  })
+
 test('an object keeps the marks of its last 16 retries, and a merge those of concurrent ones', (t) => {
   const cluster = ScriptedCluster.formed(1)
   cluster.write(cluster.hosts[0]!, 'put', 'key')
