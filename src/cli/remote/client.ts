@@ -33,6 +33,8 @@ export function faultOf(error: unknown): unknown {
 }
 
 const PAGE_KEYS = 1_000
+/** If a page with values fails for this long, the rest is listed without them. */
+const VALUES_MS = 5_000
 
 interface Page {
   readonly keys: readonly (string | Uint8Array)[]
@@ -62,16 +64,19 @@ export async function* listPages(
   const { prefix, start, end, reverse } = range
   let left = range.limit ?? Number.POSITIVE_INFINITY
   let cursor: string | undefined
+  let asksValues = withValues
   do {
     const limit = Math.min(left, PAGE_KEYS)
     const fields = { op: 'list', bucket, prefix, start, end, reverse: reverse || undefined, limit, cursor }
-    const ask = (values?: true) =>
-      client.call({ ...fields, atomic: range.atomic || undefined, values }, false, client.deadline({}))
+    const ask = (values?: true) => {
+      const deadline = client.deadline(values ? { timeoutMs: VALUES_MS } : {})
+      return client.call({ ...fields, atomic: range.atomic || undefined, values }, false, deadline)
+    }
     // Nodes of 0.2.0 refuse the field `values`. A small node refuses a page with a very large value, which a get returns.
-    const page = (await ask(withValues || undefined).catch((error: unknown) => {
-      if (withValues && error instanceof RotundaError && (lacksRanges(error) || error.code === 'OVERLOADED'))
-        return ask()
-      throw error
+    const page = (await ask(asksValues || undefined).catch((error: unknown) => {
+      if (!asksValues || !(error instanceof RotundaError)) throw error
+      asksValues = false
+      return ask()
     })) as unknown as Page
     yield page
     left -= page.keys.length

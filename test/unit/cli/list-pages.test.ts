@@ -2,20 +2,30 @@ import test from 'ava'
 import { listPages } from '../../../src/cli/remote/client.js'
 import { RotundaError } from '../../../src/client/errors.js'
 
-test('a page that is refused for the size of its values is asked for without them', async (t) => {
-  const client = {
-    deadline: () => 0,
-    async call({ values, cursor }: { values?: true; cursor?: string }) {
-      if (cursor !== undefined) return { keys: ['small'], entries: values && [{}], cursor: null }
-      if (values) throw new RotundaError({ code: 'OVERLOADED', message: 'busy' })
-      return { keys: ['large'], cursor: 'next' }
-    },
-  }
-  const pages: unknown[] = []
-  for await (const { keys, entries } of listPages(client as never, 'files', {}, true))
-    pages.push([keys, entries])
-  t.deepEqual(pages, [
-    [['large'], undefined],
-    [['small'], [{}]],
-  ])
-})
+for (const code of ['OVERLOADED', 'TIMEOUT'] as const)
+  test(`after five seconds of ${code} for a page with values, the rest is listed without them`, async (t) => {
+    const asked: unknown[] = []
+    const client = {
+      deadline: ({ timeoutMs = 30_000 }) => timeoutMs,
+      async call({ values, cursor }: { values?: true; cursor?: string }, _: boolean, timeoutMs: number) {
+        asked.push([values, timeoutMs])
+        if (cursor === undefined) return { keys: ['small'], entries: values && [{}], cursor: 'large' }
+        if (values) throw new RotundaError({ code, message: 'no' })
+        return { keys: [cursor], cursor: cursor === 'large' ? 'last' : null }
+      },
+    }
+    const pages: unknown[] = []
+    for await (const { keys, entries } of listPages(client as never, 'files', {}, true))
+      pages.push([keys, entries])
+    t.deepEqual(pages, [
+      [['small'], [{}]],
+      [['large'], undefined],
+      [['last'], undefined],
+    ])
+    t.deepEqual(asked, [
+      [true, 5_000],
+      [true, 5_000],
+      [undefined, 30_000],
+      [undefined, 30_000],
+    ])
+  })
