@@ -30,7 +30,7 @@ function poolTakesSize() {
   }
   // On Windows, libuv before 1.52 sees only the environment that the process began with.
   if (process.platform === 'win32' && Number(process.versions.uv.split('.')[1]) < 52) return false
-  return !/--import|-loader/.test([...process.execArgv, process.env.NODE_OPTIONS].join())
+  return !/--(import|(experimental-)?loader)\b/.test([...process.execArgv, process.env.NODE_OPTIONS].join())
 }
 
 if (process.env.UV_THREADPOOL_SIZE === undefined) {

@@ -221,7 +221,7 @@ class Files {
   /** Detects collisions on case-insensitive file systems. */
   async #isSame(path: string, name: string): Promise<void> {
     let known = basename(await realpath(path))
-    if (known === name) known = await this.#listedAs(dirname(path), name)
+    if (known === name && process.platform === 'linux') known = await this.#listedAs(dirname(path), name)
     if (known !== name)
       throw new InvalidEntry(
         `${JSON.stringify(known)} is there, and the file system does not tell them apart`,
@@ -230,7 +230,7 @@ class Files {
 
   /** On Linux `realpath` keeps the case that it was given, also on exFAT or in a folder that a Mac shares. */
   async #listedAs(directory: string, name: string): Promise<string> {
-    const upper = name.toUpperCase()
+    const upper = upperCased(name)
     const other = name === upper ? name.toLowerCase() : upper
     if (other === name || !existsSync(join(directory, other))) return name
     const cached = this.#listings.get(directory)
@@ -239,8 +239,13 @@ class Files {
     const listing = readdir(directory).then((names) => new Set(names))
     this.#listings.set(directory, listing)
     const names = await listing
-    return names.has(name) ? name : ([...names].find((one) => one.toUpperCase() === upper) ?? other)
+    return names.has(name) ? name : ([...names].find((one) => upperCased(one) === upper) ?? other)
   }
+}
+
+/** Letter by letter, as file systems do: `ß` does not become `SS`. */
+function upperCased(name: string): string {
+  return name.replace(/./gu, (one) => (one.toUpperCase().length === one.length ? one.toUpperCase() : one))
 }
 
 /** Writes a new file, and leaves no part of it if the disk is full. */

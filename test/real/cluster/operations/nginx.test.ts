@@ -13,7 +13,8 @@ import { freePorts } from '../../../support/processes/free-ports.js'
 import { http } from '../../../support/processes/http.js'
 import { until } from '../../../support/processes/until.js'
 
-const withNginx = needing('nginx', spawnSync('nginx', ['-v']).status === 0, test.serial)
+const hasNginx = process.platform !== 'win32' && spawnSync('nginx', ['-v']).status === 0
+const withNginx = needing('nginx', hasNginx, test.serial)
 const EXAMPLE = /```nginx\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/operate/proxies.md'), 'utf8'))![1]!
 
 /** Returns a function that sends a request through nginx. It gives the status, and how many nodes got the request. */
