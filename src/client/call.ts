@@ -12,6 +12,7 @@
  * A retry leaves the client's zone only if the zone has failed, or has had a fair time.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
+import { lacksParameter } from '../common/older-answers.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
@@ -133,7 +134,7 @@ export class Call {
   #shortTimeouts = 0
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   #wasHasty = false
-  /** A node has refused the age of its blind write. */
+  /** A node has shown that the cluster is too old for the age of a blind write. */
   #isAgeRefused = false
   /** Until then a short attempt may be on its way to a coordinator. */
   #lateUntilMs = Number.NEGATIVE_INFINITY
@@ -262,7 +263,8 @@ export class Call {
     this.#tries.push(one)
     this.#tried.push(target)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
-    const timed = fields.op === 'ping' ? fields : { timeout, ...fields }
+    const timed =
+      fields.op === 'ping' ? fields : isShort ? { timeout, strict: true, ...fields } : { timeout, ...fields }
     const answered = (reply: Reply | Lost): void => this.#answered(one, asUpgradeError(fields, reply))
     const arriving = (): void => {
       one.arrivingMs = this.#platform.monotonicMs()
@@ -365,22 +367,23 @@ export class Call {
   #answered(one: Try, reply: Reply | Lost): void {
     this.#tries = this.#tries.filter((other) => other !== one)
     if (this.#isDone) return
-    const { fields, isWrite, token, deadline, hedges } = this.#request
+    const { fields, isWrite, token, deadline, hedges, shortAttempts } = this.#request
     const nowMs = this.#platform.monotonicMs()
     const ms = Math.round(nowMs - one.sinceMs)
-    if (one.isRetry && (reply as ErrorReply).code === 'BAD_PARAM') return this.#retryWithoutAge(nowMs)
-    const hasTimedOut =
-      reply.status === 'lost' ? ms >= one.timeout! : (reply as ErrorReply).code === 'TIMEOUT'
-    this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
+    const error = reply.status === 'error' ? reply : undefined
+    const isTooNew = error?.code === 'BAD_PARAM' && (one.isRetry || lacksParameter(error, 'strict'))
+    this.#isAgeRefused ||= !!isTooNew
     // Only a coordinator says how many answers it has `got`.
-    if (hasTimedOut && this.#shortAt && !('got' in reply)) this.#lateUntilMs = one.sinceMs + LATE_MS
-    const wasShort = this.#shortAt !== undefined
+    const isUnmet = error?.code === 'FALLBACK_NEEDED' || (error?.code === 'QUORUM_UNMET' && 'got' in error)
+    if (isTooNew || (this.#shortAt && isUnmet)) return this.#repeatLong(one, error!, nowMs)
+    const hasTimedOut = reply.status === 'lost' ? ms >= one.timeout! : error?.code === 'TIMEOUT'
+    this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
+    // A socket that falls silent ends a long attempt just as soon.
+    if (hasTimedOut && this.#shortAt && (error ? !('got' in error) : one.target.hasPool))
+      this.#lateUntilMs = one.sinceMs + LATE_MS
     this.#endShort(hasTimedOut)
-    this.#request.shortAttempts.took(fields, one.target, ms)
-    if ((reply as Reply).sloppy) {
-      this.#request.shortAttempts.pause(nowMs)
-      if (wasShort) return this.#retryForExact(one)
-    }
+    shortAttempts.took(fields, one.target, ms, reply.status === 'written')
+    if ((reply as Reply).sloppy) shortAttempts.pause(nowMs)
     // The token was accepted at first, and has ended during a long wait.
     if (ms >= ACCEPTED_MS) this.#renewed = []
     const meaning = meaningOf(reply, {
@@ -414,20 +417,16 @@ export class Call {
     }
   }
 
-  /** A fallback may have stood in only because the attempt was short. A long one waits for the owners. */
-  #retryForExact({ sinceMs }: Try): void {
-    this.#writtenSinceMs ??= sinceMs
-    this.#tried.pop()
-    this.#ask()
-  }
-
-  /** A cluster with members before 0.10.0 marks no retry. So a short attempt gets the time of a long one to arrive. */
-  #retryWithoutAge(nowMs: number): void {
-    this.#isAgeRefused = true
+  /**
+   * The attempt needs fallbacks, or a cluster without members before 0.10.0. Such a cluster marks no retry, so an earlier
+   * short attempt gets the time of a long one to arrive.
+   */
+  #repeatLong({ sinceMs }: Try, { written }: ErrorReply, nowMs: number): void {
+    if (written === 'maybe') this.#writtenSinceMs ??= sinceMs
     this.#endShort(false)
-    this.#request.shortAttempts.pause(nowMs)
+    this.#request.shortAttempts.pause(nowMs, this.#isAgeRefused)
     this.#tried.pop()
-    if (nowMs >= this.#lateUntilMs) this.#ask()
+    if (!this.#isAgeRefused || nowMs >= this.#lateUntilMs) this.#ask()
     else this.#pause(Math.min(this.#lateUntilMs - nowMs, this.#leftMs * SHARE_OF_TIME))
   }
 

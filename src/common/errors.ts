@@ -96,6 +96,13 @@ export const ERRORS = {
     sentence:
       'This repeat was not applied, but the first attempt may have been: the document has changed too much since then to tell.',
   },
+  // Not 503: the node is healthy, so proxies must not avoid it, and no alert counts this.
+  FALLBACK_NEEDED: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'Too few owners can be reached, and a strict write counts no fallbacks; nothing was written.',
+  },
   LOCK_HELD: {
     status: 409,
     retry: false,

@@ -51,7 +51,7 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen', 'age'],
+    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen', 'age', 'strict'],
   },
   delete: {
     method: 'DELETE',
@@ -59,7 +59,7 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    parameters: ['w', 'timeout', 'ordered', 'age'],
+    parameters: ['w', 'timeout', 'ordered', 'age', 'strict'],
   },
   touch: {
     method: 'PATCH',

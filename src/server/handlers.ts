@@ -4,12 +4,12 @@
  */
 
 import { asBuffer } from '../common/encoding/bytes.js'
-import { type Failure, RotundaError } from '../common/errors.js'
+import { type Failure, RotundaError, writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
 import { clockIn, liveCount } from '../kernel/index.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../node/administration.js'
-import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
+import type { Found, GetRequest, Listed, ListRequest, WriteRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
 import { WIRE_OF } from '../wire/versions.js'
@@ -229,20 +229,16 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
     const { seen } = given
-    if (seen === undefined) return (done) => server.database.write(request, done)
+    if (seen === undefined) return writing(server, request)
     if (given.context === undefined || seen.length > limits.seenChars)
       throw new RotundaError(
         'BAD_PARAM',
         `seen needs the context of its read, and has at most ${limits.seenChars} characters; nothing was written.`,
       )
-    const update = { seen, maxValueBytes: server.valueBytes }
-    return (done) => server.database.write({ ...request, update }, done)
+    return writing(server, { ...request, update: { seen, maxValueBytes: server.valueBytes } })
   },
 
-  delete(server, _, given) {
-    const request = writeRequest(server, 'delete', given)
-    return (done) => server.database.write(request, done)
-  },
+  delete: (server, _, given) => writing(server, writeRequest(server, 'delete', given)),
 
   touch(server, _, given) {
     const request = writeRequest(server, 'touch', given)
@@ -355,6 +351,15 @@ export function authorizeClear(
   if (caller === undefined) return
   access.authorize(caller, 'write', range.bucket, range)
   access.authorize(caller, 'read', range.bucket, range)
+}
+
+function writing({ database }: ServerState, request: WriteRequest): Start<Written> {
+  return (done) =>
+    database.write(request, (outcome) => {
+      const isUnmet = outcome.status === 'error' && outcome.code === 'QUORUM_UNMET'
+      const needsFallback = isUnmet && request.sloppy === false && writtenOf(outcome) === 'no'
+      done(needsFallback ? { status: 'error', code: 'FALLBACK_NEEDED' } : outcome)
+    })
 }
 
 function mapped<Outcome extends { readonly status: 'ok' }, Result>(

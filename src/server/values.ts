@@ -75,6 +75,7 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly returnObject?: boolean
   readonly isOrdered?: boolean
   readonly ageMs?: number | undefined
+  readonly isStrict?: boolean
 }
 
 /** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
@@ -98,7 +99,7 @@ export function writeRequest(
     expiryMs: expiryOf(wallMs, given.ttlMs, given.expiresAtMs),
     operation: given.operation,
     w: given.w,
-    sloppy: undefined,
+    sloppy: given.isStrict ? false : undefined,
     deadlineMs: given.deadlineMs,
     preferred: given.context?.hint ?? '',
     returnObject: given.returnObject ?? kind === 'touch',

@@ -4,6 +4,7 @@
  */
 
 import { md5Top32 } from '../../common/encoding/md5.js'
+import { lacksParameter } from '../../common/older-answers.js'
 import { answerTimer } from '../deadline.js'
 import type { Platform, Timer } from '../platform.js'
 import { DISTANCE_PINGS } from './home-zone.js'
@@ -299,7 +300,12 @@ class HttpTarget implements Target {
   async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
     const reply = await replyOf(await this.#request(fields, signal), fields, arriving)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
-    if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
+    if (
+      fields.op === 'put' &&
+      fields.ttl === 'none' &&
+      reply.status === 'error' &&
+      lacksParameter(reply, 'ttl')
+    )
       return this.#send({ ...fields, ttl: undefined }, signal, arriving)
     return reply
   }

@@ -3,26 +3,31 @@
  * for its share of the timeout, and the retry goes to another. If all nodes have turned slow, retries only add to their
  * load. So attempts are short only while writes are quick, and those that time out are a small share of all.
  *
- * A node gives up on sick owners that cannot answer within the attempt's time, and fallbacks stand in. So no attempt is
- * short where that may happen: the result would be sloppy, although the caller has time for an exact one.
+ * A node gives up on sick owners that cannot answer within the attempt's time. If fallbacks stood in, the result would be
+ * sloppy, although the caller has time for an exact one. So a short attempt is strict, and none is made while that would
+ * probably fail.
  */
 import type { Fields, Target } from './target.js'
 
 export const SHORT_ATTEMPT_MS = 400
 /** A quick write takes less. */
 const QUICK_MS = 40
+const MOST_KINDS = 256
 const SMALL_BYTES = 16_384
 /** Each write earns this part of a short attempt that times out, and at most this many are saved. */
 const SHARE = 0.05
 const MOST_SAVED = 10
 /** A node that has let one time out is avoided this long, in which its probes can show that it is sick. */
 const AVOIDED_MS = 2_000
-/** No attempt is short this long after a sloppy answer, or one of a cluster that cannot mark retries. */
+/** No attempt is short this long after a call has needed fallbacks, or has met a cluster before 0.10.0. */
 const PAUSE_MS = 60_000
+const OLD_CLUSTER_PAUSE_MS = 3_600_000
 
 export class ShortAttempts {
   /** Whether a node's last write was quick. It lacks the nodes that have never had a quick one. */
   readonly #quick = new WeakMap<Target, boolean>()
+  /** The kinds of write that have been quick. Others may always wait for another site. */
+  readonly #quickKinds = new Set<string>()
   #wasLastQuick = false
   #saved = MOST_SAVED
   #open = 0
@@ -33,8 +38,11 @@ export class ShortAttempts {
     return sickNodes > 1 || nowMs < this.#pausedUntilMs
   }
 
-  pause(nowMs: number): void {
-    this.#pausedUntilMs = nowMs + PAUSE_MS
+  pause(nowMs: number, isClusterOld = false): void {
+    this.#pausedUntilMs = Math.max(
+      this.#pausedUntilMs,
+      nowMs + (isClusterOld ? OLD_CLUSTER_PAUSE_MS : PAUSE_MS),
+    )
   }
 
   /** True if the first attempt of this request is short; call `ended` for it. */
@@ -43,6 +51,7 @@ export class ShortAttempts {
     // A node that has turned slow alone needs them most.
     const isQuick = this.#quick.get(target) || (this.#quick.has(target) && this.#wasLastQuick)
     if (!isPlainWrite(fields) || !isSmall || !isQuick || this.#open + 1 > this.#saved) return false
+    if (!this.#quickKinds.has(kindOf(fields))) return false
     this.#open++
     return true
   }
@@ -55,14 +64,20 @@ export class ShortAttempts {
   }
 
   /** Takes the end of any attempt. */
-  took(fields: Fields, target: Target, ms: number): void {
+  took(fields: Fields, target: Target, ms: number, isWritten = true): void {
     if (!isPlainWrite(fields)) return
     this.#saved = Math.min(MOST_SAVED, this.#saved + SHARE)
-    // A delete of a missing key writes nothing, so it is quick on slow disks too.
-    if (fields.op === 'delete' && ms < QUICK_MS) return
+    // A refusal writes nothing, nor does the delete of a missing key. So they are quick on slow disks too.
+    if ((!isWritten || fields.op === 'delete') && ms < QUICK_MS) return
     this.#wasLastQuick = ms < QUICK_MS
     if (this.#wasLastQuick || this.#quick.has(target)) this.#quick.set(target, this.#wasLastQuick)
+    if (this.#wasLastQuick && this.#quickKinds.add(kindOf(fields)).size > MOST_KINDS) this.#quickKinds.clear()
   }
+}
+
+/** A bucket may have a `w` of its own. */
+function kindOf({ bucket, w }: Fields): string {
+  return `${w} ${bucket}`
 }
 
 /**

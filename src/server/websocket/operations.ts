@@ -280,6 +280,7 @@ function put(call: OpContext): void {
     expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),
     ageMs: ageField(fields),
+    isStrict: flagField(fields, 'strict', false),
     deadlineMs: startMs + timeoutField(fields),
     returnObject,
   }
@@ -299,6 +300,7 @@ function remove(call: OpContext): void {
     deadlineMs: startMs + timeoutField(fields),
     isOrdered: flagField(fields, 'ordered', false),
     ageMs: ageField(fields),
+    isStrict: flagField(fields, 'strict', false),
   }
   ask(call, 'delete', given, (written) => writtenAnswer(server, bucket, key, written))
 }

@@ -205,7 +205,7 @@ test('the retry of a put or delete tells its age only if it has no context', (t)
   }
 })
 
-for (const [first, isQuick, reply, resentMs] of [
+for (const [first, isQuick, reply, resentMs, hasPool = false] of [
   ['a long attempt', false, LOST, 400],
   [
     'a short attempt that its coordinator has ended',
@@ -213,10 +213,12 @@ for (const [first, isQuick, reply, resentMs] of [
     error('TIMEOUT', { written: 'maybe', got: 1 }),
     400,
   ],
-  ['a short attempt that may be on its way', true, LOST, 2_250],
+  ['a short attempt that its node has forwarded', true, error('TIMEOUT', { written: 'maybe' }), 2_250],
+  ['a short attempt that fetch has given up', true, LOST, 2_250, true],
+  ['a short attempt on a socket that has fallen silent', true, LOST, 400],
 ] as const)
   test(`an older cluster gets a retry without its age, ${resentMs} ms after ${first}`, (t) => {
-    const { time, tries, outcomes, answer } = started({ op: 'delete' }, 'ab', {}, isQuick)
+    const { time, tries, outcomes, answer } = started({ op: 'delete' }, 'ab', { hasPool }, isQuick)
     time.advance(400)
     answer(reply)
     answer(error('BAD_PARAM'))
@@ -233,15 +235,24 @@ for (const [first, isQuick, reply, resentMs] of [
     t.like(outcomes, [{ failure: { code: 'BAD_PARAM', isIndeterminate: true } }])
   })
 
-test('a sloppy answer to a short attempt is followed by a long one, whose answer counts', (t) => {
-  const { tries, outcomes, answer } = started({ op: 'put', context: 'seen' }, 'ab', {}, true)
-  for (const _ of 'ab') answer({ status: 'written', sloppy: true })
-  t.deepEqual(
-    tries.map(({ to, fields }) => `${to} ${fields.timeout}`),
-    ['a 400', 'a 2250'],
-  )
-  t.like(outcomes, [{ reply: { sloppy: true } }])
-})
+for (const [what, refusal, age] of [
+  ['needs fallbacks', error('FALLBACK_NEEDED'), undefined],
+  ['has reached too few owners', error('QUORUM_UNMET', { written: 'maybe', got: 1 }), 0],
+  ['meets an older node', error('BAD_PARAM', { message: 'Unknown field "strict"; put takes w.' }), undefined],
+] as const)
+  test(`a short attempt is strict, and a long one follows at once if it ${what}`, (t) => {
+    const { tries, outcomes, answer } = started({ op: 'put', replace: true }, 'a', {}, true)
+    answer(refusal)
+    answer({ status: 'written', sloppy: true })
+    t.deepEqual(
+      tries.map(({ atMs, fields }) => [atMs, fields.timeout, fields.strict, fields.age]),
+      [
+        [0, 400, true, undefined],
+        [0, 2_250, undefined, age],
+      ],
+    )
+    t.like(outcomes, [{ reply: { sloppy: true } }])
+  })
 
 test("the program's repeat of a set that may have been written is a retry", async (t) => {
   const ages: unknown[] = []

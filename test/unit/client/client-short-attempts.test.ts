@@ -27,7 +27,19 @@ test('a node gets short attempts only after a quick write', (t) => {
   t.false(attempts.begin(PUT, {} as Target))
   attempts.took(PUT, target, 100)
   attempts.took({ op: 'delete' }, target, 1)
+  attempts.took(PUT, target, 1, false)
   t.false(begins())
+})
+
+test('a quick write says nothing about another bucket or another w', (t) => {
+  const { attempts, target, begins } = afterQuickWrite()
+  const others = [
+    { ...PUT, w: 'all' },
+    { ...PUT, bucket: 'far' },
+  ]
+  t.deepEqual(others.map(begins), [false, false])
+  for (const fields of others) attempts.took(fields, target, 5)
+  t.deepEqual([...others, PUT].map(begins), [true, true, true])
 })
 
 test('a node that has turned slow alone gets short attempts, and one that was never quick none', (t) => {
@@ -43,6 +55,13 @@ test('no attempt is short beside two sick nodes, or for a minute after a sloppy 
   t.deepEqual([attempts.isPaused(1, 0), attempts.isPaused(2, 0)], [false, true])
   attempts.pause(0)
   t.deepEqual([attempts.isPaused(0, 59_000), attempts.isPaused(0, 60_000)], [true, false])
+})
+
+test('no attempt is short for an hour after a cluster has been too old', (t) => {
+  const attempts = new ShortAttempts()
+  attempts.pause(0, true)
+  attempts.pause(1_000)
+  t.deepEqual([attempts.isPaused(0, 3_599_000), attempts.isPaused(0, 3_600_000)], [true, false])
 })
 
 test('ten short attempts may be open or time out, and then one for twenty writes', (t) => {

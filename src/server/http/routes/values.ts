@@ -283,6 +283,8 @@ export function answerBody(exchange: Exchange, reading: ReadResult, written: Wri
   answerVersions(exchange, reading, options)
 }
 
+const STRICT = flag('true: count no fallbacks, so that the answer is never sloppy.', false)
+
 const PUT = ofOperation('put', {
   w: W,
   timeout: TIMEOUT,
@@ -295,6 +297,7 @@ const PUT = ofOperation('put', {
   expiresAt: EXPIRES_AT,
   seen: SEEN,
   age: AGE,
+  strict: STRICT,
 })
 const PUT_QUERY = new Query(PUT.query)
 
@@ -320,7 +323,14 @@ export const putValue: Route = {
     ...VALUE_RESPONSES,
     204: { ...WRITTEN, headers: { ...WRITTEN.headers, 'Rotunda-Expires': EXPIRES } },
   },
-  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS', 'DOCUMENT_CHANGED'],
+  errors: [
+    'BAD_CONTEXT',
+    'QUORUM_UNMET',
+    'STORAGE_FULL',
+    'TOO_MANY_SIBLINGS',
+    'DOCUMENT_CHANGED',
+    'FALLBACK_NEEDED',
+  ],
   answer: writeValue,
 }
 
@@ -330,16 +340,7 @@ function writeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const {
-    w,
-    timeout,
-    return: returned,
-    replace: replaces,
-    ttl,
-    expiresAt,
-    seen,
-    age,
-  } = PUT_QUERY.read(target)
+  const { w, timeout, return: returned, replace, ttl, expiresAt, seen, age, strict } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
   refuseWriteConditions(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
@@ -347,7 +348,7 @@ function writeValue(exchange: Exchange): void {
   const attributes = attributesFrom(exchange)
   readBody(exchange, server.valueBytes, (value) => {
     const given = {
-      replaces,
+      replaces: replace,
       seen,
       bucket,
       key,
@@ -356,6 +357,7 @@ function writeValue(exchange: Exchange): void {
       context,
       operation,
       ageMs: age,
+      isStrict: strict,
       ttlMs: ttl,
       expiresAtMs: expiresAt,
       w,
@@ -405,7 +407,7 @@ export const ORDERED = flag(
   "For a change or a delete of a document. true: the key's first owner applies it, in turn with updates that have a digest.",
 )
 
-const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED, age: AGE })
+const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED, age: AGE, strict: STRICT })
 const DELETE_QUERY = new Query(DELETE.query)
 
 export const deleteValue: Route = {
@@ -416,7 +418,7 @@ export const deleteValue: Route = {
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
   answers: { 204: WRITTEN },
-  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'DOCUMENT_CHANGED'],
+  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'DOCUMENT_CHANGED', 'FALLBACK_NEEDED'],
   answer: removeValue,
 }
 
@@ -426,12 +428,13 @@ function removeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ordered, age } = DELETE_QUERY.read(target)
+  const { w, timeout, ordered, age, strict: isStrict } = DELETE_QUERY.read(target)
   const deadlineMs = exchange.startMs + timeout
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const given = { bucket, key, context, operation, ageMs: age, w, deadlineMs, isOrdered: ordered === true }
+  const isOrdered = ordered === true
+  const given = { bucket, key, context, operation, ageMs: age, w, deadlineMs, isOrdered, isStrict }
   exchange.carryOut('delete', given, (written) => answerWritten(exchange, bucket, key, written))
 }
