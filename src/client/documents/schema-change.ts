@@ -115,11 +115,15 @@ export async function refusalOfOutput(
     return convertedTwice(ofRead, parts)
   }
   const old = new Set(ofRead.map(fingerprint))
+  const differences = differencesIn(changed, after)
+  // A schema that moves values can show another one in a field that the change leaves alone. Nothing is known then.
+  const known = [...allDifferences(stored, changed), ...(differences ?? [])]
+  const isMoved = ofRead.some(({ path }) => !known.some((one) => `${path}.`.startsWith(`${one.path}.`)))
   return (
     convertedTwice(
       ofRead,
       conversions(changed, after.value).filter((one) => !old.has(fingerprint(one))),
-    ) ?? differencesIn(changed, after)
+    ) ?? (isMoved ? undefined : differences)
   )
 }
 
@@ -233,7 +237,9 @@ export async function withStoredMembers(
     const mayHide = defaults.size > 0 || differences.some((one) => unsafeUses(one) & WRITES)
     const isLeft = (one: Forms) =>
       [one.stored, one.shown].some((form) => stillShown.has(fingerprint(form))) || (mayHide && isNew(one))
-    if (removals.some(isLeft) || additions.some((one) => isNew(one) && alike.has(blurred(one))))
+    // An output that was not found may be no input at all.
+    const isDoubtful = (one: Forms) => (one.shown === undefined ? mayHide : alike.has(blurred(one)))
+    if (removals.some(isLeft) || additions.some((one) => isNew(one) && isDoubtful(one)))
       missed.push(`.${path.join('.')}`)
     // A backfill may come between this read and the change.
     const names = [...gone].flatMap((one) =>

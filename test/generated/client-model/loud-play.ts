@@ -59,6 +59,7 @@ interface Write {
   readonly givesInstances?: boolean
   readonly addsText?: boolean
   readonly isBackfill?: boolean
+  readonly isChance?: boolean
 }
 
 export class LoudPlay {
@@ -127,7 +128,9 @@ export class LoudPlay {
   }
 
   #readOf(stored: unknown): Any {
-    return this.#schema['~standard'].validate(asJson(stored)).value
+    // Valibot gives a value beside its issues.
+    const { value, issues } = this.#schema['~standard'].validate(asJson(stored))
+    return issues ? undefined : value
   }
 
   #readsAsStored(stored: unknown): boolean {
@@ -160,6 +163,7 @@ export class LoudPlay {
         isExact,
         addsText: write.addsText,
         isBackfill: write.isBackfill,
+        isChance: write.isChance,
         story,
       })
       if (this.#table.isJudged)
@@ -293,7 +297,8 @@ export class LoudPlay {
       this.#story.push({ [operator]: asJson({ [name]: argument }) })
       const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
       const addsText = operator === 'add' && typeof asJson(argument)[0] !== 'object'
-      return { field: name, send, addsText, shown: { ...shown, [name]: expected } }
+      const isChance = /now:\d{4}/.test(print(asJson(argument)))
+      return { field: name, send, addsText, isChance, shown: { ...shown, [name]: expected } }
     }
     const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
     const meant = filled(content(input), content(this.#readOf(input)))

@@ -29,7 +29,7 @@ export function regressions(released: Map<string, Case>, present: Map<string, Ca
   return [...released].flatMap(([id, old]) => {
     const now = present.get(id)
     // A seed that has stopped early is a difference already.
-    const fault = now && old.isExact && faultOf(old, now)
+    const fault = now && old.isExact && !old.isChance && faultOf(old, now)
     return fault ? [[`${id} ${fault}`, ...now.story.map((line) => print(line))].join('\n    ')] : []
   })
 }

@@ -18,6 +18,13 @@ const asJson = (value: unknown): Any => (value === undefined ? value : JSON.pars
 const mirrorOf = (path: Path, leaf: unknown): Any =>
   path.reduceRight((inner, name) => ({ [name]: inner }), leaf)
 
+/** Without the field that no schema knows, and with the day that does not exist as the time that it is read as. */
+function meaningOf(value: unknown): string {
+  const plain = (name: string, part: unknown) =>
+    name === 'hidden' ? undefined : part === '2026-04-31' ? new Date(part).toJSON() : part
+  return print(JSON.parse(JSON.stringify(value, plain)))
+}
+
 function editedAt(value: Any, [name, ...rest]: Path, edit: (part: Any) => unknown): Any {
   if (name === undefined) return edit(value)
   const part = editedAt(value[name], rest, edit)
@@ -160,12 +167,18 @@ export class SchemaPlay {
       isUnique && !/total:1\b/.test(print(stored)) && dice.oneIn(3) ? partAt(stored, path)[at] : elements[at]
     const change = { [operator]: mirrorOf(path, [asJson(member)]) }
     this.#story.push(change)
+    // A remove takes the same value in every form, but leaves what may be a fallback.
+    const isOtherForm = (_: unknown, index: number) =>
+      meaningOf(partAt(sample.filled, path)[index]) === meaningOf(elements[at])
     // The outcome of an operator follows the stored forms, which a backfill may have changed.
     const storedAfter = (before: unknown) =>
       editedAt(before, path, (array: unknown[]) => {
         const others = array.filter((one) => print(one) !== print(asJson(member)))
         const isStored = others.length < array.length
-        if (operator === 'remove') return isStored ? others : without(array)
+        if (operator === 'remove')
+          return isStored
+            ? array.filter((one, index) => others.includes(one) && !isOtherForm(one, index))
+            : without(array)
         // An add reads nothing for a text or number. loud-play.ts checks that a second form of one gets a warning.
         const longer = [...array, asJson(member)]
         const read = partAt(this.#readOf(editedAt(before, path, () => longer)), path)?.at(-1)

@@ -27,6 +27,8 @@ export interface Case extends Outcome {
   readonly story: readonly unknown[]
   readonly isBackfill?: boolean | undefined
   readonly addsText?: boolean | undefined
+  /** It is exact only if two reads get the same default from a clock. */
+  readonly isChance?: boolean | undefined
   /** The operator and the kind of field, for a call of ordinary-play.ts. */
   readonly kind?: string
 }

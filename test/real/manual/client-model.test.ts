@@ -9,17 +9,22 @@ import { isInHistory, PREVIOUS, RELEASES } from '../releases/table.js'
 const SEEDS = IS_FULL ? 600 : 16
 /** These have each found a fault. */
 const KEPT_SEEDS = [
-  21, 39, 113, 847, 10505, -31, -34, -118, -230, -306, -770, -1264, -2018, -2312, -2762, -2778,
+  21, 39, 113, 847, 10505, -31, -34, -118, -230, -306, -770, -1264, -2018, -2312, -2762, -2778, 10269, -10077,
+  -10361, -10410, -10879,
 ]
 const FIRST = 10_000 + Number(process.env.PROPERTY_SEED ?? 0) * SEEDS
 const TIMEOUT_MS = IS_FULL ? 2_400_000 : 240_000
-/** 0.9.0 did some things worse than the release before it. */
+/**
+ * 0.9.0 did some things worse than the release before it, with ordinary schemas. Other schemas are not compared with
+ * 0.8.0: it stored the text of any wrapper, ignored a new one, and removed what a fallback hid, which was exact by chance.
+ */
 const COMPARED = RELEASES.filter((one) => one === PREVIOUS || (IS_FULL && one.version === '0.8.0'))
 
 const seeds = [
   ...KEPT_SEEDS,
   ...Array.from({ length: SEEDS }, (_, at) => [FIRST + at, -FIRST - at, FIRST + at + 0.5]).flat(),
 ]
+const isOrdinary = (seed: number) => !Number.isInteger(seed)
 const played = playSeeds(seeds)
 
 test.serial('the client does what the manual says, also with generated schemas', async (t) => {
@@ -49,9 +54,13 @@ for (const release of COMPARED)
     `a case that was exact with the client of ${release.version} is exact, and takes no more requests`,
     async (t) => {
       t.timeout(TIMEOUT_MS)
-      const old = await playSeeds(seeds.filter(hasCases), await clientOf(release))
+      const old = await playSeeds(
+        seeds.filter(release === PREVIOUS ? hasCases : isOrdinary),
+        await clientOf(release),
+      )
       const { cases } = await played
       t.deepEqual([...old.differences, ...regressions(old.cases, cases)], [])
-      t.is(old.cases.size, cases.size)
+      if (release === PREVIOUS) t.is(old.cases.size, cases.size)
+      else t.true(old.cases.size >= SEEDS)
     },
   )
