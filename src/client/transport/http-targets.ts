@@ -24,6 +24,7 @@ import { LEAVES_SICK_NODE, NodeStanding } from './node-health.js'
 import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
 import {
   creditFor,
+  type ErrorReply,
   type Fields,
   type Lost,
   type Reply,
@@ -300,12 +301,8 @@ class HttpTarget implements Target {
   async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
     const reply = await replyOf(await this.#request(fields, signal), fields, arriving)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
-    if (
-      fields.op === 'put' &&
-      fields.ttl === 'none' &&
-      reply.status === 'error' &&
-      lacksParameter(reply, 'ttl')
-    )
+    const isRefused = reply.code === 'BAD_PARAM' && !lacksParameter(reply as ErrorReply, 'age', 'strict')
+    if (isRefused && fields.op === 'put' && fields.ttl === 'none')
       return this.#send({ ...fields, ttl: undefined }, signal, arriving)
     return reply
   }

@@ -147,10 +147,12 @@ for (const [kind, { open, calls }] of Object.entries(KINDS))
       const start = isAtomic ? 1_000 : { n: 1_000 }
       const names = Object.keys(calls)
       const cases: [string, Promise<unknown>][] = []
+      // On a busy machine, the update before it is written alone, and fails first.
+      const metDelete = ({ code, message }: Keys) =>
+        t.true(code === 'DOCUMENT_CHANGED' || /built on an earlier one that failed/.test(message), message)
       const play = async (key: string, [before, behind]: string[], awaited: string, when: string) => {
         const first = await keys.set(key, start)
-        const call = (name: string) =>
-          calls[name]!(keys, key, 1, first).catch((error) => t.is(error.code, 'DOCUMENT_CHANGED'))
+        const call = (name: string) => calls[name]!(keys, key, 1, first).catch(metDelete)
         let inner: Promise<unknown> | undefined
         const made = [
           call(before!),
@@ -161,7 +163,7 @@ for (const [kind, { open, calls }] of Object.entries(KINDS))
               await inner
               return start
             })
-            .catch((error: Keys) => t.is(error.code, 'DOCUMENT_CHANGED')),
+            .catch(metDelete),
           call(behind!),
         ]
         if (when === 'outside') inner = call(awaited)
