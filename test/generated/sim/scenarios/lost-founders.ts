@@ -50,7 +50,11 @@ export function loseFounders(deps: ClientWorld, prng: Prng, runUntil: RunUntil):
     founders.every(({ node }) => node?.health().ready && node.cluster().members.length === founders.length),
   )
   if (prng.chance(0.7)) write(deps, prng, founders[0]!, within)
-  if (isLate) for (const { clock } of founders) clock.jump(2 * limits.youngClusterMs)
+  if (isLate) {
+    for (const { clock } of founders) clock.jump(2 * limits.youngClusterMs)
+    // The cluster's time follows only when the members have compared their clocks.
+    runUntil(timeline.nowMs + 10_000)
+  }
   for (const host of hosts.slice(founders.length)) host.start(list)
   const isOne = () => hosts.every(({ node }) => node?.clusterId === before)
   const isReported = () =>
