@@ -94,7 +94,7 @@ test('a route of Next.js', async (t) => {
 })
 
 test("Yarn's Plug'n'Play", async () => {
-  const registry = (await run('npm config get registry')).trim()
+  const registry = (await run('npm config get registry --loglevel=error')).trim()
   const yarn = (args: string) => run(`node ../npm/node_modules/@yarnpkg/cli-dist/bin/yarn.js ${args}`, 'yarn')
   write('yarn/package.json', JSON.stringify({ dependencies: { rotunda: `file:${tarball}` } }))
   write(

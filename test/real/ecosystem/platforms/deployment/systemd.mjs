@@ -101,7 +101,7 @@ async function installed(base, tarball, { collect, install }) {
     cpSync(file, path.join(template, file), { dereference: true })
   const npm = [
     `NODE_EXTRA_CA_CERTS=${CA_BUNDLE}`,
-    `npm_config_registry=${await shell('npm config get registry')}`,
+    `npm_config_registry=${await shell('npm config get registry --loglevel=error')}`,
     'npm_config_audit=false',
     'npm_config_update_notifier=false',
   ]
