@@ -20,10 +20,11 @@ export function putUpdate(
 ): void {
   const { bucket, key, w, sloppy, deadlineMs } = put
   const context = put.context!
-  const write = (found: Found): void => {
+  // If the read of a majority has failed, a refusal would be a guess: the nodes that answered may only be behind.
+  const write = (found: Found, unread?: Failure): void => {
     const facts = { hasLives: wireInUse() >= WIRE_OF.documentLives, isSloppy: found.sloppy === true }
     const content = conditionalContent({ ...put, ...update!, context }, found.object, facts)
-    if ('status' in content) return done(content)
+    if ('status' in content) return done(unread ?? content)
     const { value, attributes } = wireInUse() >= WIRE_OF.documentConditions ? content : put
     keys.write({ ...put, value, attributes }, (outcome) =>
       done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
@@ -35,7 +36,7 @@ export function putUpdate(
     if (found.status === 'error') return done({ ...found, begun: false })
     if (found.object !== undefined && coversContext(found.object, context) === 1) return write(found)
     keys.get({ bucket, key, r: 'quorum', sloppy, deadlineMs }, (more) =>
-      write(more.status === 'ok' ? more : found),
+      more.status === 'ok' ? write(more) : write(found, { ...more, begun: false }),
     )
   })
 }

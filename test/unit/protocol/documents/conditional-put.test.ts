@@ -1,5 +1,6 @@
 /** The put of an update, beside deletes and other writes. */
 import test from 'ava'
+import { putUpdate } from '../../../../src/node/documents/update-put.js'
 import { conditionalContent } from '../../../../src/protocol/documents/conditional-put.js'
 import { isDeleted } from '../../../../src/protocol/documents/versions.js'
 import { DocumentReplica, exchange } from '../../../support/model/document-replica.js'
@@ -130,4 +131,31 @@ test('a sloppy read proves a delete only if it shows one that has seen the docum
   t.is(codeAfter(undefined, true), 'QUORUM_UNMET')
   t.is(codeAfter(undefined, false), 'DOCUMENT_CHANGED')
   t.is(codeAfter(a.object, true), 'DOCUMENT_CHANGED')
+})
+
+test('a replica that is behind proves no delete if the majority cannot be read', (t) => {
+  const { a, b } = pair([create])
+  play(a, [recreate])
+  const outcomeOf = (object: Uint8Array | undefined, ofMajority: object) => {
+    const keys = {
+      get: ({ r }, done) => done((r === 'one' ? { status: 'ok', object } : ofMajority) as never),
+      write: (_, done) => done({ status: 'ok' } as never),
+    } satisfies Parameters<typeof putUpdate>[0]
+    const put = { w: 'one', context: a.read.context, update: a.read, wallMs: 1, value: Buffer.from('text') }
+    let outcome: unknown
+    putUpdate(
+      keys,
+      () => Number.POSITIVE_INFINITY,
+      { ...put, attributes: a.versions[0]!.attributes } as never,
+      (one) => {
+        outcome = one
+      },
+    )
+    return outcome
+  }
+  for (const code of ['TIMEOUT', 'QUORUM_UNMET']) {
+    t.like(outcomeOf(undefined, { status: 'error', code }), { code, begun: false })
+    t.like(outcomeOf(b.object, { status: 'error', code }), { status: 'ok' })
+  }
+  t.like(outcomeOf(undefined, { status: 'ok' }), { code: 'DOCUMENT_CHANGED' })
 })
