@@ -40,6 +40,8 @@ export interface Read {
   readonly versions: readonly Version[]
   /** The deletes that were concurrent with these versions. */
   readonly tombstones?: number
+  /** Fallbacks have answered for owners, so a key that seems missing may exist. */
+  readonly sloppy?: boolean
 }
 
 /** The message tells the user why an entry is skipped. */

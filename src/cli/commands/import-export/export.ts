@@ -189,6 +189,8 @@ function summaryText(bucket: string, to: string, { keys, bytes, leftOut }: Reade
   return leftOut.count === 0 ? exported : `${exported}; ${leftOut.count.toLocaleString('en-US')} not exported`
 }
 
+const OWNERS_AWAY =
+  'it was listed, but too few of its owners answered the read; export again when "rotunda status" shows them up'
 const MAX_CONCURRENCY = 256
 /** The read-ahead budget, estimated from recent value sizes. */
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
@@ -222,9 +224,10 @@ class Reader {
   /** Waits for a key's versions, and returns the step to run in key order. Never rejects, because it may not be awaited yet. */
   async #made({ key, read }: PendingEntry): Promise<() => Promise<void>> {
     try {
-      const { versions: shown, tombstones } = await read
+      const { versions: shown, tombstones, sloppy } = await read
       // Without `expiresAt`, a version would get the time to live of the bucket that it is imported into.
       const versions = oldestFirst(shown.map((one) => ({ ...one, expiresAt: one.expiresAt ?? null })))
+      if (versions.length === 0 && sloppy) throw new InvalidEntry(OWNERS_AWAY)
       // Deleted since it was listed.
       if (versions.length === 0) return async () => {}
       const bytes = versions.reduce((sum, { value }) => sum + value.length, 0)
