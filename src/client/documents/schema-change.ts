@@ -117,8 +117,10 @@ export async function refusalOfOutput(
   const old = new Set(ofRead.map(fingerprint))
   const differences = differencesIn(changed, after)
   // A schema that moves values can show another one in a field that the change leaves alone. Nothing is known then.
-  const known = [...allDifferences(stored, changed), ...(differences ?? [])]
-  const isMoved = ofRead.some(({ path }) => !known.some((one) => `${path}.`.startsWith(`${one.path}.`)))
+  const known = new Set([...allDifferences(stored, changed), ...(differences ?? [])].map(({ path }) => path))
+  const isKnown = (path: string): boolean =>
+    known.has(path) || (path !== '' && isKnown(path.slice(0, path.lastIndexOf('.'))))
+  const isMoved = !ofRead.every(({ path }) => isKnown(path))
   return (
     convertedTwice(
       ofRead,
