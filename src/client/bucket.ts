@@ -162,6 +162,9 @@ export interface Updated<Value> extends Written {
 
 type Key = string | Uint8Array
 
+const NULL_CONTEXT =
+  'delete got { context: null }, so the read found nothing to delete; skip the call, or leave out context to delete whatever the key holds now'
+
 /** What a bucket gets from its client, beside the program's options. */
 export interface OfClient {
   readonly r?: Quorum | undefined
@@ -431,6 +434,7 @@ export class PlainBucket<Value, Input = never> {
     this.checkPlace('delete', options)
     const deadline = this.#caller.deadline(options)
     const { context, w, operation = this.#caller.operation() } = this.withQuorums(options)
+    if (context === null) throw new RotundaError({ code: 'BAD_PARAM', message: NULL_CONTEXT })
     const fields = {
       op: 'delete',
       bucket: this.#name,

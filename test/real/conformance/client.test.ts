@@ -125,6 +125,14 @@ test('put demands a context', async (t) => {
   t.deepEqual(server.database.seen, [])
 })
 
+test('delete refuses the context of a read that found nothing, and says what to do', async (t) => {
+  const { db, server } = await opened(t)
+  const { code, message } = await rejection(db.bucket('b').delete('k', { context: null as never }))
+  t.is(code, 'BAD_PARAM')
+  t.regex(message, /the read found nothing to delete; skip the call, or leave out context/)
+  t.deepEqual(server.database.seen, [])
+})
+
 test('update calls its function once, whatever becomes of the write, and each update is a write of its own', async (t) => {
   const { server, db } = await opened(t)
   const bucket = db.bucket<number>('b')
