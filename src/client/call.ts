@@ -134,8 +134,8 @@ export class Call {
   #shortTimeouts = 0
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   #wasHasty = false
-  /** A node has shown that the cluster is too old for the age of a blind write. */
-  #isAgeRefused = false
+  /** A node has refused `strict`, or the age of a blind write: the cluster has a member before 0.10.0. */
+  #isClusterOld = false
   /** Until then a short attempt may be on its way to a coordinator. */
   #lateUntilMs = Number.NEGATIVE_INFINITY
   #isDone = false
@@ -304,7 +304,7 @@ export class Call {
     // The program's own repeat comes with the age that it had at the start.
     const sinceMs = typeof fields.age === 'number' ? this.#startMs - fields.age : this.#writtenSinceMs
     if (sinceMs === undefined || !(fields.op === 'change' || isBlind(fields))) return fields
-    return { ...fields, age: this.#isAgeRefused ? undefined : Math.ceil(nowMs - sinceMs) }
+    return { ...fields, age: this.#isClusterOld ? undefined : Math.ceil(nowMs - sinceMs) }
   }
 
   #wakeIn(ms: number): void {
@@ -372,7 +372,7 @@ export class Call {
     const ms = Math.round(nowMs - one.sinceMs)
     const error = reply.status === 'error' ? reply : undefined
     const isTooNew = error?.code === 'BAD_PARAM' && (one.isRetry || lacksParameter(error, 'strict'))
-    this.#isAgeRefused ||= !!isTooNew
+    this.#isClusterOld ||= !!isTooNew
     // Only a coordinator says how many answers it has `got`.
     const isUnmet = error?.code === 'FALLBACK_NEEDED' || (error?.code === 'QUORUM_UNMET' && 'got' in error)
     if (isTooNew || (this.#shortAt && isUnmet)) return this.#repeatLong(one, error!, nowMs)
@@ -424,9 +424,9 @@ export class Call {
   #repeatLong({ sinceMs }: Try, { written }: ErrorReply, nowMs: number): void {
     if (written === 'maybe') this.#writtenSinceMs ??= sinceMs
     this.#endShort(false)
-    this.#request.shortAttempts.pause(nowMs, this.#isAgeRefused)
+    this.#request.shortAttempts.pause(nowMs, this.#isClusterOld)
     this.#tried.pop()
-    if (!this.#isAgeRefused || nowMs >= this.#lateUntilMs) this.#ask()
+    if (!this.#isClusterOld || nowMs >= this.#lateUntilMs) this.#ask()
     else this.#pause(Math.min(this.#lateUntilMs - nowMs, this.#leftMs * SHARE_OF_TIME))
   }
 

@@ -12,6 +12,7 @@ import type { Fields, Target } from './target.js'
 export const SHORT_ATTEMPT_MS = 400
 /** A quick write takes less. */
 const QUICK_MS = 40
+/** With more kinds of write, all are forgotten. One quick write teaches each again. */
 const MOST_KINDS = 256
 const SMALL_BYTES = 16_384
 /** Each write earns this part of a short attempt that times out, and at most this many are saved. */

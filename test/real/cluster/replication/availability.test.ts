@@ -189,35 +189,43 @@ for (const size of [3, ...inFullRun(5)])
     },
   )
 
-test.serial('a strict write counts no fallback, and a quick client writes all the same', async (t) => {
-  const flags = ['--engine', 'memory', '--n', '1']
-  const { nodes } = await TestCluster.start(t, { nodes: 2, byList: true, flags })
-  const [asked, owner] = nodes as [TestNode, TestNode]
-  const key = (await keysOf(asked, 'plain', [owner]).next()).value!
-  await using ws = await connect(asked.url, { direct: false })
-  await using http = await connect(asked.url, { transport: 'http' })
-  for (let writes = 0; writes < 20; writes++) for (const db of [ws, http]) await plain(db).set(key, writes)
-  const context = (await plain(ws).get(key)).context!
-  await owner.kill()
-  await until('the owner is known to be down', async () => {
-    const { members } = await asked.json<{ members: { liveness: string }[] }>('/v1/cluster')
-    return members.some(({ liveness }) => liveness === 'down')
-  })
-
-  const socket = new WebSocket(`${asked.url.replace('http', 'ws')}/v1/ws`, 'rotunda.v1.json')
-  t.teardown(() => socket.close())
-  await once(socket, 'message')
-  for (const op of ['put', 'delete'])
-    for (const strict of [true, false]) {
-      const { status } = await asked.request(op.toUpperCase(), `/v1/kv/plain/${key}?strict=${strict}`, {
-        headers: { 'Rotunda-Context': context },
+for (const cores of [1, ...inFullRun(2)])
+  test.serial(
+    `with --cores ${cores}, a strict write counts no fallback, and a quick client writes all the same`,
+    async (t) => {
+      const flags = ['--engine', 'memory', '--n', '1', '--cores', `${cores}`]
+      const { nodes } = await TestCluster.start(t, { nodes: 2, byList: true, flags })
+      const [asked, owner] = nodes as [TestNode, TestNode]
+      const key = (await keysOf(asked, 'plain', [owner]).next()).value!
+      await using ws = await connect(asked.url, { direct: false })
+      await using http = await connect(asked.url, { transport: 'http' })
+      for (let writes = 0; writes < 20; writes++)
+        for (const db of [ws, http]) await plain(db).set(key, writes)
+      const context = (await plain(ws).get(key)).context!
+      await owner.kill()
+      await until('the owner is known to be down', async () => {
+        const { members } = await asked.json<{ members: { liveness: string }[] }>('/v1/cluster')
+        return members.some(({ liveness }) => liveness === 'down')
       })
-      const value = op === 'put' ? '' : undefined
-      socket.send(JSON.stringify({ id: 1, op, bucket: 'plain', key, context, value, strict }))
-      const { code, sloppy } = JSON.parse(String((await once(socket, 'message'))[0]))
-      t.deepEqual([status, code ?? sloppy], strict ? [409, 'FALLBACK_NEEDED'] : [204, true], op)
-    }
-  for (const db of [ws, http]) t.true((await plain(db).put(key, 'last', { context })).sloppy)
-  const metrics = (await asked.request('GET', '/metrics')).body.toString()
-  t.regex(metrics, /^rotunda_client_requests_total\{kind="write",outcome="QUORUM_UNMET"\} 0$/m)
-})
+
+      const socket = new WebSocket(`${asked.url.replace('http', 'ws')}/v1/ws`, 'rotunda.v1.json')
+      t.teardown(() => socket.close())
+      await once(socket, 'message')
+      for (const op of ['put', 'delete'])
+        for (const strict of [true, false]) {
+          const { status } = await asked.request(op.toUpperCase(), `/v1/kv/plain/${key}?strict=${strict}`, {
+            headers: { 'Rotunda-Context': context },
+          })
+          const value = op === 'put' ? '' : undefined
+          socket.send(JSON.stringify({ id: 1, op, bucket: 'plain', key, context, value, strict }))
+          const { code, sloppy } = JSON.parse(String((await once(socket, 'message'))[0]))
+          t.deepEqual([status, code ?? sloppy], strict ? [409, 'FALLBACK_NEEDED'] : [204, true], op)
+        }
+      for (const db of [ws, http]) t.true((await plain(db).put(key, 'last', { context })).sloppy)
+      const metrics = (await asked.request('GET', '/metrics')).body.toString()
+      const unmet = metrics.match(
+        /(?<=^rotunda_client_requests_total\{.*kind="write",outcome="QUORUM_UNMET".*\} )\d+$/gm,
+      )
+      t.deepEqual(unmet, Array(cores).fill('0'))
+    },
+  )
