@@ -179,13 +179,13 @@ test('keys that differ only in case get a file each, or the later one is reporte
   for (const round of [1, 2]) {
     const sink = await toDirectory(to)
     const written: string[] = []
-    for (const key of ['Ann', 'Dir/a', 'ann', 'dir/b'])
+    for (const key of ['Ann', 'Dir/a', 'Maße', 'ann', 'dir/b', 'maße'])
       await sink.make({ key: bytes(key), versions: [{ value: bytes(key + round) }] }).then(
         () => written.push(key),
         ({ message }) =>
-          t.regex(message, /^"(Ann|Dir)" is there, and the file system does not tell them apart/),
+          t.regex(message, /^"(Ann|Dir|Maße)" is there, and the file system does not tell them apart/),
       )
-    t.deepEqual(written.slice(0, 2), ['Ann', 'Dir/a'])
+    t.deepEqual(written.slice(0, 3), ['Ann', 'Dir/a', 'Maße'])
     t.is(written.length, readdirSync(to).length)
     for (const key of written) t.is(readFileSync(join(to, key), 'utf8'), key + round)
   }

@@ -7,9 +7,10 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import test, { type ExecutionContext } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { parseAllDocuments } from 'yaml'
 import { ROOT } from '../../../house/repository.js'
+import { needing } from '../../../support/needing.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import type { Manifest } from '../../../support/processes/control-plane.js'
 import { http } from '../../../support/processes/http.js'
@@ -17,9 +18,7 @@ import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
-const hasHelm = spawnSync('helm', ['version']).status === 0
-const withHelm = (title: string, run: (t: ExecutionContext) => unknown) =>
-  hasHelm ? test(title, run as () => void) : test.skip(`${title} (not run: helm is not installed)`, () => {})
+const withHelm = needing('helm', spawnSync('helm', ['version']).status === 0)
 
 function render(...values: string[]) {
   const args = [

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { ROOT } from '../../../house/repository.js'
+import { needing } from '../../../support/needing.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -15,8 +16,7 @@ const FLAGS = ['--partitions', '8']
 const WAIT_MS = 120_000
 
 const hasRclone = process.platform !== 'win32' && spawnSync('rclone', ['version']).status === 0
-const withRclone = (title: string, run: (t: ExecutionContext) => Promise<void>) =>
-  hasRclone ? test.serial(title, run) : test.skip(`${title} (not run: rclone is not installed)`, () => {})
+const withRclone = needing('rclone', hasRclone, test.serial)
 
 async function ask(node: TestNode, args: readonly string[], input = '') {
   const ended = await rotunda([...args, '--url', node.url], { input, timeoutMs: WAIT_MS })
