@@ -19,6 +19,13 @@ const CLOSED = 3
 /** Runs a further step of a call. The calls that `step` makes before its first await are admitted with the first. */
 export type GoOn = <Result>(step: () => Result) => Result
 
+/** It does not hold its promise: V8 frees a deleted entry of a set late, and a page would stay alive with it. */
+interface Series {
+  /** How long `close` waits for it. */
+  readonly limitMs: number | undefined
+  end?: () => void
+}
+
 export function closedError(): RotundaError {
   return new RotundaError({ code: 'CLOSED', message: 'the client was closed' })
 }
@@ -28,8 +35,8 @@ export class Closing {
   #stage = OPEN
   /** That of the running step. */
   #rank = OPEN
-  /** The series that `close` waits for, each with its limit. */
-  readonly #series = new Map<Promise<unknown>, number | undefined>()
+  /** The series that `close` waits for. */
+  readonly #series = new Set<Series>()
   /** The functions that end the open watches and locks. */
   readonly #ends = new Set<(isLast: boolean) => void>()
 
@@ -59,8 +66,12 @@ export class Closing {
   /** Makes `close` wait for a series that has just begun. One that may never end has a limit on that wait. */
   awaits<Result>(series: Promise<Result>, limitMs?: number): Promise<Result> {
     if (this.#stage !== OPEN) return series
-    this.#series.set(series, limitMs)
-    return series.finally(() => this.#series.delete(series))
+    const one: Series = { limitMs }
+    this.#series.add(one)
+    return series.finally(() => {
+      this.#series.delete(one)
+      one.end?.()
+    })
   }
 
   /** Has `end` called when the client begins to close, and again once its calls are over. Returns a function that cancels this. Throws CLOSED. */
@@ -78,7 +89,7 @@ export class Closing {
     }
     this.#stage = FINISHING
     endAll(false)
-    if (this.#series.size > 0) await Promise.all([...this.#series].map((one) => this.#ended(...one)))
+    if (this.#series.size > 0) await Promise.all([...this.#series].map((one) => this.#ended(one)))
     this.#stage = RELEASING
     const calls = pending()
     if (calls) await calls
@@ -87,11 +98,10 @@ export class Closing {
     await pending()
   }
 
-  #ended(series: Promise<unknown>, limitMs: number | undefined): Promise<void> {
+  #ended(series: Series): Promise<void> {
     return new Promise((resolve) => {
-      const timer = limitMs === undefined ? undefined : this.#platform.later(limitMs, resolve)
-      const end = (): void => resolve(timer?.cancel())
-      series.then(end, end)
+      const timer = series.limitMs === undefined ? undefined : this.#platform.later(series.limitMs, resolve)
+      series.end = () => resolve(timer?.cancel())
     })
   }
 }
