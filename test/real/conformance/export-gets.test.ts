@@ -4,7 +4,7 @@ import { TestServer } from '../../support/model/test-server.js'
 import { rotunda } from '../../support/processes/run.js'
 import { urlOf } from './client-world.js'
 
-test('a listed key that only fallbacks miss is reported, and one that was deleted since is not', async (t) => {
+test('a listed key is read from a quorum, and reported if fallbacks miss it, but not if it was deleted', async (t) => {
   const server = await TestServer.during(t)
   for (const key of ['away', 'deleted', 'there']) await server.put(`/v1/kv/b/${key}`, key)
   const { database } = server
@@ -14,7 +14,7 @@ test('a listed key that only fallbacks miss is reported, and one that was delete
   database.get = (request, done) => {
     const key = Buffer.from(request.key).toString()
     const miss = { status: 'ok', object: undefined, fastest: database.nodeId } as const
-    if (key === 'there') get(request, done)
+    if (key === 'there' && request.r === 'quorum') get(request, done)
     else done(key === 'away' ? { ...miss, sloppy: true } : miss)
   }
   const { code, stdout, stderr } = await rotunda(['export', 'b', '-', '--url', urlOf(server)])

@@ -165,8 +165,10 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
 
 /** Values come with the listing. Hundreds of gets at once would read each row again, and hold up those of users. */
 async function* liveEntries(client: Client, bucket: string, range: KeyRange): AsyncGenerator<PendingEntry> {
-  const op = range.atomic ? 'atomic.get' : 'get'
-  const get = (key: Uint8Array) => client.call({ op, bucket, key }, false, client.deadline({})).then(readIn)
+  // A quorum, as for the listing: the bucket's own `r` may ask only an owner that is behind.
+  const how = range.atomic ? { op: 'atomic.get' } : { op: 'get', r: 'quorum' }
+  const get = (key: Uint8Array) =>
+    client.call({ ...how, bucket, key }, false, client.deadline({})).then(readIn)
   for await (const { keys, entries } of listPages(client, bucket, range, true))
     for (const [at, key] of keys.map((one) => Buffer.from(one)).entries())
       yield { key, read: entries ? readIn(entries[at]!) : get(key) }
