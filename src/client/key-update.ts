@@ -74,9 +74,8 @@ export class KeyUpdate<Value> implements Update {
     return this.bucket.holdsDocuments
   }
 
-  read(): Promise<CallReply> {
-    const { key, r, deadline } = this.call
-    return this.bucket.read(key, r, deadline)
+  read(r = this.call.r): Promise<CallReply> {
+    return this.bucket.read(this.call.key, r, this.call.deadline)
   }
 
   async draft(reply: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined> {

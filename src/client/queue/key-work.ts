@@ -88,7 +88,8 @@ export type RunCallback = <Result>(callback: () => Result, timeoutMs: number) =>
 
 export interface Update extends Shared {
   readonly kind: 'update'
-  read(): Promise<CallReply>
+  /** By default with the `r` of the call. */
+  read(r?: 'quorum'): Promise<CallReply>
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   /** Its bucket holds documents, whose updates share no write that would merge worse than two. */

@@ -80,7 +80,10 @@ export class UpdateTurn {
         )
       this.#queue.readMs = this.#platform.monotonicMs()
       read = await first.work.read()
-      if (first.life && versionsOf(read).length === 0) {
+      const isGone = () => first.life && versionsOf(read).length === 0
+      // The call or its bucket may ask a single owner, which may only be behind.
+      if (isGone() && !read.sloppy) read = await first.work.read('quorum')
+      if (isGone()) {
         if (read.sloppy) {
           const message =
             'too few owners answered to tell whether the document still exists; nothing was written'

@@ -12,6 +12,7 @@ test('an update that runs again takes a miss for a delete only if it is not slop
     const answers = [
       { status: 'value', context: 'c', versions },
       { status: 'error', code: 'STALE_READ', message: 'played', written: 'no' },
+      { status: 'missing' },
       { status: 'missing', sloppy },
     ]
     const db = new Client(nodePlatform, new LocalTargets((_, answer) => answer(answers.shift()!)), {})
@@ -19,4 +20,25 @@ test('an update that runs again takes a miss for a delete only if it is not slop
     t.like(await t.throwsAsync(update), { code, isRetryable: sloppy === true })
     await db.close()
   }
+})
+
+test('an update that runs again asks a quorum if one owner lacks the document', async (t) => {
+  const versions = [{ value: Buffer.from('{"n":1}'), contentType: 'application/json', meta: {} }]
+  const found = { status: 'value', context: 'c', versions }
+  const answers = [
+    found,
+    { status: 'error', code: 'STALE_READ', message: 'played', written: 'no' },
+    { status: 'missing' },
+    found,
+    { status: 'written', context: 'd' },
+  ]
+  const quorums: unknown[] = []
+  const targets = new LocalTargets(({ op, r }, answer) => {
+    if (op === 'get') quorums.push(r)
+    answer(answers.shift()!)
+  })
+  await using db = new Client(nodePlatform, targets, {})
+  const updated = await db.documents('b', { rerun: true }).update('k', () => ({ n: 2 }), { r: 'one' })
+  t.deepEqual(updated.value, { n: 2 })
+  t.deepEqual(quorums, ['one', 'one', 'quorum'])
 })
