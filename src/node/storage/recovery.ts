@@ -55,7 +55,8 @@ export interface CommitState {
 }
 
 const FIRST_PAUSE_MS = 100
-const LONGEST_PAUSE_MS = 30_000
+/** Peers then find the node sick for up to 30 s more, and it must have its calls back a minute after the fault. */
+const LONGEST_PAUSE_MS = 20_000
 /** The backoff resets after this long without a fence. */
 const CALM_MS = 60_000
 const NOT_REPAIRED = { mended: 0 }
@@ -93,7 +94,8 @@ export class Recovery {
     this.#repaired = NOT_REPAIRED
     this.#lost = this.#repairs ? 'table' : 'nothing'
     this.#incarnation = newIncarnation(this.#deps.random)
-    if (now - this.#reopenedMs > CALM_MS) this.#attempts = 0
+    // Table repair has a backoff of its own.
+    if (this.#repairs || now - this.#reopenedMs > CALM_MS) this.#attempts = 0
     this.#deps.watermark.stop(() => this.#close(reason))
   }
 

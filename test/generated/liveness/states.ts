@@ -55,6 +55,8 @@ export function stateNamed(name: string): State {
   const faults = members?.split(',').map((member) => member.split('+')) ?? []
   const names = faults.flat()
   if (names.every((one) => one in HABITS)) return { seed: 1, zones, faults: [], habits: names }
+  if (faults.length < zones.length && zones.length - faults.length < 2)
+    throw new Error('Two members must stay healthy; join the faults of one member with +')
   const unknown = names.find((fault) => !(fault in SICKNESSES))
   if (unknown === undefined) return { seed: 1, zones, faults }
   const [sicknesses, habits] = [SICKNESSES, HABITS].map((table) => Object.keys(table).join(', '))
