@@ -75,14 +75,18 @@ test.serial('a node that was away holds the same bytes as the others again, and 
   await until('all three hold the same of every key', () => isAlike(n1, keys), 60_000)
   // The killed node rebuilds its trees by a scan.
   t.true(n3.lines.some((line) => line.includes('trees-building')))
-  await until('each pair has found itself alike', async () => {
+  await until('three exchanges have found no difference', async () => {
     const same = await Promise.all(
       cluster.nodes.map((node) => counted(node, 'exchanges_total{result="same"}')),
     )
     return same.reduce((sum, count) => sum + count, 0) >= 3
   })
-  const bytes = await Promise.all(cluster.nodes.map((node) => counted(node, 'exchange_bytes_sent_total')))
-  t.true(bytes.every((sent) => sent > 0))
+  // Two nodes alone may have made those three exchanges.
+  for (const node of cluster.nodes)
+    await until(
+      `${node.setup.name} has taken part`,
+      async () => (await counted(node, 'exchange_bytes_sent_total')) > 0,
+    )
 
   for (const node of cluster.nodes) t.deepEqual(await node.stop(), { code: 0, signal: null })
   const [one, other, third] = [await objectsOf(n1), await objectsOf(n2), await objectsOf(n3)]

@@ -167,7 +167,7 @@ test('a loss found while reopening is in the side file before anything hides it'
   t.is(new World(world.disk).open().lost, 'tail')
 })
 
-test('repeated failure stays fenced, with pauses that double up to half a minute', (t) => {
+test('repeated failure stays fenced, with pauses that double up to 20 s', (t) => {
   const world = World.opened()
   for (let i = 0; i < 14; i++) world.engine.failOpens.push('io')
   const opens: number[] = []
@@ -181,7 +181,7 @@ test('repeated failure stays fenced, with pauses that double up to half a minute
   t.is(world.guard.state, 'open')
   t.is(world.guard.stats.fences, 1)
   for (const [index, pause] of pauses.entries()) {
-    const longest = Math.min(30_000, 100 * 2 ** (index + 1))
+    const longest = Math.min(20_000, 100 * 2 ** (index + 1))
     t.true(pause >= longest / 2 - 10 && pause <= longest + 10, `pause ${index}: ${pause} ms`)
   }
 })
