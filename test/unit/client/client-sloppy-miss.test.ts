@@ -4,16 +4,18 @@ import { nodePlatform } from '../../../src/client/node-platform.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 
 test('an update that runs again takes a miss for a delete only if it is not sloppy', async (t) => {
-  for (const [sloppy, code] of [
-    [true, 'QUORUM_UNMET'],
-    [undefined, 'DOCUMENT_CHANGED'],
+  const miss = { status: 'missing' }
+  for (const [before, sloppy, code] of [
+    [[], true, 'QUORUM_UNMET'],
+    [[miss], true, 'QUORUM_UNMET'],
+    [[miss], undefined, 'DOCUMENT_CHANGED'],
   ] as const) {
     const versions = [{ value: Buffer.from('{"n":1}'), contentType: 'application/json', meta: {} }]
     const answers = [
       { status: 'value', context: 'c', versions },
       { status: 'error', code: 'STALE_READ', message: 'played', written: 'no' },
-      { status: 'missing' },
-      { status: 'missing', sloppy },
+      ...before,
+      { ...miss, sloppy },
     ]
     const db = new Client(nodePlatform, new LocalTargets((_, answer) => answer(answers.shift()!)), {})
     const update = db.documents('b', { rerun: true }).update('k', () => ({ n: 2 }))
