@@ -19,7 +19,7 @@ const CLOSED = 3
 /** Runs a further step of a call. The calls that `step` makes before its first await are admitted with the first. */
 export type GoOn = <Result>(step: () => Result) => Result
 
-/** It does not hold its promise: V8 frees a deleted entry of a set late, and a page would stay alive with it. */
+/** A running call that `close` waits for. V8 frees deleted entries of a set late, so this must not refer to the call's result. */
 interface Series {
   /** How long `close` waits for it. */
   readonly limitMs: number | undefined

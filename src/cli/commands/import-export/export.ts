@@ -192,7 +192,7 @@ function summaryText(bucket: string, to: string, { keys, bytes, leftOut }: Reade
 }
 
 const OWNERS_AWAY =
-  'it was listed, but too few of its owners answered the read; export again when "rotunda status" shows them up'
+  'it was listed, but too few of its owners answered the read; export again when "rotunda status" shows that they are up'
 const MAX_CONCURRENCY = 256
 /** The read-ahead budget, estimated from recent value sizes. */
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
