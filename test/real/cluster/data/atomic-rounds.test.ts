@@ -141,9 +141,11 @@ test.serial('versions go on growing after tombstone GC, although the clocks went
   const { version: first } = await ask(0, 'collected', put(ABSENT, 'x'))
   const { version: deleted } = await ask(0, 'collected', { kind: 'delete', expects: first, name: undefined })
   await setClocksAhead(0)
-  await until('the rows are gone', async () =>
-    (await replicasOf('collected')).replicas.every(({ object }: Said) => object === undefined),
-  )
+  await until('the rows are gone', async () => {
+    // A read takes its key out of the round of tombstone GC.
+    if (nodes.some((node) => node.cluster().tombstones > 0)) return false
+    return (await replicasOf('collected')).replicas.every(({ object }: Said) => object === undefined)
+  })
   for (let index = 0; index < nodes.length; index++) {
     await started[index]!.stop()
     await start(index)

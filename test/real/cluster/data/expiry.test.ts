@@ -49,8 +49,8 @@ async function ask(method: string, path: string, body: string | null = null, nod
 const json = async (path: string, node = nodes[0]!) => JSON.parse((await ask('GET', path, null, node)).text)
 
 /** A metric, added up over the running nodes. */
-async function sumOf(name: string): Promise<number> {
-  const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
+async function sumOf(name: string, cluster = nodes): Promise<number> {
+  const texts = await Promise.all(cluster.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
   return texts.reduce(
     (sum, text) => sum + Number(new RegExp(`^rotunda_${name} (.+)$`, 'm').exec(text)?.[1]),
     0,
@@ -71,7 +71,10 @@ async function setBucket(bucket: string, properties: Record<string, unknown>): P
 
 /** Until every replica has this many versions; with 0, until none has a row. */
 function untilStored(path: string, versions: number, node = nodes[0]!): Promise<void> {
+  const cluster = nodes.includes(node) ? nodes : [node]
   return until(`${path} has ${versions} versions on the disks`, async () => {
+    // A read takes its key out of the round of tombstone GC.
+    if (versions === 0 && (await sumOf('tombstones', cluster)) > 0) return false
     const { replicas } = await json(`explain/${path}`, node)
     return replicas.every((one: { answer: string; versions: unknown[] }) =>
       versions === 0 ? one.answer === 'missing' : one.versions.length === versions,

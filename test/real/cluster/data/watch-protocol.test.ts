@@ -209,9 +209,11 @@ test.serial(
     first.socket.socket.terminate()
     await values.set('changed', '2')
     await values.delete('deleted')
-    await until('the tombstone is gone', async () =>
-      (await json('explain/b/deleted')).replicas.every(({ answer }: Said) => answer === 'missing'),
-    )
+    await until('the tombstone is gone', async () => {
+      // A read takes its key out of the round of tombstone GC.
+      for (const node of nodes) if ((await metric(node, 'tombstones')) > 0) return false
+      return (await json('explain/b/deleted')).replicas.every(({ answer }: Said) => answer === 'missing')
+    })
     for (const one of [
       await watch(t, { bucket: 'b', cursor }, nodes[2]),
       await events(t, 'kv/b?cursor=stale', { 'last-event-id': cursor }, nodes[0]),
