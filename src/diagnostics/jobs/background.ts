@@ -52,8 +52,9 @@ const gcStalled = perMember(({ name }, { reapingStillSeconds }, { tombstones, re
     reapingStillSeconds >= GC_STALLED_SECONDS && {
       urgency: 'later',
       problem: `tombstone GC on ${name} has removed nothing for ${duration(reapingStillSeconds)}${because && `: ${because}`}`,
-      remedy:
-        'This only costs disk space; check why those members do not answer: docs/reference/deleted-data.md#deletes-and-tombstones',
+      remedy: because
+        ? 'This only costs disk space; check why those members do not answer: docs/reference/deleted-data.md#deletes-and-tombstones'
+        : 'This only costs disk space; see what keeps a tombstone, such as frequent reads of its key: docs/reference/deleted-data.md#how-long-a-tombstone-stays',
     }
   )
 })

@@ -594,6 +594,9 @@ test('comparisons and deletes: after half an hour, where everybody is up', (t) =
   t.deepEqual(problems(tombstoneGc(stays)), [
     'tombstone GC on n1 has removed nothing for 30 min: n2 (silent)',
   ])
+  t.regex(tombstoneGc(stays)[0]!.remedy, /those members/)
+  const withoutBlocker = survey(well('n1', { reapingStillSeconds: 1_800 }, { tombstones: 1 }))
+  t.regex(tombstoneGc(withoutBlocker)[0]!.remedy, /frequent reads of its key/)
   const gone = { ...member('n2', { liveness: 'down' }), report: undefined }
   const withGone = { ...stays, members: [...stays.members, gone] }
   t.deepEqual([...tombstoneGc(withGone), ...antiEntropy(withGone)], [])
