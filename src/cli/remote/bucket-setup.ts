@@ -1,8 +1,9 @@
 /** What belongs to a bucket but not to its keys: properties, indexes and tokens. A copy names what it does not carry. */
-import type { IndexDefinitionJson } from '../../common/status/cluster-json.js'
+import type { ClusterJson, IndexDefinitionJson } from '../../common/status/cluster-json.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { indexLabel } from '../../diagnostics/load/usage.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
 import { covers, parseScope } from '../../protocol/tokens/tokens.js'
 import { shellWord } from '../terminal.js'
 import { hasToken, TOKEN_VARIABLE } from './credentials.js'
@@ -33,6 +34,13 @@ async function asked<Answer>(url: URL, path: string, query?: object): Promise<An
 export async function propertiesOf(bucket: string, url: URL): Promise<Properties | undefined> {
   const view = await asked<Properties>(url, `/v1/buckets/${encodeURIComponent(bucket)}`)
   return view && setAmong(view)
+}
+
+/** True if the bucket's `r` is known to be below a majority of the owners. A listing then reads more of them than a get. */
+export async function readsMinority(bucket: string, url: URL): Promise<boolean> {
+  const r = (await propertiesOf(bucket, url))?.r
+  if (r === 'one' || r === 1) return true
+  return typeof r === 'number' && r < quorum((await asked<ClusterJson>(url, '/v1/cluster'))?.n ?? r)
 }
 
 export async function indexesOf(

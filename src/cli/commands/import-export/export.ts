@@ -13,6 +13,7 @@ import {
   type Properties,
   propertiesCommand,
   propertiesOf,
+  readsMinority,
   setAmong,
   tokenNotes,
 } from '../../remote/bucket-setup.js'
@@ -160,13 +161,19 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
     ),
     ...(await tokenNotes(bucket, undefined, settings)),
   ]
-  return { entries: () => liveEntries(client, bucket, settings), notes, close: () => client.close() }
+  // Gets must see what the listing has seen. It raises a low `r`, and keeps a high one or `local`.
+  const r = !settings.atomic && (await readsMinority(bucket, settings.url)) ? 'quorum' : undefined
+  return { entries: () => liveEntries(client, bucket, settings, r), notes, close: () => client.close() }
 }
 
 /** Values come with the listing. Hundreds of gets at once would read each row again, and hold up those of users. */
-async function* liveEntries(client: Client, bucket: string, range: KeyRange): AsyncGenerator<PendingEntry> {
-  // A quorum, as for the listing: the bucket's own `r` may ask only an owner that is behind.
-  const how = range.atomic ? { op: 'atomic.get' } : { op: 'get', r: 'quorum' }
+async function* liveEntries(
+  client: Client,
+  bucket: string,
+  range: KeyRange,
+  r: 'quorum' | undefined,
+): AsyncGenerator<PendingEntry> {
+  const how = range.atomic ? { op: 'atomic.get' } : { op: 'get', r }
   const get = (key: Uint8Array) =>
     client.call({ ...how, bucket, key }, false, client.deadline({})).then(readIn)
   for await (const { keys, entries } of listPages(client, bucket, range, true))
