@@ -74,6 +74,10 @@ export class KeyUpdate<Value> implements Update {
     return this.bucket.holdsDocuments
   }
 
+  get mayReadMinority(): boolean {
+    return typeof this.call.r !== 'string' || this.call.r === 'one'
+  }
+
   read(r = this.call.r): Promise<CallReply> {
     return this.bucket.read(this.call.key, r, this.call.deadline)
   }

@@ -81,8 +81,8 @@ export class UpdateTurn {
       this.#queue.readMs = this.#platform.monotonicMs()
       read = await first.work.read()
       const isGone = () => first.life && versionsOf(read).length === 0
-      // The call or its bucket may ask a single owner, which may only be behind.
-      if (isGone() && !read.sloppy) read = await first.work.read('quorum')
+      // A minority of the owners may only be behind.
+      if (isGone() && !read.sloppy && first.work.mayReadMinority) read = await first.work.read('quorum')
       if (isGone()) {
         if (read.sloppy) {
           const message =

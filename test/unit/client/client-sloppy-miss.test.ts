@@ -44,3 +44,18 @@ test('an update that runs again asks a quorum if one owner lacks the document', 
   t.deepEqual(updated.value, { n: 2 })
   t.deepEqual(quorums, ['one', 'one', 'quorum'])
 })
+
+test('an update that runs again trusts a miss if its own r names a majority', async (t) => {
+  for (const r of ['quorum', 'local', 'all'] as const) {
+    const versions = [{ value: Buffer.from('{"n":1}'), contentType: 'application/json', meta: {} }]
+    const answers = [
+      { status: 'value', context: 'c', versions },
+      { status: 'error', code: 'STALE_READ', message: 'played', written: 'no' },
+      { status: 'missing' },
+      { status: 'missing', sloppy: true },
+    ]
+    await using db = new Client(nodePlatform, new LocalTargets((_, answer) => answer(answers.shift()!)), {})
+    const update = db.documents('b', { rerun: true }).update('k', () => ({ n: 2 }), { r })
+    await t.throwsAsync(update, { code: 'DOCUMENT_CHANGED' }, r)
+  }
+})
