@@ -247,24 +247,18 @@ export const REASONS = {
   'still-moving': 'A change of the cluster must wait for the partitions of an earlier one.',
   'needs-force':
     'A removal could lose data, or a change does not fit on the disks. It is only done with `force`.',
-  'cancel-needs-upgrade': 'A member is too old for a leave to be cancelled.',
   'see-doctor': '`rotunda doctor` shows what to do next.',
-  'documents-need-upgrade': 'A member is too old for documents.',
-  'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
-  'age-needs-upgrade': 'A member is too old for a put or delete with `age`.',
-  'rerun-needs-upgrade':
-    'A member is too old for `rerun`: the parameter `ordered`, and the `digest` of an update.',
-  'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
-  'indexes-need-upgrade': 'A member is too old for indexes, or for grouped ones.',
   'no-index': 'No member that answered has an index on this field.',
   'index-building': 'Too few owners have built the index for a query.',
-  'ranges-need-upgrade':
-    'A member is too old for listings with `start`, `end`, `reverse`, `values` or `r=local`.',
 } as const
 
-export type ErrorReason = keyof typeof REASONS
+/** No node sends these. They stay in the type, so that programs that name them compile. */
+type RetiredReason =
+  | `${'age' | 'cancel' | 'create' | 'replace' | 'rerun'}-needs-upgrade`
+  | `${'documents' | 'indexes' | 'ranges'}-need-upgrade`
 
-/** Released commands know this error by its sentence, so that must stay. */
+export type ErrorReason = keyof typeof REASONS | RetiredReason
+
 export const NO_SUCH_ROUTE = { reason: 'no-route', message: "Nothing of Rotunda's is at this path." } as const
 
 /** Numbers that explain an error, such as `needed`, `got`, `n`, `limitBytes`. */
@@ -317,7 +311,7 @@ export function messageOfRead(code: ErrorCode, message: string = ERRORS[code].se
 export function failedWrite(failure: Refusal): { readonly message: string; readonly written: WrittenState } {
   const { code, message = ERRORS[code].sentence } = failure
   const written = writtenOf(failure)
-  // Released clients tell a missing key from a wrong path by the exact sentence.
+  // The client of 0.10.0 tells a missing key from a wrong path by the exact sentence.
   return {
     message: code === 'NOT_FOUND' && written === 'no' ? message : sayingWritten(message, written),
     written,

@@ -9,7 +9,6 @@ import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
-import { WIRE_OF } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import { badParameter } from './http/url.js'
 import type { Purpose } from './sealed-token.js'
@@ -91,7 +90,7 @@ export async function clearStep(server: ServerState, step: ClearStep): Promise<C
   // Like the read that each delete begins with.
   const { database } = server
   const properties = database.bucket(bucket)
-  const isLocal = (step.w ?? properties?.w) === 'local' && database.cluster().versions.wire >= WIRE_OF.sites
+  const isLocal = (step.w ?? properties?.w) === 'local'
   const listing = {
     bucket,
     prefix,
@@ -236,7 +235,7 @@ function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Pro
 /** The keys that a cursor belongs to. */
 type Bounds = Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse' | 'query'>
 
-/** What a cursor is sealed with. That of a bare prefix is as earlier releases make it, so any node takes it. */
+/** What a cursor is sealed with. Applications hold cursors, so none of these forms may change. */
 function bindingOf({
   prefix,
   start = NO_BYTES,

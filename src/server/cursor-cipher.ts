@@ -4,8 +4,7 @@
  *
  *   3 │ nonce (16) │ AES-256-GCM of { length (2) │ cursor │ padding } │ tag (16)
  *
- * The result is sealed like any cursor, which binds it to its cluster and range. Earlier builds do not know the first
- * byte, and restart the watch.
+ * The result is sealed like any cursor, which binds it to its cluster and range.
  */
 import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
 import type { Random } from '../ports/random.js'

@@ -12,7 +12,6 @@ import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../no
 import type { Found, GetRequest, Listed, ListRequest, WriteRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
-import { WIRE_OF } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
@@ -202,7 +201,7 @@ function countVersions({ readVersions }: ServerState, object: Uint8Array | undef
   if (shown > 0) readVersions[Math.min(shown, readVersions.length) - 1]!++
 }
 
-/** Takes the context out of an update, since older owners would refuse it there. Throws BAD_CONTEXT. */
+/** Opens the context of an update. Owners get its content beside the change, not the token. Throws BAD_CONTEXT. */
 function withOpenContext(
   server: ServerState,
   { bucket, key, change }: Arguments['change'],
@@ -315,10 +314,8 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
 
-  narrow({ access, database }, caller, request) {
+  narrow({ access }, caller, request) {
     const { token, endsMs } = access.narrow(caller, request)
-    if (database.cluster().versions.wire < WIRE_OF.narrowTokens)
-      throw new RotundaError('NOT_READY', 'Narrow tokens work once every member is upgraded.')
     return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
   },
 

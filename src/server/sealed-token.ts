@@ -19,8 +19,7 @@
  *
  *   length (1) │ 0 │ 0 or 1 │ node id (16), if 1 │ fingerprint (8) …
  *
- * Earlier builds read that as the name of an unknown node and still find the clock, so tokens work in a cluster of
- * mixed builds.
+ * Applications hold contexts for as long as they like, so one with a text hint must still open.
  */
 import { hkdfSync } from 'node:crypto'
 import { limits } from '../common/limits.js'

@@ -150,7 +150,7 @@ export class ServedWatch implements PermitHolder {
     const server = this.#server
     const { bucket, prefix, exact } = this.#range
     // The cursor of one key holds only a digest of its state. A WebSocket may have changed its token since the start.
-    const isSecret = !exact && this.#permit.caller.narrow !== undefined && server.encryptsCursors
+    const isSecret = !exact && this.#permit.caller.narrow !== undefined
     return server.tokens.seal(
       'watch',
       bucket,

@@ -13,7 +13,6 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
-import { WIRE_OF } from '../wire/versions.js'
 import { Access, type Caller, Hosts } from './access.js'
 import { ActivityRecorder } from './activity.js'
 import { Connections } from './connections.js'
@@ -32,8 +31,6 @@ import { WatchSlices } from './watch-slices.js'
 import { UnfinishedFrames } from './websocket/unfinished-frames.js'
 
 const ROOM_RETRY_MS = 20
-/** A view of the cluster costs too much to make one for each cursor. */
-const VERSION_CHECK_MS = 1_000
 
 /** Taken from `limits`. Tests override them. */
 export interface ServerLimits {
@@ -156,8 +153,6 @@ export class ServerState {
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
   #requests = 0
-  #encryptsCursors = false
-  #nextVersionCheckMs = 0
 
   constructor(options: ServerOptions) {
     this.database = options.database
@@ -195,15 +190,6 @@ export class ServerState {
     this.hosts = new Hosts(this.#allowedHosts)
     // The time only makes ids differ between restarts. It implies no order.
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
-  }
-
-  /** True once every member decrypts cursors. Until then a watch would restart whenever it came to an older one. */
-  get encryptsCursors(): boolean {
-    if (this.#encryptsCursors || this.clock.monotonicMs() < this.#nextVersionCheckMs)
-      return this.#encryptsCursors
-    this.#nextVersionCheckMs = this.clock.monotonicMs() + VERSION_CHECK_MS
-    this.#encryptsCursors = this.database.cluster().versions.wire >= WIRE_OF.encryptedCursors
-    return this.#encryptsCursors
   }
 
   /** True while unsent answers take half of their limit. Watches then yield to requests. */

@@ -15,13 +15,11 @@ import {
   siblingVisibilities,
   VISIBILITY,
 } from '../kernel/index.js'
-import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { isTouch } from '../protocol/documents/deletes/tombstone.js'
 import { hasRemains } from '../protocol/documents/origins.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
-import { WIRE_OF } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -209,7 +207,7 @@ export function refuseTwoExpiries(ttlMs: number | 'none' | undefined, expiresAtM
     throw new RotundaError('BAD_PARAM', 'A put takes ttl or expiresAt, not both. Nothing was written.')
 }
 
-/** Formats an expiry time for a response. Earlier builds stored times after LAST_TIME_MS. */
+/** Formats an expiry time for a response. Stored values may have one after LAST_TIME_MS. */
 export function expiresAt(expiryMs: number | undefined): string | undefined {
   return expiryMs === undefined ? undefined : new Date(Math.min(expiryMs, LAST_TIME_MS)).toISOString()
 }
@@ -219,24 +217,4 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
   const ends = versionsOf(object).live.map(({ expiryMs }) => expiryMs ?? Number.POSITIVE_INFINITY)
   const lastMs = Math.max(...ends)
   return Number.isFinite(lastMs) ? lastMs : undefined
-}
-
-/** By their names in the API. */
-const FEATURES = Object.entries({
-  expiry: WIRE_OF.expiry,
-  documents: WIRE_OF.documents,
-  watch: WIRE_OF.watches,
-  atomic: WIRE_OF.atomicKeys,
-  'document-replace': WIRE_OF.documentRemovals,
-  sites: WIRE_OF.sites,
-  narrow: WIRE_OF.narrowTokens,
-  'document-conditions': WIRE_OF.documentConditions,
-  'document-rerun': WIRE_OF.documentLives,
-  indexes: WIRE_OF.indexes,
-  groups: WIRE_OF.groups,
-})
-
-/** The features that every member supports. */
-export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
-  return FEATURES.flatMap(([name, wire]) => (versions.wire >= wire ? name : []))
 }

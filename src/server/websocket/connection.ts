@@ -157,7 +157,7 @@ export class ClientConnection implements Upgraded {
     this.#closeWhenIdle()
   }
 
-  /** Released clients would not repeat an increment after any other close reason, so the true one goes ahead. */
+  /** The client of 0.10.0 would not repeat an increment after any other close reason, so the true one goes ahead. */
   evict(reason: string): void {
     this.push({ op: 'closing', reason })
     this.end(GOING_AWAY, STOPPING)

@@ -21,6 +21,7 @@ import { atomicValueOf } from '../../protocol/atomic/register.js'
 import type { Caller, Permission } from '../access.js'
 import { requestOf } from '../activity.js'
 import { valueFields } from '../atomic.js'
+import { FEATURES } from '../features.js'
 import { auditedName } from '../http/audit.js'
 import { fieldOf } from '../indexes.js'
 import { knownRing } from '../known-cluster.js'
@@ -28,7 +29,7 @@ import { narrowRequestOf } from '../narrow-token.js'
 import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
-import { contextOf, expiresAt, featuresOf } from '../values.js'
+import { contextOf, expiresAt } from '../values.js'
 import { type Answer, briefEntry, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import { ask, type Link, type OpContext } from './ask.js'
 import { ATOMIC_OPS } from './atomic.js'
@@ -485,7 +486,7 @@ interface Topology extends Pick<ClusterJson, 'clusterId' | 'self' | 'n' | 'q' | 
 }
 
 export function topologyOf(database: Database): Topology {
-  const { clusterId, self, members, versions } = database.cluster()
+  const { clusterId, self, members } = database.cluster()
   const ring = knownRing(database)
   const known = new Map(members.map((member) => [member.id, member]))
   return {
@@ -494,7 +495,7 @@ export function topologyOf(database: Database): Topology {
     n: ring.n,
     q: ring.partitions,
     ringDigest: ring.ringDigest,
-    features: featuresOf({ versions }),
+    features: FEATURES,
     members: ring.members.map(({ id, name, address, tls }) => {
       const { zone = '', status = 'member', liveness = 'down' } = known.get(id) ?? {}
       return { id, name, address, tls, zone, status, liveness }
@@ -505,9 +506,9 @@ export function topologyOf(database: Database): Topology {
 
 /** Changes whenever clients need a new topology. It is cheap, because it does not read the partitions. */
 export function topologySignature(database: Database): string {
-  const { ringDigest, members, versions, waitsFor } = database.cluster()
+  const { ringDigest, members, waitsFor } = database.cluster()
   const seen = members.map(
     ({ id, address, tls, status, liveness }) => `${id} ${address} ${tls} ${status} ${liveness}`,
   )
-  return `${ringDigest} ${versions.wire} ${waitsFor === undefined}\n${seen.join('\n')}`
+  return `${ringDigest} ${waitsFor === undefined}\n${seen.join('\n')}`
 }

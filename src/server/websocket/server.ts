@@ -7,18 +7,17 @@ import { limits } from '../../common/limits.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
 import { allowsOrigin, Caller, hostRefusal, originRefusal } from '../access.js'
 import { NO_ROOM } from '../connections.js'
+import { FEATURES } from '../features.js'
 import { answerRaw } from '../http/malformed.js'
 import type { HttpRequest } from '../http/request.js'
 import type { ClientSocket } from '../http/types.js'
 import type { ServerState } from '../state.js'
-import { featuresOf } from '../values.js'
 import { ClientConnection, GOING_AWAY, STOPPING } from './connection.js'
 import { BinaryFormat, JsonFormat } from './formats.js'
 import { topologyOf, topologySignature } from './operations.js'
 
 /** Not empty: clients take that for a node without a cluster, and would never see why they are refused. */
 const WITHHELD = 'withheld'
-/** Earlier builds ignore the query, and send whole frames. */
 const ASKS_FOR_PARTS = /[?&]parts=true(&|$)/
 const POLL_MS = 1_000
 
@@ -142,7 +141,7 @@ export class ClientSockets {
   }
 
   #hello(protocol: string, caller: Caller): Readonly<Record<string, unknown>> {
-    const { clusterId, self, versions } = this.#server.database.cluster()
+    const { clusterId, self } = this.#server.database.cluster()
     return {
       op: 'hello',
       protocol,
@@ -150,7 +149,7 @@ export class ClientSockets {
       maxFrameBytes: this.#maxFrameBytes,
       maxInFlight: limits.socketRequests,
       maxValueBytes: this.#server.valueBytes,
-      features: featuresOf({ versions }),
+      features: FEATURES,
     }
   }
 

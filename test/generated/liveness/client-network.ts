@@ -6,9 +6,9 @@ import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
 import { limits } from '../../../src/common/limits.js'
 import type { RotundaNode } from '../../../src/node/node.js'
 import { OWNER } from '../../../src/server/access.js'
+import { FEATURES } from '../../../src/server/features.js'
 import { newServer, registerRoutes } from '../../../src/server/http/server.js'
 import { ServerState } from '../../../src/server/state.js'
-import { featuresOf } from '../../../src/server/values.js'
 import { ClientConnection } from '../../../src/server/websocket/connection.js'
 import { BinaryFormat } from '../../../src/server/websocket/formats.js'
 import { topologyOf, topologySignature } from '../../../src/server/websocket/operations.js'
@@ -181,7 +181,7 @@ export class ClientNetwork {
       const connection = new ClientConnection(state, socket, new BinaryFormat(), OWNER, raw)
       connection.push({
         ...{ op: 'hello', node: database.nodeId, name: host.name, cluster: database.clusterId },
-        ...{ zone: database.zone, features: featuresOf(database.cluster()) },
+        ...{ zone: database.zone, features: FEATURES },
         maxFrameBytes: limits.socketFrameBytes + limits.valueBytes,
         maxValueBytes: limits.valueBytes,
         maxInFlight: limits.socketRequests,

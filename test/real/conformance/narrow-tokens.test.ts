@@ -16,7 +16,6 @@ import type { ApiOptions } from '../../../src/server/api.js'
 import { CursorCipher } from '../../../src/server/cursor-cipher.js'
 import { ROUTES } from '../../../src/server/http/routes/index.js'
 import { OPS } from '../../../src/server/websocket/operations.js'
-import { SPEAKS } from '../../../src/wire/versions.js'
 import { MemoryDatabase } from '../../support/model/memory-database.js'
 import { SocketClient } from '../../support/model/socket-client.js'
 import { TestServer } from '../../support/model/test-server.js'
@@ -40,13 +39,12 @@ const ORDERS = { bucket: 'orders', prefix: 'alice/' }
 
 async function start(t: ExecutionContext, options: Partial<ApiOptions> = {}) {
   const database = new MemoryDatabase()
-  const cluster = { ...database.cluster(), versions: { wire: SPEAKS.wire.max, storage: 1 } }
   // Its watches say `ready`, and then nothing.
   const watch = () => {
     const events = [{ type: 'ready', cursor: Buffer.of(1) }]
     return { status: 'ok', next: () => events.shift(), close() {} }
   }
-  Object.assign(database, { tokenBook: new TokenSet(RECORDS), cluster: () => cluster, watch })
+  Object.assign(database, { tokenBook: new TokenSet(RECORDS), watch })
   const time = { ms: START_MS }
   const clock = { monotonicMs: () => performance.now(), wallMs: () => time.ms }
   const server = await TestServer.during(t, { requireAuth: true, clock, ...options }, database)
@@ -63,7 +61,7 @@ async function start(t: ExecutionContext, options: Partial<ApiOptions> = {}) {
     await client.ask({ op: 'auth', token })
     return client
   }
-  return { server, database, cluster, time, ask, narrow, status, socket }
+  return { server, database, time, ask, narrow, status, socket }
 }
 
 /** What is open to narrow tokens, repeated on purpose. Anything that is added later must be refused, or named here. */
@@ -240,12 +238,6 @@ test('a cursor is decrypted by a node whose secret was changed, while it has the
   const encrypted = new CursorCipher([old], random).encrypt(cursor)
   t.deepEqual(new CursorCipher([fresh, old], random).decrypt(encrypted), cursor)
   t.is(decodeProgress(new CursorCipher([fresh], random).decrypt(encrypted), ['n1']), undefined)
-})
-
-test('no narrow token is made while a member would refuse it', async (t) => {
-  const { ask, cluster } = await start(t)
-  cluster.versions.wire = 12
-  t.is((await ask({ allow: [CART] })).json.error.code, 'NOT_READY')
 })
 
 test('a bad description is refused, and the largest one fits a header line', async (t) => {

@@ -123,6 +123,18 @@ test('the server greets with what it takes; without a subprotocol it speaks JSON
   })
 })
 
+test('the hello, the topology and the status list the same features', async (t) => {
+  const { server, client } = await opened(t)
+  const names =
+    'expiry documents watch atomic document-replace sites narrow document-conditions document-rerun indexes groups'
+  const answers = [
+    client.received[0]!,
+    await client.ask({ op: 'topology' }),
+    (await server.get('/v1/cluster')).json,
+  ]
+  for (const { features } of answers) t.deepEqual(features, names.split(' '))
+})
+
 test('requests are answered in any order; those of one turn share a frame', async (t) => {
   const { server, client } = await opened(t, BINARY_PROTOCOL)
   server.database.paused = true

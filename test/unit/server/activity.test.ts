@@ -11,7 +11,6 @@ import { Admission } from '../../../src/node/requests/admission.js'
 import type { GuardStats } from '../../../src/node/storage/index.js'
 import type { Caller } from '../../../src/server/access.js'
 import { ActivityRecorder } from '../../../src/server/activity.js'
-import { SPEAKS, WIRE_OF } from '../../../src/wire/versions.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 function recording(nodeName = 'n1') {
@@ -133,11 +132,8 @@ test('one pause of the process does not count as a lack of CPU, and a standing d
 })
 
 test('members add up, absent ones are named, and the status has no subject or key', (t) => {
-  const cluster = new ScriptedCluster(4)
-  cluster.start(cluster.hosts.slice(0, 3))
-  cluster.wait(100)
-  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.activity - 1 } } }
-  cluster.start(cluster.hosts.slice(3))
+  const cluster = new ScriptedCluster(3)
+  cluster.start(cluster.hosts)
   cluster.settle()
   const members = cluster.hosts.slice(0, 2).map(({ name, node }) => {
     const { recorder, get } = recording(name)
@@ -151,7 +147,7 @@ test('members add up, absent ones are named, and the status has no subject or ke
     node.activity(untilMs, done),
   ) as Activity
   t.like(activity, { callers: [{ subject: 'alice', requests: 1_000 }], keys: [{ key: 'cart', bytes: 1e8 }] })
-  t.regex(activity.problems.join(' '), /^n3 is down.* n4 runs a release before 0\.6\.0/)
+  t.regex(activity.problems.join(' '), /^n3 is down/)
   t.notRegex(JSON.stringify(members), /alice|cart/)
   const told = (more: object) =>
     hotSpots({ members, ...more } as unknown as Survey)

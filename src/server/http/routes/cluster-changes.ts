@@ -439,7 +439,7 @@ const PLAN = new NamedSchema(
           roomBytes: {
             ...BYTES,
             description:
-              'What moves may still copy to its disk; null: unknown, as for a member that is down or runs an older release.',
+              'What moves may still copy to its disk; null: unknown, as for a member that is down.',
           },
         }),
       ),

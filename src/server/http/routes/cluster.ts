@@ -34,6 +34,7 @@ import {
 } from '../../../common/status/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
+import { FEATURES } from '../../features.js'
 import { knownCluster, knownRing } from '../../known-cluster.js'
 import {
   BUCKETS_SECONDS,
@@ -43,7 +44,6 @@ import {
   READ_VERSIONS,
 } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
-import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import { MEMBER, TIMEOUT } from '../url.js'
@@ -657,7 +657,7 @@ export function clusterJson(
   return project(CLUSTER, {
     ...view,
     q,
-    features: featuresOf(view),
+    features: FEATURES,
     move: move && project(MOVE, move),
     members,
     condition:

@@ -73,7 +73,7 @@ export const showSettled = defineRoute({
   },
 })
 
-/** Manifests written for 0.3.0 lack the parameter, and a removal must not take all their pods out of service. */
+/** A manifest may lack the parameter, and a removal must not take all their pods out of service. */
 function isFromKubernetes({ request: { rawHeaders } }: Exchange): boolean {
   return rawHeaders.some(
     (name, at) => /^user-agent$/i.test(name) && rawHeaders[at + 1]?.startsWith('kube-probe/'),

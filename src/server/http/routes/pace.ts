@@ -42,14 +42,14 @@ export const PACE_SHOWN = {
     transferRate: { ...AMOUNT, description: 'The most bytes that it sends per second; null: no limit.' },
   }),
   type: ['object', 'null'],
-  description: 'How fast it may move data. null: its build has no paces.',
+  description: 'How fast it may move data.',
 }
 
 const PACE_SET = new NamedSchema(
   'PaceSet',
   object<keyof PaceSetJson>({
     ...IN_EFFECT,
-    notFollowing: listOf(TEXT, 'Members of earlier releases. They stay gentle until they are upgraded.'),
+    notFollowing: listOf(TEXT, 'Always empty.'),
   }),
 )
 
@@ -94,7 +94,9 @@ export const setPace = defineRoute({
     const request = { pace, forMs: forSeconds * 1_000, deadlineMs: sinceMs + query.timeout }
     exchange.ask<PaceSet>(
       (done) => exchange.server.database.setPace(request, done),
-      (outcome) => sendJson(exchange, project(PACE_SET, outcome), warningHeader(outcome)),
+      // The command of 0.10.0 refuses an answer without `notFollowing`.
+      (outcome) =>
+        sendJson(exchange, project(PACE_SET, { ...outcome, notFollowing: [] }), warningHeader(outcome)),
     )
   },
 })

@@ -112,10 +112,7 @@ const LAST_USED_AT = {
   description: "By a token's id: the start of the hour of its last use, if one is known.",
 }
 
-const UNHEARD = listOf(
-  TEXT,
-  'Members that are unreachable or run a release before 0.9.0. Their clients may have used a token later.',
-)
+const UNHEARD = listOf(TEXT, 'Members that are unreachable. Their clients may have used a token later.')
 
 /** A part of a node's condition. */
 export const TOKEN_TROUBLES = {

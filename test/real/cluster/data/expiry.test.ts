@@ -10,7 +10,6 @@ import { type StartedNode, startNode } from '../../../../src/embedded/start-node
 import { systemClock } from '../../../../src/io/clock.js'
 import { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -282,39 +281,4 @@ test.serial('a single node that starts ten years ahead hides its values and keep
     t.deepEqual([status, headers.has('rotunda-context')], [404, true])
   })
   await live(0, async (node) => t.is((await ask('GET', 'kv/f/k', null, node)).text, 'v'))
-})
-
-test.serial('while one member runs an older build, nothing with an end is taken', async (t) => {
-  const node = await start('new')
-  const old = await start(
-    'old',
-    { join: [node.peerAddress] },
-    { speaks: { ...SPEAKS, wire: { min: 1, max: 8 } } },
-  )
-  t.teardown(() => Promise.all([node.stop(), old.stop()]))
-  await until(
-    'both are ready',
-    async () => (await ask('PUT', 'kv/g/k?ttl=none&w=2', 'v', node)).status === 204,
-  )
-  t.deepEqual((await json('cluster', node)).features, [])
-  t.deepEqual((await json('cluster')).features, [
-    'expiry',
-    'documents',
-    'watch',
-    'atomic',
-    'document-replace',
-    'sites',
-    'narrow',
-    'document-conditions',
-    'document-rerun',
-    'indexes',
-    'groups',
-  ])
-  for (const [method, path, body] of [
-    ['PUT', 'kv/g/k?ttl=1', 'v'],
-    ['PATCH', 'kv/g/k?ttl=1', null],
-    ['PUT', 'buckets/g', '{"resolve":"newest"}'],
-    ['PUT', 'buckets/g', '{"ttlSeconds":1}'],
-  ] as const)
-    t.regex((await ask(method, path, body, node)).text, /BAD_PARAM.*once every member is upgraded/)
 })

@@ -10,7 +10,6 @@ import { type StartedNode, startNode } from '../../../../src/embedded/start-node
 import { systemClock } from '../../../../src/io/clock.js'
 import { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import { type Said, SocketClient } from '../../../support/model/socket-client.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { turns, until } from '../../../support/processes/until.js'
@@ -520,16 +519,3 @@ test.serial(
     await until('it says that it is cut off', () => told.all.some(({ isolated }) => isolated))
   },
 )
-
-test.serial('watches are refused while a member runs a build without them', async (t) => {
-  const node = await start('new')
-  const old = await start(
-    'old',
-    { join: [node.peerAddress] },
-    { speaks: { ...SPEAKS, wire: { min: 1, max: 9 } } },
-  )
-  t.teardown(() => Promise.all([node.stop(), old.stop()]))
-  await until('it has joined', async () => (await json('cluster', node)).features.length === 1)
-  const { response } = await events(t, 'kv/m', {}, node)
-  t.regex(await response.text(), /BAD_PARAM.*once every member is upgraded/)
-})
