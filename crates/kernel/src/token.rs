@@ -9,6 +9,9 @@
 //! and the mac covers everything before it. The server decides what a token means and what it is bound to.
 
 use crate::digest::{self, DIGEST_BYTES, MAC_KEY_BYTES};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use smallvec::SmallVec;
 
 /// Bytes of the name of a key, within a token and before the key.
 pub const KEY_ID_BYTES: usize = 4;
@@ -19,20 +22,8 @@ pub const TOKEN_KEY_BYTES: usize = KEY_ID_BYTES + MAC_KEY_BYTES;
 /// Before the name of the key.
 const VERSION_BYTES: usize = 1;
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
-/// No digit of base64url.
-const NONE: u8 = 0xff;
-
-const DIGITS: [u8; 256] = {
-    let mut digits = [NONE; 256];
-    let mut value = 0;
-    while value < ALPHABET.len() {
-        digits[ALPHABET[value] as usize] = value as u8;
-        value += 1;
-    }
-    digits
-};
+/// Texts up to this length are opened without an allocation.
+const SHORT_TEXT_BYTES: usize = 512;
 
 /// Seals the token in `buffer[start..end]` with the first of `keys`. Writes the key id after the version, the mac at
 /// `end`, and the text after that. Returns the text's length, or `None` if there is no key or the buffer is too small.
@@ -47,14 +38,16 @@ pub fn seal(keys: &[u8], buffer: &mut [u8], start: usize, end: usize) -> Option<
     let mac = digest::mac(key.try_into().ok()?, buffer.get(..end)?);
     buffer.get_mut(end..text_at)?.copy_from_slice(&mac);
     let (bytes, target) = buffer.split_at_mut(text_at);
-    encode(&bytes[start..], target)
+    URL_SAFE_NO_PAD.encode_slice(&bytes[start..], target).ok()
 }
 
 /// Decodes the text in `buffer[start..start + text_bytes]` in place. Returns the offset of its mac, or `None` if the
 /// text is not canonical, was sealed with none of `keys`, or is bound to other bytes than those before it.
 pub fn open(keys: &[u8], buffer: &mut [u8], start: usize, text_bytes: usize) -> Option<usize> {
     let text = buffer.get_mut(start..start.checked_add(text_bytes)?)?;
-    let length = decode_in_place(text)?;
+    // The crate cannot decode in place.
+    let copy = SmallVec::<[u8; SHORT_TEXT_BYTES]>::from_slice(text);
+    let length = URL_SAFE_NO_PAD.decode_slice(&copy, text).ok()?;
     let mac_at = start + length.checked_sub(DIGEST_BYTES)?;
     let id_at = start + VERSION_BYTES;
     let id = buffer.get(id_at..mac_at)?.get(..KEY_ID_BYTES)?;
@@ -64,93 +57,9 @@ pub fn open(keys: &[u8], buffer: &mut [u8], start: usize, text_bytes: usize) -> 
     digest::mac_matches(key, sealed, rest.get(..DIGEST_BYTES)?).then_some(mac_at)
 }
 
-fn digit(bits: u32) -> u8 {
-    ALPHABET[(bits & 63) as usize]
-}
-
-/// Writes the text of `bytes` into `out`; the number of characters.
-fn encode(bytes: &[u8], out: &mut [u8]) -> Option<usize> {
-    let length = (bytes.len() * 4).div_ceil(3);
-    let out = out.get_mut(..length)?;
-    for (three, four) in bytes.chunks(3).zip(out.chunks_mut(4)) {
-        let at = |index: usize| u32::from(three.get(index).copied().unwrap_or(0));
-        let bits = at(0) << 16 | at(1) << 8 | at(2);
-        for (character, shift) in four.iter_mut().zip([18, 12, 6, 0]) {
-            *character = digit(bits >> shift);
-        }
-    }
-    Some(length)
-}
-
-/// Decodes `text` in place. Returns the length, or `None` if the text is not canonical.
-fn decode_in_place(text: &mut [u8]) -> Option<usize> {
-    let length = text.len() * 3 / 4;
-    // One character is left over: six bits are no byte.
-    if text.len() % 4 == 1 {
-        return None;
-    }
-    let mut to = 0;
-    for from in (0..text.len()).step_by(4) {
-        let characters = (text.len() - from).min(4);
-        let mut bits = 0;
-        for index in 0..4 {
-            let value = if index < characters { DIGITS[text[from + index] as usize] } else { 0 };
-            if value == NONE {
-                return None;
-            }
-            bits = bits << 6 | u32::from(value);
-        }
-        let [_, three @ ..] = bits.to_be_bytes();
-        let bytes = characters * 3 / 4;
-        // Bits behind the last byte are zero: another text for the same bytes would be another token.
-        if three[bytes..].iter().any(|&byte| byte != 0) {
-            return None;
-        }
-        text[to..to + bytes].copy_from_slice(&three[..bytes]);
-        to += bytes;
-    }
-    Some(length)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn text_of(bytes: &[u8]) -> Vec<u8> {
-        let mut out = vec![0; bytes.len() * 2];
-        let length = encode(bytes, &mut out).expect("it fits");
-        out.truncate(length);
-        out
-    }
-
-    fn bytes_of(text: &[u8]) -> Option<Vec<u8>> {
-        let mut bytes = text.to_vec();
-        let length = decode_in_place(&mut bytes)?;
-        bytes.truncate(length);
-        Some(bytes)
-    }
-
-    #[test]
-    fn base64url_has_the_published_test_vectors() {
-        // RFC 4648, section 10, without the padding; the last shows the two characters in which base64url differs.
-        let pairs: [(&[u8], &[u8]); 8] = [
-            (b"", b""),
-            (b"f", b"Zg"),
-            (b"fo", b"Zm8"),
-            (b"foo", b"Zm9v"),
-            (b"foob", b"Zm9vYg"),
-            (b"fooba", b"Zm9vYmE"),
-            (b"foobar", b"Zm9vYmFy"),
-            (&[0xfb, 0xff, 0xfe], b"-__-"),
-        ];
-        for (bytes, text) in pairs {
-            assert_eq!(text_of(bytes), text);
-            assert_eq!(bytes_of(text).as_deref(), Some(bytes));
-        }
-        for text in [&b"Z"[..], b"Zm9vY", b"Zh", b"Zm9", b"Zg==", b"Zm 8", b"+//+", b"Zm9v\n"] {
-            assert_eq!(bytes_of(text), None, "{text:?}");
-        }
-    }
 
     const KEYS: [[u8; TOKEN_KEY_BYTES]; 2] = [[1; TOKEN_KEY_BYTES], [2; TOKEN_KEY_BYTES]];
 
@@ -178,6 +87,31 @@ mod tests {
         assert_eq!(opened(&one, b"there", &text), None);
         for length in 0..text.len() {
             assert_eq!(opened(&one, b"here", &text[..length]), None);
+        }
+    }
+
+    #[test]
+    fn only_the_canonical_text_opens() {
+        // 23 bytes: the last character has two spare bits.
+        let text = sealed(&KEYS[0], b"");
+        let (last, rest) = text.split_last().expect("it is not empty");
+        assert!(opened(&KEYS[0], b"", &text).is_some());
+        for other in (0..=u8::MAX).filter(|other| other != last) {
+            assert_eq!(opened(&KEYS[0], b"", &[rest, &[other]].concat()), None);
+        }
+        for more in [b"=", b"\n", b" "] {
+            assert_eq!(opened(&KEYS[0], b"", &[&text[..], more].concat()), None);
+        }
+    }
+
+    #[test]
+    fn tokens_of_every_length_open_and_use_the_url_alphabet() {
+        for end in VERSION_BYTES + KEY_ID_BYTES..2 * SHORT_TEXT_BYTES {
+            let mut buffer = vec![0xfb; 3 * end + 64];
+            let length = seal(&KEYS[0], &mut buffer, 0, end).expect("it fits");
+            let text = &buffer[end + DIGEST_BYTES..][..length];
+            assert!(text.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(byte)));
+            assert_eq!(opened(&KEYS[0], b"", text).as_deref(), Some(&buffer[..end]));
         }
     }
 
