@@ -4,7 +4,6 @@ const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
 const EVENT_STREAM = 'text/event-stream'
 const NO_NODE = 'the server there is not a Rotunda node'
-const OLDER_BUILD = 'it runs an older build than this dashboard. Reload to get the dashboard of that build.'
 
 /** The node answered with an error. */
 export class ApiError extends Error {
@@ -25,9 +24,6 @@ export function needsOtherToken(error: Error): boolean {
 
 /** The node did not answer, or the answer did not come from a node. */
 export class NoAnswerError extends Error {}
-
-/** The node answered a request for events with a single state, as earlier builds do. */
-export class NoStreamError extends Error {}
 
 interface RequestOptions {
   readonly method?: 'GET' | 'POST'
@@ -66,7 +62,7 @@ export async function ask<Answer>(path: string, question: RequestOptions = {}): 
 export async function* askEvents<Data>(path: string, signal: AbortSignal): AsyncGenerator<Data, never> {
   const { headers, body } = await send(path, { headers: { Accept: EVENT_STREAM } }, signal)
   if (body === null || headers.get('Content-Type')?.startsWith(EVENT_STREAM) !== true)
-    throw headers.has('Rotunda-Api') ? new NoStreamError(OLDER_BUILD) : new NoAnswerError(NO_NODE)
+    throw new NoAnswerError(NO_NODE)
   const reader = body.pipeThrough(new TextDecoderStream()).getReader()
   for (let begun = ''; ; ) {
     const { value } = await reader.read().catch(noAnswer)

@@ -11,13 +11,13 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
   )
   const hints = sum(reports, ({ pendingHints }) => pendingHints)
   const tombstones = sum(reports, ({ tombstones }) => tombstones)
-  const compared = reports.map(({ condition }) => condition?.comparedSeconds ?? 0)
+  const compared = reports.map(({ condition }) => condition.comparedSeconds)
   const least = reports
     .flatMap(({ name, condition }) =>
-      condition?.storage.freeBytes == null ? [] : [{ name, bytes: condition.storage.freeBytes }],
+      condition.storage.freeBytes == null ? [] : [{ name, bytes: condition.storage.freeBytes }],
     )
     .sort((one, other) => one.bytes - other.bytes)[0]
-  const unknown = new Set(reports.flatMap(({ condition }) => condition?.unknownBacklogs ?? []))
+  const unknown = new Set(reports.flatMap(({ condition }) => condition.unknownBacklogs ?? []))
   return html(
     'dl',
     { class: 'upkeep' },
@@ -60,8 +60,8 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
 }
 
 function expiryItem(reports: readonly Report[], isUnknown: boolean): Node {
-  const bytes = sum(reports, ({ condition }) => condition?.expiry?.bytes ?? 0)
-  const growth = sum(reports, ({ condition }) => condition?.expiry?.growthBytesPerHour ?? 0)
+  const bytes = sum(reports, ({ condition }) => condition.expiry?.bytes ?? 0)
+  const growth = sum(reports, ({ condition }) => condition.expiry?.growthBytesPerHour ?? 0)
   if (bytes === 0 && isUnknown) return item('Expired values', '–', 'Not counted yet')
   if (bytes === 0) return item('Expired values', 'none', 'None is overdue for removal')
   const growing = growth === 0 ? '' : `, growing by ${bytesText(growth)} an hour`

@@ -5,7 +5,7 @@ import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/jobs/rebalance.js'
 import { aged, type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
-import { NoStreamError, needsOtherToken } from './api.js'
+import { needsOtherToken } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
 export interface Snapshot {
@@ -23,8 +23,6 @@ export interface Snapshot {
   readonly answeredMs: number
   /** True if the node has stopped answering. */
   readonly isLost: boolean
-  /** True if a build without the stream answers in its place. */
-  readonly isOlder: boolean
 }
 
 export type State =
@@ -79,7 +77,6 @@ export class ClusterState {
         Math.max(0, ...[...this.#views.values()].map((view) => atMs - view.answeredMs)) / 1_000,
       answeredMs: Date.now(),
       isLost: false,
-      isOlder: false,
     })
   }
 
@@ -89,8 +86,7 @@ export class ClusterState {
       this.#forget()
       this.#set({ is: 'locked', refused: error.message })
     } else if (state.is === 'seen') {
-      const isLost = ++this.#missed >= MISSED
-      this.#set({ ...state, isLost, isOlder: error instanceof NoStreamError })
+      this.#set({ ...state, isLost: ++this.#missed >= MISSED })
     } else {
       const sinceMs = state.is === 'silent' ? state.sinceMs : Date.now()
       this.#set({ is: 'silent', sinceMs, reason: error.message })

@@ -26,8 +26,8 @@ export class Failover {
   }
 
   /** Called whenever the page is drawn. */
-  consider({ isLost, isOlder, cluster }: Snapshot): void {
-    if (!isLost || isOlder) this.#forget()
+  consider({ isLost, cluster }: Snapshot): void {
+    if (!isLost) this.#forget()
     else if (this.#found === undefined || (this.#found === 'nobody' && performance.now() >= this.#retryMs))
       this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
   }

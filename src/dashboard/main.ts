@@ -207,14 +207,6 @@ function activityView(seen: Snapshot): Child[] {
 }
 
 function lost(seen: Snapshot): Child {
-  if (seen.isOlder) {
-    const reload = button('Reload', () => location.reload(), 'main')
-    return sentence({
-      mood: 'soon',
-      sentence: 'The node runs an older build than this dashboard.',
-      meaning: [`What you see is from ${timeText(seen.answeredMs)}.`, html('span', { class: 'row' }, reload)],
-    })
-  }
   const text = `${selfOf(seen)} has not answered since ${timeText(seen.answeredMs)}.`
   return sentence({ mood: 'now', sentence: text, meaning: failover.panel() })
 }

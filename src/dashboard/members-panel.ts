@@ -112,7 +112,7 @@ function refillProgress({ refill }: Host): Child[] {
 }
 
 function free(said: SeenMember | undefined): string {
-  const bytes = said?.report?.condition?.storage.freeBytes
+  const bytes = said?.report?.condition.storage.freeBytes
   return bytes == null ? '–' : bytesText(bytes)
 }
 

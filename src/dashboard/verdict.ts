@@ -119,7 +119,7 @@ function risksOf(
     const isShort = ring.partitions.some((owners) => !isMajority(owners, (index) => counts[index]!))
     // Calls go around a member that refuses them, but some wait for one that is only slow. An unknown one may be.
     const delays = impaired.some(({ kind }) => [...SLOWING, 'poor-link', 'unknown'].includes(kind))
-    const isUnready = Boolean(coordinator.report?.condition?.reasons.length)
+    const isUnready = Boolean(coordinator.report?.condition.reasons.length)
     if (isShort || isMoving || delays || isUnready) return impaired.map(({ text }) => text)
   }
   return []
@@ -141,7 +141,7 @@ function troubleOf(survey: Survey): string | undefined {
   if (unready.length > 0) return `Clients of ${joinNames(unready)} are refused or kept waiting.`
   const silent = hostsOf(survey, ({ liveness, report }) => liveness === 'up' && report === undefined)
   if (silent.length > 0) return `It is not known whether the clients of ${joinNames(silent)} are served.`
-  const losses = survey.members.flatMap(({ report }) => report?.condition?.losses ?? [])
+  const losses = survey.members.flatMap(({ report }) => report?.condition.losses ?? [])
   if (losses.length === 0) return undefined
   const miss = losses.every(({ cause }) => cause === 'damage') ? 'may miss some' : 'miss the lost'
   return `Clients are served, but ${miss} keys until a backup is restored.`

@@ -34,7 +34,7 @@ export function perMember(check: MemberCheck): Check {
   return ({ members }) =>
     members.flatMap((member) => {
       const { report } = member
-      const found = report?.condition !== undefined && check(member, report.condition, report, members)
+      const found = report !== undefined && check(member, report.condition, report, members)
       return found ? [{ ...found, members: [member.name] }] : []
     })
 }

@@ -28,12 +28,12 @@ export interface Report {
   readonly tombstones: number
   readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
   readonly refused: readonly Pick<RefusedNode, 'id' | 'why' | 'reason'>[]
-  readonly condition: ConditionJson | undefined
+  readonly condition: ConditionJson
   /** The offset of its wall clock from ours. The uncertainty is half the round trip. */
-  readonly clock: { readonly aheadMs: number; readonly uncertainMs: number } | undefined
+  readonly clock: { readonly aheadMs: number; readonly uncertainMs: number }
 }
 
-/** A member as the asked node sees it. `report` is undefined if it is down or timed out. */
+/** A member as the asked node sees it. `report` is undefined if it is down, timed out, or has no condition yet. */
 export interface SurveyedMember extends MemberJson {
   readonly report: Report | undefined
 }
@@ -43,7 +43,6 @@ export interface Survey {
   readonly asked: string
   /** Current members, sorted by name. */
   readonly members: readonly SurveyedMember[]
-  /** Absent if the asked node runs an older build. */
   readonly stalls?: readonly StallJson[] | undefined
   /** With the subjects and keys that the members' reports leave out. Only an admin gets them. */
   readonly hotSpots?: readonly HotSpotJson[] | undefined
@@ -79,16 +78,16 @@ export async function surveyMembers(own: View, ask: Ask): Promise<Survey | strin
   }
 }
 
-function reportOf({ cluster, askedMs, answeredMs }: View): Report {
-  const { members, pendingHints, tombstones, reapingStoppedBy = [], refused = [] } = cluster
-  const condition = cluster.condition ?? undefined
+function reportOf({ cluster, askedMs, answeredMs }: View): Report | undefined {
+  const { members, pendingHints, tombstones, reapingStoppedBy, refused = [], condition } = cluster
+  if (condition == null) return undefined
   return {
     misses: members.filter(isAway),
     isIncomplete: members.some(({ id, incomplete }) => id === cluster.self && incomplete),
     isOnlyCopy: cluster.n === 1,
     needsAllOwners: cluster.n <= 2,
     ...{ pendingHints, tombstones, reapingStoppedBy, refused, condition },
-    clock: condition && {
+    clock: {
       aheadMs: condition.wallMs - (askedMs + answeredMs) / 2,
       uncertainMs: (answeredMs - askedMs) / 2,
     },

@@ -1,8 +1,7 @@
 /** A cluster view as bytes, for one member to send to another. */
 
 import { WireError } from '../wire/bytes.js'
-import { clientAddress } from '../wire/client-address.js'
-import type { ClusterView, MemberView } from './cluster-view.js'
+import type { ClusterView } from './cluster-view.js'
 
 export const NO_CLUSTER: ClusterView = {
   clusterId: '',
@@ -27,7 +26,7 @@ export const NO_CLUSTER: ClusterView = {
   condition: undefined,
 }
 
-/** Encodes a view for another member. Fields that a build omits are decoded as in NO_CLUSTER. */
+/** Encodes a view for another member. Fields that are undefined are left out. */
 export function encodeView(view: ClusterView): Buffer {
   return Buffer.from(JSON.stringify(view))
 }
@@ -35,14 +34,8 @@ export function encodeView(view: ClusterView): Buffer {
 /** Throws WireError. */
 export function decodeView(bytes: Uint8Array): ClusterView {
   try {
-    const view = { ...NO_CLUSTER, ...(JSON.parse(Buffer.from(bytes).toString()) as Partial<ClusterView>) }
-    return { ...view, members: view.members.map(ofAnyBuild) }
+    return { ...NO_CLUSTER, ...(JSON.parse(Buffer.from(bytes).toString()) as Partial<ClusterView>) }
   } catch {
     throw new WireError('a view of the cluster is not JSON')
   }
-}
-
-/** Earlier builds have no `tls` field and pass addresses on as advertised. */
-function ofAnyBuild(member: MemberView): MemberView {
-  return member.tls === undefined ? { ...member, ...clientAddress(member.address) } : member
 }

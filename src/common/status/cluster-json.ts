@@ -611,8 +611,6 @@ export interface KeyNameJson extends BucketNameJson {
 /** A busy process at which one caller or one key makes most of the load. With neither, it is slow for lack of CPU. */
 export interface HotSpotJson {
   readonly member: string
-  /** Only from members of 0.6.0, which delay a runaway loop by this much. */
-  readonly pauseMs?: number
   /** Each share is present if it is over half. */
   readonly callerPercent?: number | undefined
   readonly keyPercent?: number | undefined

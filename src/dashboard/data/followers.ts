@@ -1,7 +1,7 @@
 /**
  * Keeps the key or the list of keys that is on screen up to date.
  *
- * Both read first and watch afterwards: a read also works by fallbacks and during an upgrade, where a watch does not.
+ * Both read first and watch afterwards: a read also works by fallbacks, where a watch does not.
  * Both close their watch while changes come faster than anybody could read them, and open it again after a pause. So
  * the cost depends neither on the size of the bucket nor on the rate of writes.
  */
@@ -178,7 +178,7 @@ export class ListFollower extends Follower {
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
-    // An older node has none. Other failures show in the listing.
+    // Failures show in the listing.
     this.#followIndexes(signal).catch(() => {})
     await this.#list(signal, false)
     for (;;) {

@@ -18,7 +18,7 @@ const wrongClocks: Check = ({ members }) => {
     const [surest] = clocks.toSorted((one, other) => one.uncertainMs - other.uncertainMs)
     return surest === undefined
       ? []
-      : [{ name: host[0].name, time: host.find(({ report }) => report)?.report?.condition?.time, ...surest }]
+      : [{ name: host[0].name, time: host.find(({ report }) => report)?.report?.condition.time, ...surest }]
   })
   const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
   // Of two medians, take the one closer to the local clock.
@@ -68,7 +68,7 @@ function timeText(ms: number): string {
 export const builds: Check = ({ members }) => {
   const byBuild = new Map<string, string[]>()
   for (const { name, report } of members) {
-    const build = report?.condition?.build
+    const build = report?.condition.build
     if (build !== undefined) byBuild.set(build, [...(byBuild.get(build) ?? []), name])
   }
   if (byBuild.size < 2) return []
@@ -85,12 +85,9 @@ export const builds: Check = ({ members }) => {
   ]
 }
 
-/**
- * Encryption is negotiated per link, so a member that was not upgraded or is configured differently keeps unencrypted
- * links.
- */
+/** Encryption is negotiated per link, so a member that is configured differently keeps unencrypted links. */
 export const links: Check = ({ members }) => {
-  const clear = new Set(members.flatMap(({ report }) => report?.condition?.inTheClear ?? []))
+  const clear = new Set(members.flatMap(({ report }) => report?.condition.inTheClear ?? []))
   const names = members.filter(({ id }) => clear.has(id)).map(({ name }) => name)
   if (names.length === 0) return []
   return [
@@ -98,8 +95,7 @@ export const links: Check = ({ members }) => {
       urgency: 'later',
       members: names,
       problem: `Other members talk to ${joinNames(names)} without encryption, so anyone on the network path can read the traffic`,
-      remedy:
-        'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operate/nodes.md#the-network',
+      remedy: 'Start all without --peer-links clear, or all with it: docs/operate/nodes.md#the-network',
     },
   ]
 }
@@ -114,7 +110,7 @@ export const addresses: Check = ({ members }) =>
 
 export const placement: Check = ({ members }) =>
   members.flatMap(({ name, report }) =>
-    (report?.condition?.placement ?? []).map(({ urgency, ...warning }) => ({
+    (report?.condition.placement ?? []).map(({ urgency, ...warning }) => ({
       urgency: urgency ?? 'later',
       members: [name],
       ...warning,
@@ -166,17 +162,20 @@ export const secrets: Check = ({ members }) => {
 
 /** Several members may have refused the same node. */
 export const refusedNodes: Check = ({ members }) => {
-  const refused = new Map<string, { member: string; reason: string }>()
+  const refused = new Map<string, { member: string; why: string; reason: string }>()
   for (const { name, report } of members)
     for (const { id, why, reason } of report?.refused ?? []) {
       const isOfSplit = report?.refused.some((one) => one.id === id && one.why === 'split')
       if ((why === 'other-cluster' || why === 'no-common-version') && !isOfSplit && !refused.has(id))
-        refused.set(id, { member: name, reason })
+        refused.set(id, { member: name, why, reason })
     }
-  return [...refused.values()].map(({ member, reason }) => ({
+  return [...refused.values()].map(({ member, why, reason }) => ({
     urgency: 'soon',
     members: [member],
     problem: `${member} refuses a node: ${reason}`,
-    remedy: 'Give that node the build or the --join of its own cluster: docs/operate/upgrading.md',
+    remedy:
+      why === 'other-cluster'
+        ? 'Give that node the --join of its own cluster: docs/operate/nodes.md#how-a-cluster-begins'
+        : `Start that node with the release of ${member}, or upgrade one release at a time: docs/operate/upgrading.md`,
   }))
 }

@@ -7,13 +7,14 @@ import type { Check, Finding } from '../finding.js'
 import { PROBES_ONLY_REMEDY } from '../load/requests.js'
 import { isUp, joinNames, urlOf } from '../members.js'
 import { largestOf, share } from '../storage/losses.js'
-import { type Survey, type SurveyedMember, supportsMemberProxy } from '../survey.js'
+import type { Survey, SurveyedMember } from '../survey.js'
 
 /** A member cannot serve because others are missing. Other checks report its storage problems. */
 export const unableToServe: Check = (survey) =>
   survey.members.flatMap(({ name, report }) => {
-    const { reasons = [], storage } = report?.condition ?? {}
-    if (reasons.length === 0 || storage?.state !== 'open' || storage.stalledSeconds > 0) return []
+    if (report === undefined) return []
+    const { reasons, storage } = report.condition
+    if (reasons.length === 0 || storage.state !== 'open' || storage.stalledSeconds > 0) return []
     const missing = missingMembers(survey)
     const isOfSecrets = missing.length > 0 && missing.every((member) => isRefused(survey, member))
     const areStopped =
@@ -86,7 +87,7 @@ export const network: Check = (survey) => {
 
 export const away: Check = (survey) => {
   const isSplit = mayBeSplit(survey)
-  const needsForce = survey.members.some(({ report }) => report?.needsAllOwners && report.condition?.atomic)
+  const needsForce = survey.members.some(({ report }) => report?.needsAllOwners && report.condition.atomic)
   const [force, cost] = needsForce
     ? [' --force', '. Atomic keys may then lack their latest writes']
     : ['', '']
@@ -175,7 +176,7 @@ export const cutOff: Check = (survey) => {
 export const poorLinks: Check = ({ members }) => {
   const pairs = new Map<string, Finding>()
   for (const { name, report } of members)
-    for (const { id, trouble } of report?.condition?.poorLinks ?? []) {
+    for (const { id, trouble } of report?.condition.poorLinks ?? []) {
       const ends = [name, members.find((member) => member.id === id)?.name ?? id].sort()
       pairs.set(ends.join(), {
         urgency: 'now',
@@ -205,36 +206,11 @@ export const pendingJoins: Check = ({ members }) =>
     })
 
 /** A member whose condition is unknown does not count as healthy. */
-export const unknown: Check = (survey) => {
-  const asked = survey.members.find(({ liveness }) => liveness === 'self')
-  return asked?.report?.condition === undefined ? [entryNodeTooOld(survey)] : missingReports(survey)
-}
-
-/** A build that does not report its condition cannot proxy to other members either. */
-function entryNodeTooOld({ asked, members }: Survey): Finding {
-  const other = members.find(({ liveness }) => liveness === 'up')
-  const instead = other === undefined ? '' : `; until then ask another one: --url ${urlOf(other)}`
-  return {
-    urgency: 'soon',
-    members: [asked],
-    problem: `${asked} runs an older build: the state of disks, clocks and memory is unknown for all members`,
-    remedy: `Upgrade it (docs/operate/upgrading.md)${instead}`,
-  }
-}
-
-function missingReports({ members }: Survey): readonly Finding[] {
-  const isOlder = (member: SurveyedMember) =>
-    member.report === undefined
-      ? member.liveness === 'up' && !supportsMemberProxy(member)
-      : member.report.condition === undefined
-  const silent = members.filter(
-    (member) => member.liveness === 'up' && member.report === undefined && !isOlder(member),
-  )
-  const older = members.filter(isOlder).map(({ name }) => name)
+export const unknown: Check = ({ members }) => {
+  const silent = members.filter(({ liveness, report }) => liveness === 'up' && report === undefined)
   // A node that is starting or stopping passes no question on, so the silence proves nothing.
-  const wasAsked =
-    members.find(({ liveness }) => liveness === 'self')?.report?.condition?.reasons.length === 0
-  const findings = silent.map((member): Finding => {
+  const wasAsked = members.find(({ liveness }) => liveness === 'self')?.report?.condition.reasons.length === 0
+  return silent.map((member): Finding => {
     const found = {
       members: [member.name],
       problem: `${member.name} is up, but did not report its condition: its disk, clock and memory are not known`,
@@ -248,14 +224,6 @@ function missingReports({ members }: Survey): readonly Finding[] {
         }
       : { urgency: 'soon', ...found, remedy: askIt }
   })
-  if (older.length > 0)
-    findings.push({
-      urgency: 'later',
-      members: older,
-      problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: the state of disk, clock and memory is unknown`,
-      remedy: 'Upgrade, one member after the other: docs/operate/upgrading.md',
-    })
-  return findings
 }
 
 /** True if the asked node or any reporting member reaches it. */

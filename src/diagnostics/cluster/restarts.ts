@@ -14,7 +14,7 @@ const GOING_ON_SECONDS = 10 * 60
 /** Each witness may have missed starts, so the highest count holds. */
 export const restartLoops: Check = ({ members }) => {
   const loops = members
-    .flatMap(({ report }) => report?.condition?.restarts ?? [])
+    .flatMap(({ report }) => report?.condition.restarts ?? [])
     .filter(({ starts, crashes }) => crashes >= CRASHES || starts >= STARTS)
     .sort((one, other) => other.starts - one.starts || other.crashes - one.crashes)
   return processesByHost(members).flatMap((host) => {

@@ -12,7 +12,7 @@ function reported<Entry>(
   keyOf: (entry: Entry) => string,
 ) {
   const all = members.flatMap(({ name, report }) => {
-    const tokens = report?.condition?.tokens
+    const tokens = report?.condition.tokens
     return tokens == null ? [] : entriesOf(tokens).map((entry) => ({ ...entry, member: name }))
   })
   return [...new Set(all.map(keyOf))].map((key) => all.filter((entry) => keyOf(entry) === key))

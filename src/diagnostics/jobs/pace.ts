@@ -1,10 +1,9 @@
 /** Says how fast data may move, and why. */
 import type { Pace, PaceInEffectJson, PaceJson } from '../../common/status/cluster-json.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { bytesText } from '../amounts.js'
 import { isUp, processesByHost } from '../members.js'
 import { timeText } from '../storage/replicas.js'
-import type { Survey, SurveyedMember } from '../survey.js'
+import type { Survey } from '../survey.js'
 
 export const PACE_MEANINGS: Readonly<Record<Pace, string>> = {
   gentle: 'Refills, moves and hinted handoff slow down whenever clients do.',
@@ -30,30 +29,24 @@ export interface MemberPace {
   readonly name: string
   /** Null if it does not tell; `unknown` then says why. */
   readonly pace: PaceJson | null
-  readonly unknown: 'earlier-release' | 'down' | 'no-answer' | null
+  readonly unknown: 'down' | 'no-answer' | null
 }
 
 /** One for each member. Its slowest process speaks for it, and the transfer rate is that of all together. */
 export function pacesOf({ members }: Survey): readonly MemberPace[] {
   return processesByHost(members).map((processes) => {
     const [first] = processes
-    const told = processes.flatMap(({ report }) => report?.condition?.pace ?? [])
+    const told = processes.flatMap(({ report }) => report?.condition.pace ?? [])
     const [slowest] = told.sort((one, other) => one.share - other.share)
-    if (slowest === undefined) return { name: first.name, pace: null, unknown: whyUnknown(first) }
+    if (slowest === undefined)
+      return { name: first.name, pace: null, unknown: isUp(first) ? 'no-answer' : 'down' }
     const transferRate = slowest.transferRate && slowest.transferRate * processes.length
     return { name: first.name, pace: { ...slowest, transferRate }, unknown: null }
   })
 }
 
-function whyUnknown(member: SurveyedMember): MemberPace['unknown'] {
-  // A replacement that has not joined yet has no address and no versions.
-  if (member.address !== '' && (member.speaks?.wire[1] ?? 1) < WIRE_OF.register) return 'earlier-release'
-  return isUp(member) ? 'no-answer' : 'down'
-}
-
 /** A member's name, pace, share of time, and what limits it. */
 export function paceRow({ name, pace, unknown }: MemberPace): string[] {
-  if (unknown === 'earlier-release') return [name, 'gentle', '', 'its release, which has no other pace']
   if (pace === null) return [name, unknown === 'down' ? '(down)' : '(no answer)', '', '']
   const { share, limitedBy, transferRate } = pace
   const limits = [

@@ -17,7 +17,7 @@ export interface TransferProgress {
   readonly leftSeconds: number | undefined
 }
 
-/** One member's byte counts. Earlier builds do not send them. */
+/** One member's byte counts, if it has told of a move. */
 export type MovedBytes = Pick<MoveJson, 'bytesMoving' | 'bytesArrived'> | null | undefined
 
 /** Undefined: no member can tell. A joining node does not know the size of its share, so another member's estimate is used. */
@@ -94,9 +94,7 @@ function blockerLines({ waitsFor }: MoveJson): string[] {
 /** The members whose disks take no rows. They answer probes, so `waitsFor` takes them to be at work. */
 export function blockingDisks({ members }: Survey): readonly { name: string; trouble: string }[] {
   return processesByHost(members).flatMap((host) => {
-    const [trouble] = host.flatMap(
-      ({ report }) => (report?.condition && diskTrouble(report.condition.storage)) ?? [],
-    )
+    const [trouble] = host.flatMap(({ report }) => (report && diskTrouble(report.condition.storage)) ?? [])
     return trouble === undefined ? [] : { name: host[0].name, trouble }
   })
 }

@@ -91,9 +91,9 @@ function keyLabel({ key = '', key64 }: Partial<KeyNameJson>): string {
 /** One finding for each caller or key that dominates busy members, and one for the slow members that have none. */
 export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
   // Requests that wait for a slow disk make their members look busy, however few they are.
-  if (members.some(({ report }) => report?.condition?.storage.slowMs)) return []
+  if (members.some(({ report }) => report?.condition.storage.slowMs)) return []
   const spots = members.flatMap(
-    ({ name, report }) => named.find(({ member }) => member === name) ?? report?.condition?.hotSpot ?? [],
+    ({ name, report }) => named.find(({ member }) => member === name) ?? report?.condition.hotSpot ?? [],
   )
   return [...new Set(spots.map(causeOf))].map((cause) => {
     const own = spots.filter((spot) => causeOf(spot) === cause)
@@ -110,12 +110,10 @@ export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
     const percent = Math.min(
       ...own.flatMap(({ callerPercent = 100, keyPercent = 100 }) => [callerPercent, keyPercent]),
     )
-    const pauseMs = Math.max(...own.map((spot) => spot.pauseMs ?? 0))
-    const slowed = pauseMs > 0 ? `, and is delayed by up to ${pauseMs} ms in favour of other callers` : ''
     return {
       urgency: 'soon',
       members: names,
-      problem: `${busy}: ${percent} % of the clients' load ${cause}${slowed}`,
+      problem: `${busy}: ${percent} % of the clients' load ${cause}`,
       remedy:
         'See "rotunda top". If this load is not meant, stop it: docs/operate/troubleshooting.md#the-cluster-is-slow',
     }

@@ -35,7 +35,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   NOT_READY: {
     words: 'refused as not ready',
     remedy:
-      'Ask /health/ready of each member for the reason. A node also refuses writes just after a pause; queries need a built index, and 0.5.0 on every member',
+      'Ask /health/ready of each member for the reason. A node also refuses writes just after a pause; queries need a built index',
   },
   INTERNAL: { words: 'met a bug', remedy: 'Report the lines of its log with "bug" or "request-failed"' },
 }
@@ -56,10 +56,10 @@ export interface FailedRequests {
 
 /** Members at which a notable share of reads or of writes has failed in the last minute. */
 export function failedRequests({ members }: Survey): readonly FailedRequests[] {
-  const floods = members.flatMap(({ report }) => report?.condition?.floods ?? [])
+  const floods = members.flatMap(({ report }) => report?.condition.floods ?? [])
   const isLoneCaller = floods.length > 0 && floods.every(({ isAlone }) => isAlone)
   return processesByHost(members).flatMap((host) => {
-    const notable = host.flatMap(({ report }) => report?.condition?.clients ?? []).filter(isNotable)
+    const notable = host.flatMap(({ report }) => report?.condition.clients ?? []).filter(isNotable)
     return (['write', 'read'] as const).flatMap((kind) => {
       const all = notable.filter((clients) => clients.kind === kind)
       if (all.length === 0) return []
@@ -109,7 +109,7 @@ export const failingClients: Check = (survey) =>
 export const floodingCallers: Check = ({ members }) => {
   const floods = members
     .flatMap(({ name, report }) =>
-      (report?.condition?.floods ?? []).map((one) => ({ ...one, at: hostName(name) })),
+      (report?.condition.floods ?? []).map((one) => ({ ...one, at: hostName(name) })),
     )
     .sort((one, other) => other.refused - one.refused)
   return [...new Set(floods.map(({ caller }) => caller))].flatMap((caller): Finding | [] => {
@@ -184,7 +184,7 @@ export const PROBES_ONLY_REMEDY =
 /** One finding for each member that others wait for in vain. */
 export const unansweredRequests: Check = ({ members }) => {
   const complaints = members.flatMap(({ name, report }) =>
-    (report?.condition?.unanswered ?? []).map((one) => ({ ...one, by: hostName(name) })),
+    (report?.condition.unanswered ?? []).map((one) => ({ ...one, by: hostName(name) })),
   )
   return processesByHost(members).flatMap((host): Finding[] => {
     const own = complaints.filter(({ id }) => host.some((process) => process.id === id))

@@ -33,9 +33,12 @@ export const openFiles = perHost(({ name }, { means }) => {
 /** A member that is open beside closed ones undoes their tokens, since any member reaches all keys. */
 export const exposure: Check = ({ members }) => {
   const hosts = processesByHost(members).map((host) => {
-    const member = host.find(({ report }) => report?.condition) ?? host[0]
-    const condition = member.report?.condition
-    return { name: host[0].name, access: accessOf(member, condition), sentences: condition?.exposure ?? [] }
+    const condition = host.find(({ report }) => report)?.report?.condition
+    return {
+      name: host[0].name,
+      access: condition && accessOf(condition),
+      sentences: condition?.exposure ?? [],
+    }
   })
   const closed = hosts.filter(({ access }) => access === 'closed').map(({ name }) => name)
   return [...new Set(hosts.flatMap(({ sentences }) => sentences))].map((sentence) => {
@@ -59,7 +62,7 @@ export const exposure: Check = ({ members }) => {
 /** The processes of a member have one limit together. */
 export const memory: Check = ({ members }) =>
   processesByHost(members).flatMap((host): Finding[] => {
-    const means = host.flatMap(({ report }) => report?.condition?.means ?? [])
+    const means = host.flatMap(({ report }) => report?.condition.means ?? [])
     const sum = (of: (one: (typeof means)[number]) => number | null) =>
       means.reduce((bytes, one) => bytes + (of(one) ?? 0), 0)
     const { name } = host[0]
@@ -74,7 +77,7 @@ export const memory: Check = ({ members }) =>
           remedy: 'Give it more (docs/operate/sizing.md#memory), or start it with a smaller --cache-bytes',
         },
       ]
-    const shortage = host[0].report?.condition?.memoryShortage
+    const shortage = host[0].report?.condition.memoryShortage
     if (shortage != null)
       return [
         {
@@ -165,9 +168,8 @@ export function diskTrouble(storage: ConditionJson['storage']): string | undefin
   return storage.state === 'open' ? undefined : `takes no writes (the storage is ${storage.state})`
 }
 
-/** Releases before 0.9.0 notice only stalled writes. */
 function stallText({ stalledIn, stalledSeconds }: ConditionJson['storage']): string {
-  return `has not finished a ${stalledIn ?? 'write'} for ${duration(stalledSeconds)}`
+  return `has not finished a ${stalledIn} for ${duration(stalledSeconds)}`
 }
 
 function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storage']): number {

@@ -42,7 +42,7 @@ function stateText({ state, done, waitsFor, problems }: CompactionJson): string 
 /** Sentences on what the figures lack, and on compaction. */
 export function usageNotes({ buckets, members, coverage, hasMore }: UsageJson): string[] {
   const notes = members.flatMap(({ problem }) => (problem === undefined ? [] : [`${problem}.`]))
-  const why = 'are down, not upgraded, being refilled, or still counting their rows after a start'
+  const why = 'are down, being refilled, or still counting their rows after a start'
   if (coverage === 0) notes.push(`Buckets cannot be shown now: the members ${why}.`)
   else if (coverage < 1)
     notes.push(

@@ -38,7 +38,7 @@ const WORDS: Readonly<Record<AtomicBlocker['reason'], Words>> = {
 /** Members may differ in whom they reach. The one that serves the fewest keys is quoted. */
 export const atomicKeys: Check = ({ members }) => {
   const reports = members.flatMap(({ name, report }) => {
-    const atomic = report?.condition?.atomic
+    const atomic = report?.condition.atomic
     return atomic == null ? [] : [{ name: hostName(name), ...atomic }]
   })
   const [worst] = reports.toSorted(

@@ -2,7 +2,8 @@
  * Tells whether members may stop: every kind of call that works now must go on working through each other member.
  * Each member is asked now, since gossip still calls one complete that has just come back empty.
  *
- * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it too if that node is of an earlier release.
+ * A node runs this for `GET /v1/cluster/ok-to-stop`. During an upgrade the command runs it too, since its release may
+ * know more faults than that of the node.
  */
 
 import { hostName } from '../../common/core-names.js'
@@ -13,10 +14,9 @@ import {
   type StopVerdictJson,
   sicknessText,
 } from '../../common/status/cluster-json.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
-import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from '../survey.js'
+import { type Ask, type SurveyedMember, surveyMembers, type View } from '../survey.js'
 import { type BucketQuorums, type OwnerLists, Remaining } from './bucket-quorums.js'
 import { type Impairment, impairmentsOf, isMajority, SLOWING } from './impairments.js'
 
@@ -69,7 +69,7 @@ export async function judgeStop(
     staying: all.filter((member) => !isGoing(member)),
   }
   const servesAtomicKeys = all
-    .flatMap(({ report }) => report?.condition?.atomic ?? [])
+    .flatMap(({ report }) => report?.condition.atomic ?? [])
     .some(({ unserved, of }) => unserved < of)
   const accepted: Impairment['kind'][] = request.majorityOnly ? [...SLOWING] : []
   if (request.majorityOnly || !servesAtomicKeys) accepted.push('no-vote')
@@ -90,19 +90,9 @@ export async function judgeStop(
 }
 
 function warningsOf({ staying }: Stop): string[] {
-  const warnings = staying.flatMap(({ name, report }) =>
-    report?.condition?.sickness ? `${name} ${sicknessText(report.condition.sickness)}` : [],
+  return staying.flatMap(({ name, report }) =>
+    report?.condition.sickness ? `${name} ${sicknessText(report.condition.sickness)}` : [],
   )
-  // An earlier release also drops the fields that it does not know from the reports that it passes on.
-  const older = staying.filter(
-    (member) =>
-      isUp(member) &&
-      (member.report?.condition?.sickness === undefined || member.speaks!.wire[1] < WIRE_OF.healthProbes),
-  )
-  const names = joinNames([...new Set(older.map(({ name }) => hostName(name)))])
-  if (older.length > 0)
-    warnings.push(`releases before 0.9.0 may miss a slow disk or pauses, so check ${names} yourself`)
-  return warnings
 }
 
 /** Counts the owners that are up, complete, and not among the `impaired`. */
@@ -188,10 +178,10 @@ function makesUpFor(going: SurveyedMember, kind: Impairment['kind'], coordinator
 function unseenClients({ going, staying }: Stop): Refusal {
   const mayReach = (one: SurveyedMember, other: SurveyedMember) =>
     one.report === undefined
-      ? one.absence !== 'stopped' && other.absence !== 'stopped' && isSilent(one)
+      ? one.absence !== 'stopped' && other.absence !== 'stopped'
       : one.report.misses.every(({ id }) => id !== other.id)
   const reasons = staying
-    .filter((member) => isSilent(member) && member.address !== '')
+    .filter(({ report, address }) => report === undefined && address !== '')
     .flatMap((member) => {
       const needed = going.find((one) => mayReach(one, member))
       return needed
@@ -203,7 +193,7 @@ function unseenClients({ going, staying }: Stop): Refusal {
 
 /** While a member is down, a listing waits for all others. */
 function hungListings({ without, going, staying }: Stop): Refusal {
-  const isHung = ({ report }: SurveyedMember) => Boolean(report?.condition?.storage.stalledSeconds)
+  const isHung = ({ report }: SurveyedMember) => Boolean(report?.condition.storage.stalledSeconds)
   if (going.every((member) => isHung(member) || !isUp(member))) return undefined
   const reasons = staying
     .filter(isHung)
@@ -212,7 +202,7 @@ function hungListings({ without, going, staying }: Stop): Refusal {
 }
 
 /** Names each index whose queries work now, and would not after the stop. */
-function failingIndexes({ cluster, partitions, without, going, staying }: Stop): Refusal {
+function failingIndexes({ partitions, without, going, staying }: Stop): Refusal {
   const worksWith = (members: readonly SurveyedMember[], index: string) => {
     const able = members.filter(
       (member) => whyNotComplete(member) === undefined && !unbuiltAt(member).some(({ id }) => id === index),
@@ -223,9 +213,7 @@ function failingIndexes({ cluster, partitions, without, going, staying }: Stop):
   const reasons = buildsByIndex(staying)
     .filter(([build]) => !worksWith(staying, build!.id) && worksWith([...staying, ...going], build!.id))
     .map((builds) => `${without}, queries fail while ${unbuiltText(builds)}`)
-  return reasons.length > 0 && cluster.features?.includes('indexes')
-    ? { reasons, waitingHelps: true }
-    : undefined
+  return reasons.length === 0 ? undefined : { reasons, waitingHelps: true }
 }
 
 /** Sorted. The processes of a member stop together. */
@@ -244,26 +232,14 @@ function namesOf({ members: wanted, zones }: StopRequest, { members }: ClusterJs
   return [...new Set([...named, ...zoned])].sort()
 }
 
-/** The first release cannot be asked through another member, so only its probes count. */
-function isSilent(member: SurveyedMember): boolean {
-  return member.report === undefined && (!isUp(member) || supportsMemberProxy(member))
-}
-
-function whyNotUp(member: SurveyedMember): string | undefined {
-  const { liveness, report } = member
+function whyNotUp({ liveness, report }: SurveyedMember): string | undefined {
   if (liveness === 'down') return 'is down'
-  if (isSilent(member)) return 'does not answer'
-  const reasons = report?.condition?.reasons ?? []
+  if (report === undefined) return 'does not answer'
+  const { reasons } = report.condition
   return reasons.length === 0 ? undefined : `is not ready: ${reasons.join(', and ')}`
 }
 
 function whyNotComplete(member: SurveyedMember): string | undefined {
-  const reasons = member.report?.condition?.unsettled ?? unsettledInEarlierRelease(member)
+  const reasons = member.report?.condition.unsettled ?? []
   return whyNotUp(member) ?? (reasons.length === 0 ? undefined : `is not settled: ${reasons.join(', and ')}`)
-}
-
-function unsettledInEarlierRelease({ incomplete, status, report }: SurveyedMember): string[] {
-  if (incomplete || report?.isIncomplete === true) return ['it is being refilled']
-  if (status === 'joining') return ['it is joining']
-  return (report?.condition?.storage.tablesDamaged ?? 0) > 0 ? ['a table of its database is damaged'] : []
 }

@@ -50,8 +50,8 @@ function secondsUntilFull(
 
 function backlogOf(processes: readonly [SurveyedMember, ...SurveyedMember[]]): Backlog[] {
   const reports = processes.flatMap(({ report }) => {
-    const { expiry, storage } = report?.condition ?? {}
-    return report && expiry && storage ? [{ ...expiry, storage, tombstones: report.tombstones }] : []
+    if (report?.condition.expiry == null) return []
+    return { ...report.condition.expiry, storage: report.condition.storage, tombstones: report.tombstones }
   })
   const [first] = reports
   if (first === undefined) return []

@@ -32,7 +32,7 @@ export function indexStateText({ ready, queriesWork, building = [] }: IndexJson)
 }
 
 export function unbuiltAt({ report }: SurveyedMember): readonly UnbuiltIndexJson[] {
-  return report?.condition?.unbuiltIndexes ?? []
+  return report?.condition.unbuiltIndexes ?? []
 }
 
 /** For each index that some of these members lack, their builds. */

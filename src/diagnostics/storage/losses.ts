@@ -76,7 +76,7 @@ export function openLosses(reported: readonly LossJson[]): LossJson[] {
 }
 
 export const lostData: Check = ({ members }) =>
-  openLosses(members.flatMap(({ report }) => report?.condition?.losses ?? [])).map((loss) => ({
+  openLosses(members.flatMap(({ report }) => report?.condition.losses ?? [])).map((loss) => ({
     urgency: 'now',
     members: loss.members ?? [loss.name],
     problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
@@ -89,13 +89,13 @@ export function largestOf<Share extends PartitionShareJson>(
   pick: (condition: ConditionJson) => Share | null | undefined,
 ): Share[] {
   return members
-    .flatMap(({ report }) => (report?.condition && pick(report.condition)) ?? [])
+    .flatMap(({ report }) => (report && pick(report.condition)) ?? [])
     .sort((one, other) => other.partitions / other.of - one.partitions / one.of)
     .slice(0, 1)
 }
 
 export const lostMajority: Check = (survey) => {
-  const hasAtomicKeys = survey.members.some(({ report }) => report?.condition?.atomic != null)
+  const hasAtomicKeys = survey.members.some(({ report }) => report?.condition.atomic != null)
   const atomic = hasAtomicKeys
     ? '. An atomic counter may have gone back, and a held lock may be granted again'
     : ''

@@ -7,7 +7,6 @@ import { limits } from '../../common/limits.js'
 import { type Access, accessOf } from '../../common/status/access.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { clientAddress } from '../../wire/client-address.js'
 import type { NodeOptions } from '../options.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
@@ -20,7 +19,7 @@ const ASK_EVERY_MS = 1_000
 interface OpenMembersDeps {
   readonly membership: Pick<Membership, 'state' | 'self'>
   readonly peers: Pick<Peers, 'isUp'>
-  readonly options: Pick<NodeOptions, 'name' | 'address' | 'exposure' | 'requiresAuth'>
+  readonly options: Pick<NodeOptions, 'name' | 'exposure' | 'requiresAuth'>
   readonly memberProxy: Pick<MemberProxy, 'pass'>
 }
 
@@ -36,7 +35,7 @@ export class OpenMembers implements Service {
   constructor(deps: OpenMembersDeps) {
     const { options } = deps
     this.#deps = deps
-    this.#own = isCoreName(options.name) ? undefined : accessOf(clientAddress(options.address), options)
+    this.#own = isCoreName(options.name) ? undefined : accessOf(options)
   }
 
   /** Their ids. */
@@ -58,10 +57,10 @@ export class OpenMembers implements Service {
       ({ id, name }) => id !== membership.self && !isCoreName(name) && !this.#heard.has(id) && peers.isUp(id),
     )
     if (unheard.length === 0) return
-    const { id, address } = unheard[this.#turn++ % unheard.length]!
+    const { id } = unheard[this.#turn++ % unheard.length]!
     memberProxy.pass(id, { kind: 'view' }, nowMs + limits.defaultTimeoutMs, (outcome) => {
       const condition = outcome.status === 'ok' ? decodeView(outcome.body).condition : undefined
-      if (condition !== undefined) this.#heard.set(id, accessOf(clientAddress(address), condition))
+      if (condition !== undefined) this.#heard.set(id, accessOf(condition))
     })
   }
 }

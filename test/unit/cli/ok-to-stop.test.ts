@@ -36,7 +36,6 @@ function judge(
       self,
       n,
       members,
-      features: ['indexes'],
       condition: { ...SETTLED, ...own[self]?.condition },
     }
     return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
@@ -60,7 +59,6 @@ test('members may stop if every partition keeps a majority', async (t) => {
   await t.throwsAsync(judge([], { zones: ['x'] }), { code: 'NOT_FOUND' })
 })
 
-const EARLIER = { unsettled: null }
 const UNCOUNTED: Record<string, [Told, string]> = {
   'is down': [{ gossip: { b: { liveness: 'down' } } }, 'b is down'],
   'is silent but not suspected yet': [{ own: { b: null } }, 'b does not answer'],
@@ -68,18 +66,6 @@ const UNCOUNTED: Record<string, [Told, string]> = {
   'is empty, though gossip calls it complete': [
     { own: { b: { condition: { unsettled: ['it is empty'] } } } },
     'b is not settled: it is empty',
-  ],
-  'runs an earlier release and is empty': [
-    { own: { b: { incomplete: true, condition: EARLIER } } },
-    'b is not settled: it is being refilled',
-  ],
-  'runs an earlier release and has a damaged table': [
-    { own: { b: { condition: { ...EARLIER, storage: { tablesDamaged: 1 } } } } },
-    'b is not settled: a table of its database is damaged',
-  ],
-  'runs the first release and is empty': [
-    { own: { b: null }, gossip: { b: { incomplete: true, speaks: { wire: [1, 2], storage: [1, 1] } } } },
-    'b is not settled: it is being refilled',
   ],
   'is removed': [
     { gossip: { b: { status: 'removed' } } },
@@ -214,7 +200,7 @@ test('the pending owners of a moving partition must keep a majority that takes w
   t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
 })
 
-test('the command checks the yes of an earlier release, and warns of what that cannot report', async (t) => {
+test('the command checks the yes of an earlier release', async (t) => {
   t.timeout(120_000)
   const member = { status: 'member', liveness: 'up', address: '', speaks: { wire: [2, 17] } }
   const members = [...'abc'].map((id) => ({ id, name: id, ...member }))
@@ -238,7 +224,7 @@ test('the command checks the yes of an earlier release, and warns of what that c
     return `${code} ${stdout}`
   }
   t.regex(await said('b'), /^1 Not ok to stop: .*the disk of c is full/)
-  t.regex(await said('c'), /^0 Ok to stop c.*\nWarning: releases before 0\.9\.0 .* a and b /)
+  t.regex(await said('c'), /^0 Ok to stop c.*\n$/)
 })
 
 test('--wait asks again after a node or its proxy was unavailable', async (t) => {

@@ -60,7 +60,7 @@ const WELL: ConditionJson = {
 }
 
 function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
-  const speaks = { wire: [1, 5], storage: [1, 1] } as const
+  const speaks = { wire: [2, 19], storage: [1, 1] } as const
   const own = {
     id: `id-${name}`,
     name,
@@ -335,7 +335,10 @@ test('a backup is overdue by the newest record, and only in a cluster that has h
 test('a rebalance names the disks that hold it up', (t) => {
   const lines = (storage: Partial<ConditionJson['storage']>) => diskLines(stored(storage)).join()
   t.is(lines({}), '')
-  t.regex(lines({ stalledSeconds: 12 }), /^the disk of n1 has not finished a write for 12 s/)
+  t.regex(
+    lines({ stalledSeconds: 12, stalledIn: 'write' }),
+    /^the disk of n1 has not finished a write for 12 s/,
+  )
   t.regex(lines({ freeBytes: 0 }), /^the disk of n1 is full/)
   t.regex(lines({ state: 'fenced' }), /^the disk of n1 takes no writes/)
 })
@@ -441,19 +444,11 @@ test('a machine that has not come yet is not away', (t) => {
 })
 
 test('who does not say how it is is not known, and not well', (t) => {
-  const older = { ...member('n2'), report: report({ condition: undefined }) }
-  const oldest = { ...member('n3', { speaks: { wire: [1, 2], storage: [1, 1] } }), report: undefined }
   const silent = { ...member('n4'), report: undefined }
-  t.deepEqual(problems(unknown(survey(well('n1'), older, oldest, silent))), [
+  t.deepEqual(problems(unknown(survey(well('n1'), well('n2'), silent))), [
     'n4 is up, but did not report its condition: its disk, clock and memory are not known',
-    'n2 and n3 run older builds: the state of disk, clock and memory is unknown',
   ])
   t.deepEqual(unknown(survey(well('n1'), { ...silent, liveness: 'down' })), [])
-  const vain = unknown(survey({ ...older, name: 'n1' }, oldest, silent))
-  t.deepEqual(problems(vain), [
-    'n1 runs an older build: the state of disks, clocks and memory is unknown for all members',
-  ])
-  t.regex(vain[0]!.remedy, / ask another one: --url http:\/\/n3:7400$/)
   const secure = { ...silent, tls: true }
   t.regex(unknown(survey(well('n1'), secure))[0]!.remedy, / --url https:\/\/n4:7400$/)
 })
@@ -491,7 +486,14 @@ test('room: a forecast for a day, and none where nothing is known or nothing shr
 })
 
 test('disk: the worst that is seen, alone', (t) => {
-  const bad = { state: 'fenced', stalledSeconds: 4, tablesDamaged: 1, rowsDamaged: 2, fences: 3 }
+  const bad = {
+    state: 'fenced',
+    stalledSeconds: 4,
+    stalledIn: 'write' as const,
+    tablesDamaged: 1,
+    rowsDamaged: 2,
+    fences: 3,
+  }
   t.deepEqual(problems(disk(stored(bad))), ['n1 writes nothing: its storage is fenced'])
   t.deepEqual(problems(disk(stored({ ...bad, state: 'open' }))), [
     "n1's disk has not finished a write for 4 s",
@@ -570,6 +572,12 @@ test('builds, addresses and strangers', (t) => {
   t.deepEqual(problems(refusedNodes(survey(well('n1', {}, { refused }), well('n2', {}, { refused })))), [
     'n1 refuses a node: n9 is too new',
   ])
+  t.regex(
+    refusedNodes(survey(well('n1', {}, { refused })))[0]!.remedy,
+    /^Start that node with the release of n1/,
+  )
+  const stranger = [{ ...refused[0]!, why: 'other-cluster' as const }]
+  t.regex(refusedNodes(survey(well('n1', {}, { refused: stranger })))[0]!.remedy, /--join of its own cluster/)
 })
 
 test('hints: stuck only where everybody is up, near the limit always', (t) => {
@@ -718,17 +726,13 @@ test('who is let in: each sentence once, with all whom it concerns', (t) => {
   )
 })
 
-test('an open member is urgent only beside one that is known to be closed, also by the report of 0.9.0', (t) => {
+test('an open member is urgent only beside one that is known to be closed', (t) => {
   const open = well('n1', { exposure: [EXPOSURES.open] })
   const beside = (condition: Partial<ConditionJson>, address: string, tls = false) =>
     exposed(survey(open, { ...well('n2', condition), address, tls }))[0]!.urgency
   t.is(beside({ exposure: [], requiresAuth: true }, '127.0.0.1:1'), 'now')
   t.is(beside({ exposure: [], requiresAuth: false }, '10.0.0.2:1', true), 'later')
   t.is(beside({ exposure: [EXPOSURES.open], requiresAuth: false }, '10.0.0.2:1'), 'later')
-  t.is(beside({ exposure: [EXPOSURES.clear] }, '10.0.0.2:1'), 'now')
-  t.is(beside({ exposure: [] }, '10.0.0.2:1', true), 'now')
-  t.is(beside({ exposure: [] }, '127.0.0.1:1', true), 'later')
-  t.is(beside({ exposure: [] }, '10.0.0.2:1'), 'later')
 })
 
 test('a node that two clusters know says which, and what to do', (t) => {

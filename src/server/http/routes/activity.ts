@@ -25,10 +25,6 @@ export const HOT_SPOT = object(
     callerPercent: COUNT,
     key: object(KEY, EXACT_KEY),
     keyPercent: COUNT,
-    pauseMs: {
-      ...COUNT,
-      description: 'Only from members of 0.6.0, which delay a runaway loop by this much.',
-    },
   },
 )
 

@@ -1,4 +1,4 @@
-/** `rotunda doctor` against real nodes: one is down, one has an older build, one a full disk, one a wrong clock. */
+/** `rotunda doctor` against real nodes: one is down, one has a full disk, one a wrong clock. */
 import test, { type ExecutionContext } from 'ava'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
