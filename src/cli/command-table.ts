@@ -3,7 +3,7 @@
  * startup fast.
  */
 
-import { PACES } from '../common/status/cluster-json.js'
+import { PACES } from '../common/status/terms.js'
 import { NODE_SETTINGS, SHARED_NODE_SETTINGS } from '../config/node-settings.js'
 import { cleanText, label, oneOf, path } from '../config/parsers.js'
 import type { Invocation, SettingKey } from '../config/settings.js'

@@ -1,7 +1,7 @@
 /** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table, effects last. */
 
 import { hostName } from '../common/core-names.js'
-import { BACKLOGS } from '../common/status/cluster-json.js'
+import { BACKLOGS } from '../common/status/terms.js'
 import {
   addresses,
   builds,

@@ -11,9 +11,9 @@ import type {
   LossForecastJson,
   Pace,
   PlanJson,
+  TokenMistake,
   UsageJson,
 } from '../common/status/cluster-json.js'
-import type { TokenMistake } from '../common/status/tokens-json.js'
 import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { BackupNews } from '../protocol/backups/last-backup.js'

@@ -1,7 +1,7 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
 
 import { limits } from '../common/limits.js'
-import { BACKLOGS, JOBS, PACES } from '../common/status/cluster-json.js'
+import { BACKLOGS, JOBS, PACES } from '../common/status/terms.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
 import { lastBackupOf } from '../protocol/backups/last-backup.js'

@@ -1,5 +1,6 @@
 /** What a node tells its peers of its own state: whether they can be settled, and how its jobs get on. */
-import { JOBS, STALL_REASONS, type StallJson } from '../common/status/cluster-json.js'
+import type { StallJson } from '../common/status/cluster-json.js'
+import { JOBS, STALL_REASONS } from '../common/status/terms.js'
 import { WireError } from './bytes.js'
 import { choice, type Field, f64, familyCodec, flag, record, repeated, text, u53 } from './layout.js'
 

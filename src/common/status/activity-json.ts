@@ -1,8 +1,6 @@
 /** The answer of `GET /v1/cluster/activity`: who uses the cluster, and on which keys. */
 import type { CallerNameJson, HotSpotJson, KeyNameJson } from './cluster-json.js'
-
-export const CALLER_FIGURES = ['requests', 'rows', 'bytes', 'refused', 'connections', 'watches'] as const
-export const KEY_FIGURES = ['requests', 'bytes'] as const
+import type { CALLER_FIGURES, KEY_FIGURES } from './terms.js'
 
 export type CallerFigure = (typeof CALLER_FIGURES)[number]
 export type CallerJson = CallerNameJson & Record<CallerFigure, number>

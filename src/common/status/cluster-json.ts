@@ -4,7 +4,15 @@
  *
  * Unless noted, a field is optional because earlier builds do not send it. Null means unknown or not applicable.
  */
-import type { TokensJson } from './tokens-json.js'
+import type {
+  ABSENCES,
+  BACKLOGS,
+  JOBS,
+  LINK_TROUBLES,
+  PACES,
+  STALL_REASONS,
+  TOKEN_MISTAKES,
+} from './terms.js'
 import type { ZoneCopies } from './zone-copies.js'
 
 export interface ClusterJson {
@@ -73,18 +81,7 @@ export interface MemberJson {
   readonly speaks?: { readonly wire: readonly [number, number]; readonly storage: readonly [number, number] }
 }
 
-export const ABSENCES = {
-  stopped: 'it was stopped cleanly',
-  broken: 'its connection broke without notice, as after a crash or kill',
-  silent: 'it fell silent, as a frozen process, a dead machine or a broken network does',
-} as const
 export type Absence = keyof typeof ABSENCES
-
-export const LINK_TROUBLES = {
-  breaks: 'keeps breaking',
-  slow: 'takes over a second for a round trip',
-  drift: 'joins clocks that run at different speeds, so calls may time out early',
-} as const
 
 export interface PoorLinkJson {
   /** Of the member at its other end. */
@@ -96,13 +93,6 @@ export interface PoorLinkJson {
 export interface SicknessJson {
   readonly pauses: number
   readonly pausedMs: number
-}
-
-/** Follows the member's name. */
-export function sicknessText({ pauses, pausedMs }: SicknessJson): string {
-  return pauses === 0
-    ? 'is sick: it answers much more slowly than the other members'
-    : `keeps pausing: its last ${pauses} pauses took ${Math.round(pausedMs / 1_000)} s in all`
 }
 
 /** An estimate of how far a refill has come. */
@@ -164,12 +154,6 @@ export interface MoveJson {
   /** The member that blocks the most partitions comes first. */
   readonly waitsFor: readonly MoveBlocker[]
 }
-
-/** `cleanup`: a former owner drops the rows that it has given away. Nodes send the index, so only append. */
-export const JOBS = ['move', 'refill', 'cleanup'] as const
-export const BACKLOGS = ['hints', 'anti-entropy', 'tombstones', 'expiry', 'scrub'] as const
-/** `unreadable`: it has damaged rows, or no hash trees yet. `silent`: it is up, but its answers fail or come too late. */
-export const STALL_REASONS = ['no-room', 'unreachable', 'disk', 'refilling', 'unreadable', 'silent'] as const
 
 export interface StallJson {
   readonly job: (typeof JOBS)[number]
@@ -322,8 +306,6 @@ export interface LargeGroupJson {
   readonly name?: BucketNameJson & { readonly group: string }
 }
 
-/** `gentle`: moving data is background work like any other. `urgent`: it does not yield to clients. */
-export const PACES = ['gentle', 'normal', 'urgent'] as const
 export type Pace = (typeof PACES)[number]
 
 export interface PaceInEffectJson {
@@ -697,4 +679,19 @@ export interface IndexJson extends IndexFieldJson {
   /** These two are there unless it is ready. Queries work once a majority of every key's owners has built it. */
   readonly queriesWork?: boolean
   readonly building?: readonly (IndexBuildJson & { readonly member: string })[]
+}
+
+export type TokenMistake = keyof typeof TOKEN_MISTAKES
+
+export interface TokensJson {
+  /** Tokens in use that expire soon, or have expired. */
+  readonly expiring: readonly {
+    readonly id: string
+    readonly name: string
+    readonly leftSeconds: number
+    /** A client has sent it in the last minute, after its expiry. */
+    readonly isRefused: boolean
+  }[]
+  /** Those of the last minute, each with the latest client's address. */
+  readonly mistakes: readonly { readonly mistake: TokenMistake; readonly from: string }[]
 }

@@ -1,7 +1,8 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
 import { hostName, isCoreName } from '../../common/core-names.js'
-import { ABSENCES, type Absence, LINK_TROUBLES, type MemberJson } from '../../common/status/cluster-json.js'
+import type { Absence, MemberJson } from '../../common/status/cluster-json.js'
+import { ABSENCES, LINK_TROUBLES } from '../../common/status/terms.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { PROBES_ONLY_REMEDY } from '../load/requests.js'

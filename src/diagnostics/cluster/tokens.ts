@@ -1,5 +1,6 @@
 /** Checks of the API tokens that clients use. */
-import { TOKEN_MISTAKES, type TokensJson } from '../../common/status/tokens-json.js'
+import type { TokensJson } from '../../common/status/cluster-json.js'
+import { TOKEN_MISTAKES } from '../../common/status/terms.js'
 import { longDuration } from '../amounts.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

@@ -1,8 +1,9 @@
 /** Who uses the cluster: the tables that `rotunda top` and the dashboard share, and the doctor's check. */
 
 import { hostName } from '../../common/core-names.js'
-import { type ActivityJson, CALLER_FIGURES, KEY_FIGURES } from '../../common/status/activity-json.js'
+import type { ActivityJson } from '../../common/status/activity-json.js'
 import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../../common/status/cluster-json.js'
+import { CALLER_FIGURES, KEY_FIGURES } from '../../common/status/terms.js'
 import { bytesText } from '../amounts.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'

@@ -1,5 +1,5 @@
 /** Why a member that is up may still be of no use to a quorum. `ok-to-stop` and the dashboard count by this one rule. */
-import { LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
+import { LINK_TROUBLES, sicknessText } from '../../common/status/terms.js'
 import { diskTrouble } from '../load/resources.js'
 import type { SurveyedMember } from '../survey.js'
 

@@ -8,12 +8,8 @@
 
 import { hostName } from '../../common/core-names.js'
 import { RotundaError } from '../../common/errors.js'
-import {
-  type ClusterJson,
-  type MemberJson,
-  type StopVerdictJson,
-  sicknessText,
-} from '../../common/status/cluster-json.js'
+import type { ClusterJson, MemberJson, StopVerdictJson } from '../../common/status/cluster-json.js'
+import { sicknessText } from '../../common/status/terms.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
 import { type Ask, type SurveyedMember, surveyMembers, type View } from '../survey.js'

@@ -12,13 +12,8 @@
  */
 
 import { limits } from '../../common/limits.js'
-import {
-  CALLER_FIGURES,
-  type CallerFigure,
-  type CallerJson,
-  type HotKeyJson,
-  KEY_FIGURES,
-} from '../../common/status/activity-json.js'
+import type { CallerFigure, CallerJson, HotKeyJson } from '../../common/status/activity-json.js'
+import { CALLER_FIGURES, KEY_FIGURES } from '../../common/status/terms.js'
 
 type Figures = Partial<Record<CallerFigure, number>>
 

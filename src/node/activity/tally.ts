@@ -1,14 +1,14 @@
 /** What clients have done in some period at some processes. Tallies add up, over time and over the cluster alike. */
 
 import { limits } from '../../common/limits.js'
-import {
-  type ActivitySummary,
-  CALLER_FIGURES,
-  type CallerJson,
-  type HotKeyJson,
-  type SlowRequestJson,
+import type {
+  ActivitySummary,
+  CallerJson,
+  HotKeyJson,
+  SlowRequestJson,
 } from '../../common/status/activity-json.js'
 import type { HotSpotJson } from '../../common/status/cluster-json.js'
+import { CALLER_FIGURES } from '../../common/status/terms.js'
 import { byLoad, heavyCallers, heavyKeys, loadOf } from './heavy-hitters.js'
 
 export class ActivityTally {

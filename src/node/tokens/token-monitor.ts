@@ -1,6 +1,6 @@
 /** Finds the API tokens that fail clients or soon will, for the doctor, the metrics and the log. */
 import { limits } from '../../common/limits.js'
-import type { TokenMistake, TokensJson } from '../../common/status/tokens-json.js'
+import type { TokenMistake, TokensJson } from '../../common/status/cluster-json.js'
 import type { Clock } from '../../ports/clock.js'
 import { idOf, type TokenRecord } from '../../protocol/tokens/tokens.js'
 import type { TokenObserver } from '../administration.js'

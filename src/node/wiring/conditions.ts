@@ -5,8 +5,7 @@
  * `ok-to-stop` also waits for what health/settling.ts learns from peers and the membership: a refill, a join, a takeover,
  * hints, and the confirmation of the data directory.
  */
-import { ABSENCES, LINK_TROUBLES, sicknessText } from '../../common/status/cluster-json.js'
-import { TOKEN_MISTAKES } from '../../common/status/tokens-json.js'
+import { ABSENCES, LINK_TROUBLES, sicknessText, TOKEN_MISTAKES } from '../../common/status/terms.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Symptom } from '../../wire/health.js'
 import type { Trouble } from '../health/condition-log.js'

@@ -2,7 +2,8 @@
  * The operator's pace, as an entry of the cluster register. A pace for a limited time lies on top of the lasting one,
  * which returns when that time is over. Each node tells that by the cluster's time, so nothing is written at the end.
  */
-import { PACES, type Pace } from '../../common/status/cluster-json.js'
+import type { Pace } from '../../common/status/cluster-json.js'
+import { PACES } from '../../common/status/terms.js'
 import { ByteReader, ByteWriter } from '../../wire/bytes.js'
 import { record, text, u53 } from '../../wire/layout.js'
 import { unlessMalformed } from '../../wire/records.js'

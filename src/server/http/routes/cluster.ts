@@ -20,18 +20,12 @@ import type {
   RefillJson,
   RestartsJson,
   RingJson,
+  StallJson,
   TimeJson,
   UnansweredJson,
   UnsyncedLossJson,
 } from '../../../common/status/cluster-json.js'
-import {
-  ABSENCES,
-  BACKLOGS,
-  JOBS,
-  LINK_TROUBLES,
-  STALL_REASONS,
-  type StallJson,
-} from '../../../common/status/cluster-json.js'
+import { ABSENCES, BACKLOGS, JOBS, LINK_TROUBLES, STALL_REASONS } from '../../../common/status/terms.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import { FEATURES } from '../../features.js'

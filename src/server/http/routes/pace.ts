@@ -1,7 +1,8 @@
 /** POST /v1/cluster/pace: how fast data may move. `GET /v1/cluster` shows the pace in the member's condition. */
 
 import { limits } from '../../../common/limits.js'
-import { PACES, type Pace, type PaceJson, type PaceSetJson } from '../../../common/status/cluster-json.js'
+import type { Pace, PaceJson, PaceSetJson } from '../../../common/status/cluster-json.js'
+import { PACES } from '../../../common/status/terms.js'
 import type { PaceSet } from '../../../node/administration.js'
 import {
   defineRoute,

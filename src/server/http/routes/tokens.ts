@@ -6,7 +6,8 @@
 import { beginsWithDay } from '../../../common/encoding/iso-time.js'
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import { TOKEN_MISTAKES, type TokensJson } from '../../../common/status/tokens-json.js'
+import type { TokensJson } from '../../../common/status/cluster-json.js'
+import { TOKEN_MISTAKES } from '../../../common/status/terms.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,

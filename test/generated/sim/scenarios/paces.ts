@@ -1,5 +1,5 @@
 /** In half of the seeds, operators set paces through any node. No guarantee may depend on the pace. */
-import { PACES } from '../../../../src/common/status/cluster-json.js'
+import { PACES } from '../../../../src/common/status/terms.js'
 import type { Counters } from '../counters.js'
 import type { Prng } from '../prng.js'
 import type { World } from '../world.js'

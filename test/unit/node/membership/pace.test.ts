@@ -1,6 +1,7 @@
 /** The operator's pace and the register that carries it, on simulated clusters. */
 import test from 'ava'
-import { PACES, type Pace } from '../../../../src/common/status/cluster-json.js'
+import type { Pace } from '../../../../src/common/status/cluster-json.js'
+import { PACES } from '../../../../src/common/status/terms.js'
 import type { PaceSet } from '../../../../src/node/administration.js'
 import { decodePace, encodePace, paceAt, withPace } from '../../../../src/protocol/background/pace-setting.js'
 import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
