@@ -16,19 +16,25 @@ import {
   VISIBILITY,
 } from '../kernel/index.js'
 import type { WriteRequest } from '../node/requests.js'
+import type { Clock } from '../ports/clock.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { isTouch } from '../protocol/documents/deletes/tombstone.js'
 import { hasRemains } from '../protocol/documents/origins.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
-import type { Purpose, TokenContent } from './sealed-token.js'
-import type { ServerState } from './state.js'
+import type { Purpose, TokenContent, TokenSealer } from './sealed-token.js'
+
+/** The part of the `ServerState` that opens tokens. */
+interface TokenOpener {
+  readonly database: { readonly clusterId: string }
+  readonly tokens: TokenSealer
+}
 
 /**
  * Undefined unless the token is valid for this purpose, bucket and key. Throws NOT_READY while the cluster id is
  * unknown, because a client would discard a good token that was called invalid.
  */
 export function openToken(
-  server: ServerState,
+  server: TokenOpener,
   purpose: Purpose,
   bucket: Uint8Array,
   key: Uint8Array,
@@ -46,7 +52,7 @@ export function refuseReservedBucket(bucket: Uint8Array): void {
 
 /** Verifies the context of a write. Undefined for a blind write. Throws BAD_CONTEXT. */
 export function contextOf(
-  server: ServerState,
+  server: TokenOpener,
   bucket: Uint8Array,
   key: Uint8Array,
   token: string | undefined,
@@ -78,7 +84,7 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
 
 /** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
 export function writeRequest(
-  { clock }: ServerState,
+  { clock }: { readonly clock: Clock },
   kind: WriteRequest['kind'],
   given: WriteArguments,
 ): WriteRequest {

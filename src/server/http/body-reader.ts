@@ -48,7 +48,7 @@ function announcedLength(exchange: Exchange, limitBytes: number, what: string): 
   return length
 }
 
-export class BodyReader implements BodySink {
+class BodyReader implements BodySink {
   readonly #exchange: Exchange
   readonly #limitBytes: number
   readonly #then: (body: Uint8Array) => void

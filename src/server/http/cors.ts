@@ -3,9 +3,20 @@
  * their keys, and the state of the cluster. They cannot read tokens, backups or metrics. Cookies are never allowed.
  */
 import { allowsOrigin, originRefusal } from '../access.js'
-import type { Exchange } from './exchange.js'
+import type { ServerState } from '../state.js'
+import { varyBy } from './headers.js'
+import type { HttpRequest } from './request.js'
 import type { HeaderList } from './types.js'
 import type { Target } from './url.js'
+
+/** The part of an `Exchange` that CORS uses. */
+interface CorsExchange {
+  readonly server: Pick<ServerState, 'allowedOrigins'>
+  readonly request: HttpRequest
+  readonly target: Target
+  send(status: number, headers: HeaderList): void
+  fail(code: 'FORBIDDEN', details: { readonly message: string }): void
+}
 
 const NO_CONTENT = 204
 const OPEN_PATHS = new Set([
@@ -26,22 +37,15 @@ function isOpenToPages({ bucketAt, path }: Target): boolean {
   return bucketAt > 0 || OPEN_PATHS.has(path)
 }
 
-function isAllowed({ server, request }: Exchange, origin: string): boolean {
+function isAllowed({ server, request }: CorsExchange, origin: string): boolean {
   return allowsOrigin(server.allowedOrigins, origin, request.fields.host, request.socket)
-}
-
-/** Adds a request header to those on which the answer depends. */
-export function varyBy(headers: HeaderList, name: string): void {
-  const at = headers.findIndex((text, index) => text === 'Vary' && index % 2 === 0)
-  if (at === -1) headers.push('Vary', name)
-  else if (!headers[at + 1]!.includes(name)) headers[at + 1] += `, ${name}`
 }
 
 /**
  * Lets an allowed page read this answer. Answers to requests without Origin need no `Vary: Origin`, because no cache
  * may use them without asking again.
  */
-export function addCorsHeaders(exchange: Exchange, headers: HeaderList): void {
+export function addCorsHeaders(exchange: CorsExchange, headers: HeaderList): void {
   const { origin } = exchange.request.fields
   if (origin === undefined || !isOpenToPages(exchange.target)) return
   varyBy(headers, 'Origin')
@@ -53,7 +57,7 @@ export function addCorsHeaders(exchange: Exchange, headers: HeaderList): void {
  * Answers the request if it is a preflight, and says so. A preflight carries no token. `methods`: those of its path, if
  * there is such a path.
  */
-export function answersPreflight(exchange: Exchange, methods: readonly string[] | undefined): boolean {
+export function answersPreflight(exchange: CorsExchange, methods: readonly string[] | undefined): boolean {
   const { request, target } = exchange
   const { origin, 'access-control-request-headers': names } = request.fields
   if (origin === undefined || request.fields['access-control-request-method'] === undefined) return false

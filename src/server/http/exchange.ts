@@ -23,12 +23,11 @@ import { type Arguments, handle, isFirstWrite, isSloppy, isUnordered, type Resul
 import type { Operation } from '../request-metrics.js'
 import { chargedBytes, logBug, type ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
-import type { BodyReader } from './body-reader.js'
-import { addCorsHeaders, varyBy } from './cors.js'
+import { addCorsHeaders } from './cors.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
+import { jsonHeaders, varyBy } from './headers.js'
 import type { Pipeline, PipelinedRequest } from './pipeline.js'
 import type { HttpRequest } from './request.js'
-import { jsonHeaders } from './route.js'
 import { StreamedBody } from './streamed-body.js'
 import type { ClientSocket, HeaderList, SocketExchange } from './types.js'
 import { classify, type Target } from './url.js'
@@ -96,7 +95,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   /** The parser gave up on this connection: nothing more of the request will come. */
   broken = false
   /** The request's body, once it is being read. */
-  body: BodyReader | undefined
+  body: SocketExchange['body']
   /** Undefined if access is open. */
   caller: Caller | undefined = undefined
   /** The caller claims to know the cluster secret. The proof is checked against the body before the route runs. */

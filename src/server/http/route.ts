@@ -11,6 +11,7 @@ import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import { readBody, refuseBody } from './body-reader.js'
 import type { Exchange } from './exchange.js'
+import { jsonHeaders } from './headers.js'
 import { fits, type Json, NamedSchema, type Schema, TEXT } from './schema.js'
 import type { ClientSocket, HeaderList } from './types.js'
 import { bucketOf, keyOf, type ParameterTable, Query, type ValuesOf } from './url.js'
@@ -244,15 +245,6 @@ function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
 // JSON responses. For values, see representation.ts.
 
 const OK = 200
-
-/** For an answer that no cache may keep. */
-export function uncachedHeaders(contentType: string): HeaderList {
-  return ['Content-Type', contentType, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff']
-}
-
-export function jsonHeaders(): HeaderList {
-  return uncachedHeaders('application/json')
-}
 
 export function sendJson(exchange: Exchange, content: unknown, headers: HeaderList = []): void {
   exchange.send(OK, [...jsonHeaders(), ...headers], JSON.stringify(content))

@@ -20,16 +20,9 @@ import { type Overwritten, overwrite } from '../../overwrite.js'
 import { EFFECTS } from '../../restore-effects.js'
 import { refuseReservedBucket } from '../../values.js'
 import { auditedName } from '../audit.js'
+import { jsonHeaders, uncachedHeaders } from '../headers.js'
 import { sendBuffered } from '../response-budget.js'
-import {
-  defineRoute,
-  inJson,
-  jsonHeaders,
-  MEMBER_HEADER,
-  memberHeader,
-  sendJson,
-  uncachedHeaders,
-} from '../route.js'
+import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { BYTES, COUNT, fits, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import {
   badParameter,

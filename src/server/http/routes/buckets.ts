@@ -13,6 +13,7 @@ import { authorizeClear } from '../../handlers.js'
 import { TTL_SECONDS, TTL_SYNTAX, ttlMsOf } from '../../values.js'
 import { auditedName } from '../audit.js'
 import { type Exchange, errorJson } from '../exchange.js'
+import { jsonHeaders } from '../headers.js'
 import { bytesMember } from '../representation.js'
 import {
   defineRoute,
@@ -20,7 +21,6 @@ import {
   field,
   inJson,
   jsonBody,
-  jsonHeaders,
   ofOperation,
   optional,
   sendJson,

@@ -16,7 +16,8 @@ import {
 } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
 import type { Exchange } from '../exchange.js'
-import { defineRoute, uncachedHeaders } from '../route.js'
+import { uncachedHeaders } from '../headers.js'
+import { defineRoute } from '../route.js'
 import { TEXT } from '../schema.js'
 import { bucketJson, mayListBucket } from './space.js'
 
