@@ -4,8 +4,8 @@
  */
 
 import { limits } from '../../common/limits.js'
-import type { BucketProperties } from '../../protocol/buckets/buckets.js'
-import { countSettings, membersWithoutHorizon } from '../../protocol/buckets/dropped-buckets.js'
+import { countSettings } from '../../protocol/buckets/dropped-buckets.js'
+import type { BucketProperties } from '../../protocol/buckets/register.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import { bucketText, type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
@@ -89,9 +89,6 @@ function whyFull(state: ClusterState): Failure | undefined {
     const message = `${limit}, and one with local or zones counts twice; nothing was changed.`
     return { status: 'error', code: 'BAD_PARAM', message, numbers }
   }
-  const [old] = membersWithoutHorizon(state)
-  const when =
-    old === undefined ? 'seconds after every member is up' : `once every member is upgraded (${old} is not)`
-  const message = `${limit}. ${dropped} of them were dropped, and are freed ${when}; nothing was changed.`
+  const message = `${limit}. ${dropped} of them were dropped, and are freed seconds after every member is up; nothing was changed.`
   return { status: 'error', code: 'NOT_READY', message, numbers }
 }

@@ -5,7 +5,6 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { standIn } from '../../protocol/buckets/site-quorums.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
   isHalf,
@@ -220,9 +219,9 @@ export class Coordinator {
     )
   }
 
-  /** A bucket's R or W, as far as this cluster can follow it now. */
+  /** A bucket's R or W. It may be from a time when N was higher. */
   #defaultOf(choice: QuorumChoice | undefined): QuorumChoice | undefined {
-    return clampQuorum(this.#wire >= WIRE_OF.sites ? choice : standIn(choice), this.#deps.membership.ring.n)
+    return clampQuorum(choice, this.#deps.membership.ring.n)
   }
 
   /** For `local`: the zone of the node that the client asked. */

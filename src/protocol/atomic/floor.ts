@@ -2,13 +2,12 @@
  * The *floor* is a gossiped maximum. Tombstone GC removes the row of an atomic key only if its promise is at most the
  * floor, and every new ballot is above the floor. So versions go on growing after a key was forgotten.
  *
- * It is the stamp of a reserved entry among the bucket properties, which older builds carry too. Its two lowest values
- * record that the cluster uses atomic keys at all.
+ * Its two lowest values record that the cluster uses atomic keys at all.
  */
 import { limits } from '../../common/limits.js'
 import { liveCount } from '../../kernel/index.js'
+import { floorEntry, floorIn } from '../buckets/reserved-entries.js'
 import { type ClusterState, withBucket } from '../membership/state.js'
-import { atomicBucket } from './key-space.js'
 import { promiseIn } from './register.js'
 
 /** A member was asked for the first atomic write. */
@@ -22,10 +21,8 @@ const CLOCK_CAP = 2 ** 52
 /** A restore takes no higher ballot or floor, so that it cannot use up the versions. */
 export const HIGHEST_RESTORED = 1.5 * CLOCK_CAP
 
-const ENTRY = Buffer.from(atomicBucket(Buffer.from('floor'))).toString('latin1')
-
 export function floorOf({ buckets }: ClusterState): number {
-  return buckets.findLast(({ bucket }) => bucket === ENTRY)?.stamp ?? 0
+  return floorIn(buckets)
 }
 
 export function usesAtomicKeys(state: ClusterState): boolean {
@@ -35,7 +32,7 @@ export function usesAtomicKeys(state: ClusterState): boolean {
 /** Raises the floor. A lower one changes nothing. */
 export function withFloor(state: ClusterState, author: string, floor: number): ClusterState {
   if (floor <= floorOf(state)) return state
-  return withBucket(state, { bucket: ENTRY, stamp: floor, author, properties: undefined })
+  return withBucket(state, floorEntry(floor, author))
 }
 
 /** True if tombstone GC may drop this object of an atomic key. One with a value is never pruned. */

@@ -1,5 +1,5 @@
 /** The properties of buckets as a backup holds them. */
-import type { BucketProperties } from '../buckets/buckets.js'
+import type { BucketProperties } from '../buckets/register.js'
 
 export interface SavedBucket {
   readonly bucket: string

@@ -3,61 +3,21 @@
  * than all that its author had seen, so a setting beats every one that its author knew of. Of concurrent settings, the
  * same one wins on every node.
  */
-import { ATOMIC_PREFIX } from '../../common/atomic-prefix.js'
 import { limits } from '../../common/limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
-import { isSecond, settingsIn } from './site-quorums.js'
-
-/** The defaults for requests to a bucket. */
-export interface BucketProperties {
-  readonly r: QuorumChoice | undefined
-  readonly w: QuorumChoice | undefined
-  /** Whether fallbacks count towards a quorum. Default: true. */
-  readonly sloppy: boolean | undefined
-  /** `resolve: newest`: reads show only the version written last, and puts without a context replace. */
-  readonly newest?: boolean
-  /** The time to live of puts that name none. */
-  readonly ttlMs?: number
-}
-
-export interface BucketRegister {
-  /** The bucket's bytes, one character each. */
-  readonly bucket: string
-  readonly stamp: number
-  /** The member that recorded the setting. */
-  readonly author: string
-  /** Undefined: dropped. */
-  readonly properties: BucketProperties | undefined
-}
+import type { BucketProperties, BucketRegister } from './register.js'
+import { HORIZON_AUTHOR, horizonOf, isSetting, settingsIn } from './reserved-entries.js'
 
 /** Quorums in a byte: 0 = not set, then the number, or a name from here on. */
 const NAMED_FROM = 253
 const NAMES: readonly QuorumChoice[] = ['one', 'quorum', 'all']
 const SLOPPY: readonly (boolean | undefined)[] = [undefined, false, true]
-/** Flags in the byte of `SLOPPY`, from wire version 9 on. With `HAS_TTL` the time to live follows the quorums. */
+/** Flags in the byte of `SLOPPY`. With `HAS_TTL` the time to live follows the quorums. */
 const NEWEST = 16
 const HAS_TTL = 32
 const DROPPED = 255
 const ID = /^[0-9a-f]{32}$/
-
-/** The prefix of reserved registers. No client can name a bucket that has it and is longer. */
-const RESERVED = String.fromCharCode(...ATOMIC_PREFIX)
-/** The register that cancels all settings up to its stamp (dropped-buckets.ts). */
-export const HORIZON = `${RESERVED}horizon`
-/** The author of the settings that were issued again with it. It wins against every member at the same stamp. */
-export const HORIZON_AUTHOR = 'f'.repeat(32)
-
-/** False for the reserved registers whose stamp is a gossiped maximum, such as the horizon. */
-export function isSetting(register: BucketRegister): boolean {
-  const { bucket } = register
-  return !bucket.startsWith(RESERVED) || bucket === RESERVED || isSecond(register)
-}
-
-/** 0 if nothing was ever freed. */
-export function horizonOf(registers: readonly BucketRegister[]): number {
-  return registers.findLast(({ bucket }) => bucket === HORIZON)?.stamp ?? 0
-}
 
 /** The inputs and the result are sorted by bucket. */
 export function mergeBuckets(
@@ -71,10 +31,11 @@ export function mergeBuckets(
     const known = latest.get(register.bucket)
     if (known === undefined || isLater(register, known)) latest.set(register.bucket, register)
   }
-  const horizon = latest.get(HORIZON)?.stamp ?? 0
+  const merged = [...latest.values()]
+  const horizon = horizonOf(merged)
   const counts = (one: BucketRegister) =>
     one.stamp > horizon || (one.stamp === horizon && one.author === HORIZON_AUTHOR) || !isSetting(one)
-  return [...latest.values()].filter(counts).sort((x, y) => (x.bucket < y.bucket ? -1 : 1))
+  return merged.filter(counts).sort((x, y) => (x.bucket < y.bucket ? -1 : 1))
 }
 
 /** An author repeats a stamp only if its directory is an old copy. Any fixed tie-break will do then. */

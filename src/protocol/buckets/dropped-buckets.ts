@@ -13,17 +13,13 @@
  * The horizon would also end a setting that its author has not heard of. So it is raised only to the highest stamp of a
  * state that EVERY member has shown to have, by the digest that it gossips. That state holds all that a member had set
  * until then, and what it sets later gets a higher stamp. While a member is away, nothing is freed.
- *
- * The horizon is a reserved register, which earlier builds carry without obeying it. It is raised only when all
- * members obey it, and a member can still be downgraded afterwards.
  */
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import { type ClusterState, isAwaited, presentMembers } from '../membership/state.js'
-import { speaksOf } from '../membership/versions.js'
-import { type BucketRegister, HORIZON, HORIZON_AUTHOR, isSetting, mergeBuckets } from './buckets.js'
-import { settingsIn, storedRegisters } from './site-quorums.js'
+import { type ClusterState, presentMembers } from '../membership/state.js'
+import { mergeBuckets } from './buckets.js'
+import type { BucketRegister } from './register.js'
+import { HORIZON_AUTHOR, horizonEntry, isSetting, settingsIn, storedRegisters } from './reserved-entries.js'
 
 /** With fewer dropped buckets, reissuing all settings is not worth it, unless the limit of buckets is near. */
 const MIN_DROPPED = 64
@@ -39,18 +35,10 @@ export function countSettings(registers: readonly BucketRegister[]): { live: num
 
 /** `registers` without the dropped ones up to `stamp`. All settings up to it must be among them, or be replaced. */
 export function freedUpTo(registers: readonly BucketRegister[], stamp: number): readonly BucketRegister[] {
-  const issued = { stamp, author: HORIZON_AUTHOR }
   const kept = settingsIn(registers)
     .filter((one) => one.stamp <= stamp && one.properties !== undefined)
-    .flatMap((one) => storedRegisters({ ...one, ...issued }, []))
-  return mergeBuckets(registers, [{ bucket: HORIZON, ...issued, properties: undefined }, ...kept])
-}
-
-/** The members whose build would ignore the horizon. */
-export function membersWithoutHorizon(state: ClusterState): readonly string[] {
-  return presentMembers(state).flatMap((facts) =>
-    !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF.freedBuckets ? facts.name : [],
-  )
+    .flatMap((one) => storedRegisters({ ...one, stamp, author: HORIZON_AUTHOR }, []))
+  return mergeBuckets(registers, [horizonEntry(stamp), ...kept])
 }
 
 /** Finds the stamp up to which all members have the same settings. */
@@ -71,8 +59,7 @@ export class DroppedBuckets {
     const { live, dropped } = countSettings(state.buckets)
     const room = limits.buckets - live - dropped
     const isDue = dropped > 0 && dropped >= Math.min(room, Math.max(MIN_DROPPED, live))
-    this.collector =
-      isDue && membersWithoutHorizon(state).length === 0 ? presentMembers(state)[0]?.id : undefined
+    this.collector = isDue ? presentMembers(state)[0]?.id : undefined
     if (this.collector !== this.#self) {
       this.#stamps.clear()
       this.#shown.clear()

@@ -14,30 +14,30 @@
  *
  * A cluster that has never had an earlier release needs no search: it is IN_USE once a majority has CLOSED.
  * Reads never wait. A bucket whose placement can still change has no rows.
- *
- * Stage and marks are the stamps of reserved entries among the bucket properties, which earlier builds carry too.
  */
-import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import { atomicBucket } from '../atomic/key-space.js'
+import type { BucketRegister } from '../buckets/register.js'
+import {
+  earlierReleaseEntry,
+  earlierReleaseIn,
+  markEntry,
+  markName,
+  marksIn,
+  raises,
+  Stage,
+  stageEntry,
+  stageIn,
+} from '../buckets/reserved-entries.js'
 import { type ClusterState, isAwaited, type MemberFacts, withBucket } from '../membership/state.js'
 
-export const Stage = { UNUSED: 0, CLOSED: 1, SEALED: 2, IN_USE: 3 } as const
+export { Stage }
 
-/** From IN_USE on, its stamp also counts the kept marks, because gossip may bring it before them. */
-const STAGE = latin1(atomicBucket(Buffer.from('groups')))
-const EARLIER = latin1(atomicBucket(Buffer.from('before groups')))
-const MARK = latin1(atomicBucket(Buffer.from('ungrouped ')))
-const [FOUND, KEPT] = [1, 2]
-/** A mark has room for this much of a name. Longer names that begin alike share one. */
-const MARKED_BYTES = 236
+/** The wire version of 0.6.0. Stored facts with a lower one show that an earlier release has run here. */
+const FIRST_WIRE_WITH_GROUPS = 16
 /** The mark that stands for all buckets, if there are too many to name. */
 export const EVERY_BUCKET = ''
-/** The same on every member, so that equal entries are equal bytes. */
-const AUTHOR = '0'.repeat(32)
 
 export interface Layout {
   readonly stage: number
@@ -58,31 +58,33 @@ const layouts = new WeakMap<ClusterState, Layout>()
 export function layoutOf(state: ClusterState): Layout {
   const known = layouts.get(state)
   if (known !== undefined) return known
-  const marks = state.buckets.filter(({ bucket }) => bucket.startsWith(MARK))
-  const kept = marks.filter(({ stamp }) => stamp === KEPT)
-  const stamp = stampOf(state, STAGE)
-  const isInUse = stamp >= Stage.IN_USE && kept.length >= stamp - Stage.IN_USE
+  const marks = marksIn(state.buckets)
+  const kept = marks.filter(({ isKept }) => isKept)
+  const { stage, keptMarks } = stageIn(state.buckets)
+  // Gossip may bring the stage before the marks.
+  const isInUse = stage === Stage.IN_USE && kept.length >= keptMarks
   const layout = {
-    stage: isInUse ? Stage.IN_USE : Math.min(stamp, Stage.SEALED),
+    stage: isInUse ? Stage.IN_USE : Math.min(stage, Stage.SEALED),
     hadEarlierRelease:
-      stampOf(state, EARLIER) > 0 || state.facts.some((facts) => !isAwaited(facts) && !knowsGroups(facts)),
-    ungrouped: new Set((isInUse ? kept : marks).map(({ bucket }) => bucket.slice(MARK.length))),
+      earlierReleaseIn(state.buckets) ||
+      state.facts.some((facts) => !isAwaited(facts) && !knowsGroups(facts)),
+    ungrouped: new Set((isInUse ? kept : marks).map(({ name }) => name)),
   }
   layouts.set(state, layout)
   return layout
 }
 
 export function knowsGroups({ speaks }: MemberFacts): boolean {
-  return speaks !== undefined && speaks.wire.max >= WIRE_OF.groups
+  return speaks !== undefined && speaks.wire.max >= FIRST_WIRE_WITH_GROUPS
 }
 
 /** True if earlier releases are barred. */
 export function usesGroups(state: ClusterState): boolean {
-  return stampOf(state, STAGE) >= Stage.CLOSED
+  return stageIn(state.buckets).stage >= Stage.CLOSED
 }
 
 export function isMarked({ ungrouped }: Layout, bucket: Uint8Array): boolean {
-  return ungrouped.size > 0 && (ungrouped.has(markOf(bucket)) || ungrouped.has(EVERY_BUCKET))
+  return ungrouped.size > 0 && (ungrouped.has(markName(bucket)) || ungrouped.has(EVERY_BUCKET))
 }
 
 export function placesByGroup(membership: LayoutSource, bucket: Uint8Array): boolean {
@@ -99,31 +101,22 @@ export function rowKeyIn(membership: LayoutSource, bucket: Uint8Array, key: Uint
 export function withMark(state: ClusterState, bucket: Uint8Array): ClusterState {
   const layout = layoutOf(state)
   if (layout.stage >= Stage.SEALED || isMarked(layout, bucket)) return state
-  const name = layout.ungrouped.size < limits.ungroupedBuckets ? markOf(bucket) : EVERY_BUCKET
-  return raised(withEarlierRelease(state), MARK + name, FOUND)
+  const name = layout.ungrouped.size < limits.ungroupedBuckets ? markName(bucket) : EVERY_BUCKET
+  return raised(withEarlierRelease(state), markEntry({ name, isKept: false }))
 }
 
 /** Members' facts no longer tell of it after their upgrade. */
 export function withEarlierRelease(state: ClusterState): ClusterState {
-  return raised(state, EARLIER, 1)
+  return raised(state, earlierReleaseEntry())
 }
 
 export function withNextStage(state: ClusterState): ClusterState {
   const { stage, hadEarlierRelease, ungrouped } = layoutOf(state)
-  if (stage < (hadEarlierRelease ? Stage.SEALED : Stage.CLOSED)) return raised(state, STAGE, stage + 1)
-  const kept = [...ungrouped].reduce((next, name) => raised(next, MARK + name, KEPT), state)
-  return raised(kept, STAGE, Stage.IN_USE + ungrouped.size)
+  if (stage < (hadEarlierRelease ? Stage.SEALED : Stage.CLOSED)) return raised(state, stageEntry(stage + 1))
+  const kept = [...ungrouped].reduce((next, name) => raised(next, markEntry({ name, isKept: true })), state)
+  return raised(kept, stageEntry(Stage.IN_USE, ungrouped.size))
 }
 
-function markOf(bucket: Uint8Array): string {
-  return latin1(bucket).slice(0, MARKED_BYTES)
-}
-
-function stampOf({ buckets }: ClusterState, entry: string): number {
-  return buckets.findLast(({ bucket }) => bucket === entry)?.stamp ?? 0
-}
-
-function raised(state: ClusterState, bucket: string, stamp: number): ClusterState {
-  if (stampOf(state, bucket) >= stamp) return state
-  return withBucket(state, { bucket, stamp, author: AUTHOR, properties: undefined })
+function raised(state: ClusterState, entry: BucketRegister): ClusterState {
+  return raises(state.buckets, entry) ? withBucket(state, entry) : state
 }

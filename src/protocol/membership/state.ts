@@ -14,7 +14,8 @@
 import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { SupportedVersions } from '../../wire/versions.js'
-import { type BucketRegister, mergeBuckets } from '../buckets/buckets.js'
+import { mergeBuckets } from '../buckets/buckets.js'
+import type { BucketRegister } from '../buckets/register.js'
 import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves, textOrder } from './moves.js'
 import { hostOf, hostsByProcess, type Table, tableOf } from './table.js'
 

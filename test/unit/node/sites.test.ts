@@ -13,11 +13,10 @@ import {
   encodeBuckets,
   mergeBuckets,
 } from '../../../src/protocol/buckets/buckets.js'
-import { storedRegisters } from '../../../src/protocol/buckets/site-quorums.js'
+import { storedRegisters } from '../../../src/protocol/buckets/reserved-entries.js'
 import { QuorumTally } from '../../../src/protocol/coordinator/quorum.js'
 import { Zones } from '../../../src/protocol/membership/zones.js'
 import { ByteReader, ByteWriter } from '../../../src/wire/bytes.js'
-import { SPEAKS } from '../../../src/wire/versions.js'
 import type { SimHost } from '../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
@@ -332,32 +331,7 @@ test('with one zone both words are quorum, and w=zones is refused where N is 1',
   t.is(told(write(single, single.hosts[0]!, 'k', { w: 'zones' })), 'BAD_PARAM, written: no')
 })
 
-test('while a member runs 0.2.0 the words are refused, and buckets that have them use their stand-ins', (t) => {
-  const cluster = ScriptedCluster.inSites('aab', FAR_MS)
-  const [host, , old] = cluster.hosts as [SimHost, SimHost, SimHost]
-  t.is(told(setBucket(cluster, host, { r: 'local', w: 'zones' })), 'ok')
-  cluster.kill([old])
-  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } }
-  cluster.start([old])
-  cluster.until('mixed', () => host.node!.cluster().versions.wire === 12)
-  for (const w of ['local', 'zones'] as const) {
-    t.regex((write(cluster, host, 'k', { w }) as Failure).message!, /once every member is upgraded/)
-    t.like(setBucket(cluster, host, { w }), { code: 'BAD_PARAM' })
-  }
-  t.is(cluster.has(host, 'k', 'local'), 'BAD_PARAM')
-  t.is(
-    locally(cluster, () => told(write(cluster, host, 'k', {}))),
-    'far',
-  )
-  t.true(cluster.has(host, 'k'))
-  const listing = { bucket: BUCKET, prefix: new Uint8Array(0), after: undefined, limit: 10 }
-  t.like(
-    cluster.ask(host, (node, deadlineMs, done) => node.list({ ...listing, deadlineMs }, done)),
-    { status: 'ok' },
-  )
-})
-
-test('the words of a bucket are stored as quorums that 0.2.0 knows, and end with any later setting', (t) => {
+test('the words of a bucket are stored as stand-in quorums, and end with any later setting', (t) => {
   const setting = (stamp: number, r: QuorumChoice, w: QuorumChoice) => {
     return {
       bucket: 'b'.repeat(limits.bucketBytes),

@@ -2,13 +2,8 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
-import {
-  type BucketProperties,
-  type BucketRegister,
-  bucketProperties,
-  mergeBuckets,
-  nextRegister,
-} from '../../../../src/protocol/buckets/buckets.js'
+import { bucketProperties, mergeBuckets, nextRegister } from '../../../../src/protocol/buckets/buckets.js'
+import type { BucketProperties, BucketRegister } from '../../../../src/protocol/buckets/register.js'
 import { Membership, type MembershipEffect } from '../../../../src/protocol/membership/membership.js'
 import { type ClusterState, mergeStates, movesOf } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'

@@ -6,15 +6,11 @@ import type { BucketSet, BucketView } from '../../../../src/node/administration.
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { floorOf, withFloor } from '../../../../src/protocol/atomic/floor.js'
-import {
-  type BucketRegister,
-  bucketProperties,
-  mergeBuckets,
-} from '../../../../src/protocol/buckets/buckets.js'
+import { bucketProperties, mergeBuckets } from '../../../../src/protocol/buckets/buckets.js'
 import { countSettings, freedUpTo } from '../../../../src/protocol/buckets/dropped-buckets.js'
-import { storedRegisters } from '../../../../src/protocol/buckets/site-quorums.js'
+import type { BucketRegister } from '../../../../src/protocol/buckets/register.js'
+import { storedRegisters } from '../../../../src/protocol/buckets/reserved-entries.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { IS_FULL } from '../../../support/full-run.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -116,9 +112,10 @@ test('nothing is freed while a member is down, and what it sets meanwhile stays'
 })
 
 if (IS_FULL)
-  test('with a member of 0.2.0, dropped buckets count against the limit until it is upgraded', (t) => {
-    const cluster = ScriptedCluster.formed(1, { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } })
-    const host = cluster.hosts[0]!
+  test('dropped buckets count against the limit until every member is up', (t) => {
+    const cluster = ScriptedCluster.formed(2)
+    const [host, down] = [cluster.hosts[0]!, cluster.hosts[1]!]
+    cluster.kill([down])
     for (let from = 0; from < limits.buckets; from += 256)
       t.deepEqual(setAll(cluster, host, tenants(from, 256), { r: 1 }), [])
     t.like(setAll(cluster, host, ['next'], { r: 1 }), [{ code: 'BAD_PARAM' }])
@@ -127,12 +124,11 @@ if (IS_FULL)
     const [refusal] = setAll(cluster, host, ['next'], { r: 1 })
     t.regex(
       `${refusal?.code} ${refusal?.message}`,
-      /^NOT_READY .* 1 of them were dropped.*upgraded \(n1 is not\)/,
+      /^NOT_READY .* 1 of them were dropped.*after every member is up/,
     )
-    cluster.kill([host])
-    cluster.options = {}
-    cluster.start([host])
+    cluster.start([down])
     cluster.until('freed', () => cluster.logged(FREED).length > 0)
+    cluster.wait(3_000)
     t.deepEqual(setAll(cluster, host, ['next'], { r: 1 }), [])
     t.deepEqual(
       ['t6', 't7'].map((name) => viewOf(host, name)?.r),

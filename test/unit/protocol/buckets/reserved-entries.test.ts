@@ -3,14 +3,14 @@ import test from 'ava'
 import { floorOf, withFloor } from '../../../../src/protocol/atomic/floor.js'
 import { knowsBackupOf, lastBackupOf, withBackup } from '../../../../src/protocol/backups/last-backup.js'
 import {
-  type BucketProperties,
   bucketProperties,
   decodeBuckets,
   encodeBuckets,
   nextRegister,
 } from '../../../../src/protocol/buckets/buckets.js'
 import { countSettings, freedUpTo } from '../../../../src/protocol/buckets/dropped-buckets.js'
-import { storedRegisters } from '../../../../src/protocol/buckets/site-quorums.js'
+import type { BucketProperties } from '../../../../src/protocol/buckets/register.js'
+import { storedRegisters } from '../../../../src/protocol/buckets/reserved-entries.js'
 import { layoutOf, withMark, withNextStage } from '../../../../src/protocol/groups/layout.js'
 import { type ClusterState, withBucket } from '../../../../src/protocol/membership/state.js'
 import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
