@@ -3,11 +3,11 @@
  * one node outside the kernel. It measures wall time, so the host must be idle. The first change includes compilation.
  */
 
+import type { Change } from '../../../src/protocol/membership/history.js'
 import { Membership, type MembershipEffect } from '../../../src/protocol/membership/membership.js'
 import { nextTransferStep, withTransferRecord } from '../../../src/protocol/membership/moves.js'
 import {
   type Act,
-  type Change,
   type ClusterState,
   clusterAct,
   type MemberFacts,

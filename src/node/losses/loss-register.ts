@@ -29,8 +29,9 @@ import {
   partitionsWithoutCopy,
   partitionsWithRemovedMajority,
 } from '../../protocol/losses/losses.js'
+import type { Change } from '../../protocol/membership/history.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { type Change, factsOf, movesOf, removedBy } from '../../protocol/membership/state.js'
+import { factsOf, movesOf, removedBy } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF } from '../../wire/versions.js'

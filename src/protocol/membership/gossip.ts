@@ -23,17 +23,11 @@ import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
 import type { BucketRegister } from '../buckets/register.js'
 import { horizonOf } from '../buckets/reserved-entries.js'
 import { decodeChange, encodeChange, isPartitionCount } from './change-codec.js'
+import type { Change } from './history.js'
 import type { Moves } from './moves.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
 import { sameDigest } from './ring.js'
-import {
-  type Change,
-  type ClusterState,
-  type MemberFacts,
-  mergeChanges,
-  movesOf,
-  partitionsIn,
-} from './state.js'
+import { type ClusterState, type MemberFacts, mergeChanges, movesOf, partitionsIn } from './state.js'
 import { decodeFacts, encodeFacts } from './state-codec.js'
 import { digest64, tableOf } from './table.js'
 

@@ -15,10 +15,10 @@
  *                                  join n4, after nothing ───┘
  */
 import { digestOf } from '../../kernel/index.js'
+import type { Change } from './history.js'
 import { sameNodes } from './moves.js'
 import {
   type Act,
-  type Change,
   type ClusterState,
   clusterAct,
   factsOf,

@@ -8,8 +8,9 @@ import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
 import { usesGroups } from '../groups/layout.js'
 import { decodeChange, encodeChange, isPartitionCount, readId } from './change-codec.js'
+import type { Change } from './history.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
-import type { Change, ClusterState, MemberFacts } from './state.js'
+import type { ClusterState, MemberFacts } from './state.js'
 import { changeOrder, partitionsIn } from './state.js'
 
 /**

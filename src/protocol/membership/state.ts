@@ -11,59 +11,16 @@
  *
  * The placement table follows from birth and changes alone, so new facts move no data.
  */
-import type { ChangeMark } from '../../kernel/index.js'
+
 import type { Digest64 } from '../../wire/messages.js'
 import type { SupportedVersions } from '../../wire/versions.js'
 import { mergeBuckets } from '../buckets/buckets.js'
 import type { BucketRegister } from '../buckets/register.js'
+import type { Birth, Change, History } from './history.js'
 import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves, textOrder } from './moves.js'
 import { hostOf, hostsByProcess, type Table, tableOf } from './table.js'
 
 const NO_IDS: readonly never[] = []
-
-export interface Birth {
-  /** 32 hex digits. */
-  readonly clusterId: string
-  /** The initial replication factor. The effective one is at most the number of members. */
-  readonly n: number
-  /** The initial number of partitions. */
-  readonly partitions: number
-  /** Wall time, for people. */
-  readonly bornMs: number
-}
-
-export type ChangeKind =
-  | 'join'
-  | 'leave'
-  | 'remove'
-  | 'weight'
-  | 'zone'
-  | 'replace'
-  | 'split'
-  | 'copies'
-  | 'cores'
-
-export interface Change {
-  readonly stamp: number
-  readonly author: string
-  readonly kind: ChangeKind
-  /** For `replace`: the new member. Empty for `split` and `copies`, which concern the whole cluster. */
-  readonly member: string
-  readonly weight: number
-  readonly zone: string
-  /** Wall time, for people. */
-  readonly atMs: number
-  /** The latest changes that the author had seen. Absent in early formats. */
-  readonly after?: readonly ChangeMark[]
-  /** For `remove` and `replace`: the removed member's highest stamp that the author had seen. Later ones are void. */
-  readonly seen?: number
-  /** For `split`: the minimum number of partitions. For `copies`: the new N. */
-  readonly amount?: number
-  /** For `replace`: the dead member whose partitions the new one takes. */
-  readonly replaced?: string
-  /** For `cores`: the member's processes from now on, besides the one with its id. */
-  readonly cores?: readonly string[]
-}
 
 /** The content of a change, without time and author. */
 export type Act = Pick<Change, 'kind' | 'member' | 'weight' | 'zone' | 'amount' | 'replaced' | 'cores'>
@@ -101,10 +58,7 @@ export interface MemberFacts {
   readonly speaks?: SupportedVersions
 }
 
-export interface ClusterState {
-  readonly birth: Birth
-  /** Sorted by changeOrder, without repetition. */
-  readonly changes: readonly Change[]
+export interface ClusterState extends History {
   /** Sorted by id. */
   readonly facts: readonly MemberFacts[]
   /** Sorted by bucket. */

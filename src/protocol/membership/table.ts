@@ -18,7 +18,7 @@ import {
 import { ByteWriter } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { encodeChange } from './change-codec.js'
-import type { Birth, Change, ClusterState } from './state.js'
+import type { Birth, Change, History } from './history.js'
 
 export interface Table {
   /** The number of changes. A table built from a superset of changes has a higher level. */
@@ -212,7 +212,7 @@ export function hostsByProcess(changes: readonly Change[]): ReadonlyMap<string, 
 }
 
 /** The member that a process belongs to. A member's first process has the member's id. */
-export function hostOf({ changes }: Pick<ClusterState, 'changes'>, id: string): string {
+export function hostOf({ changes }: Pick<History, 'changes'>, id: string): string {
   return hostsByProcess(changes).get(id) ?? id
 }
 

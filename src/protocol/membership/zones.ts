@@ -1,5 +1,5 @@
 /** The zone of every process that is or was a member. Nodes with the same table have the same zones. */
-import type { Change, ClusterState } from './state.js'
+import type { Change, History } from './history.js'
 import { hostsByProcess, tableOf } from './table.js'
 
 const KNOWN = new WeakMap<readonly Change[], Zones>()
@@ -40,7 +40,7 @@ export class Zones {
 }
 
 /** True if the latest changes are the joins that began this zone, beside zones that were there before. */
-export function isBeingAdded({ birth, changes }: ClusterState, zone: string): boolean {
+export function isBeingAdded({ birth, changes }: History, zone: string): boolean {
   const isPart = (change: Change) =>
     change.kind === 'cores' || (change.kind === 'join' && change.zone === zone)
   const latest = changes.slice(changes.findLastIndex((change) => !isPart(change)) + 1)

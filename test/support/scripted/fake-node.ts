@@ -22,8 +22,8 @@ import { Trees } from '../../../src/protocol/anti-entropy/trees.js'
 import { withFloor } from '../../../src/protocol/atomic/floor.js'
 import type { Effect, LocalFault, StateMachine } from '../../../src/protocol/effects.js'
 import { MemberHealth } from '../../../src/protocol/liveness/member-health.js'
+import type { ChangeKind } from '../../../src/protocol/membership/history.js'
 import {
-  type ChangeKind,
   type ClusterState,
   factsOf,
   type MemberFacts,

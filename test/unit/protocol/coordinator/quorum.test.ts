@@ -8,7 +8,7 @@ import {
 import { Relays } from '../../../../src/protocol/coordinator/relays.js'
 import { WriteSender } from '../../../../src/protocol/coordinator/write-sender.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
-import type { Change } from '../../../../src/protocol/membership/state.js'
+import type { Change } from '../../../../src/protocol/membership/history.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import { FIELDS, sent } from '../state-machines.js'
 
