@@ -1,9 +1,8 @@
 /**
- * Values that expire, on any cluster. The cluster expires them where all its members can.
- * Each value also carries its own expiry, which the stores check: older builds show a value for ever, until `purge` removes it.
+ * Values that expire. Each also carries its own expiry, which the stores check. The cluster keeps some for ever, until
+ * `purge` removes them: those that live longer than it allows, and those that were stored before it had expiry.
  */
 import type { Bucket } from '../client/bucket.js'
-import type { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'
 
 /** `until`: milliseconds since 1970; null: never. */
@@ -14,54 +13,25 @@ export interface Expiring<Value> {
 
 /** Keys that a scan reads or deletes at a time. */
 const PAGE_KEYS = 100
-/** A cluster that refused expiry is asked again after this time: it may have been upgraded. */
-const ASK_AGAIN_MS = 5_000
 
 export function isExpired({ until }: Expiring<unknown>): boolean {
   return until !== null && until <= Date.now()
 }
 
-/** How nodes refuse a field, an operation or a route that they or other members do not know. They write nothing then. */
-function isUnsupported(error: unknown): boolean {
-  return ['BAD_PARAM', 'METHOD_NOT_ALLOWED'].includes((error as RotundaError)?.code)
+/** False if this time is longer than the cluster allows. */
+export function canExpire(ttlMs: number): boolean {
+  return ttlMs <= limits.ttlSeconds * 1_000
 }
 
-/** Whether the cluster expires values. Learned from its answers, because the HTTP transport gets no greeting that says so. */
-export class ExpirySupport {
-  #refusedMs = Number.NEGATIVE_INFINITY
-
-  /** Calls `withTtl` if the cluster can expire a value after `ttlMs`, else `otherwise`. */
-  async attempt(
-    ttlMs: number,
-    withTtl: () => Promise<unknown>,
-    otherwise: () => Promise<unknown>,
-  ): Promise<void> {
-    if (ttlMs <= limits.ttlSeconds * 1_000 && Math.abs(Date.now() - this.#refusedMs) >= ASK_AGAIN_MS) {
-      try {
-        await withTtl()
-        return
-      } catch (error) {
-        if (!isUnsupported(error)) throw error
-        this.#refusedMs = Date.now()
-      }
-    }
-    await otherwise()
-  }
-
-  /** Replaces the value of `key` with one that expires after `ttlMs`, which may be Infinity. */
-  set<Entry extends Expiring<unknown>>(
-    bucket: Bucket<Entry>,
-    key: string,
-    content: Omit<Entry, 'until'>,
-    ttlMs: number,
-  ): Promise<void> {
-    const entry = { ...content, until: Number.isFinite(ttlMs) ? Date.now() + ttlMs : null } as Entry
-    return this.attempt(
-      ttlMs,
-      () => bucket.set(key, entry, { ttlMs }),
-      () => bucket.set(key, entry, { ttlMs: Number.POSITIVE_INFINITY }),
-    )
-  }
+/** Replaces the value of `key` with one that expires after `ttlMs`, which may be Infinity. */
+export async function setExpiring<Entry extends Expiring<unknown>>(
+  bucket: Bucket<Entry>,
+  key: string,
+  content: Omit<Entry, 'until'>,
+  ttlMs: number,
+): Promise<void> {
+  const entry = { ...content, until: Number.isFinite(ttlMs) ? Date.now() + ttlMs : null } as Entry
+  await bucket.set(key, entry, { ttlMs: canExpire(ttlMs) ? ttlMs : Number.POSITIVE_INFINITY })
 }
 
 export async function* pagesOf<One>(all: AsyncIterable<One>): AsyncGenerator<One[]> {

@@ -9,7 +9,7 @@ type Database = Partial<Pick<Client, 'bucket' | 'atomic' | 'deadline'>>
 
 export class StoreCalls<Given extends Database> {
   readonly db: Given
-  /** Undefined until a bucket is opened, and with a client of 0.9.0 or earlier. */
+  /** Undefined until a bucket is opened, and if the program gives buckets of its own. */
   #closing: Closing | undefined
   /** The calls that `close` waits for. The store's buckets stay open for them. */
   #pending = 0

@@ -10,7 +10,7 @@ import { CODECS } from '../../client/codecs.js'
 import { checkSize, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
-import { type Expiring, ExpirySupport, isExpired, pagesOf, purge } from '../expiring.js'
+import { type Expiring, isExpired, pagesOf, purge, setExpiring } from '../expiring.js'
 import { sha256 } from '../sha-256.js'
 import { Turns } from '../turns.js'
 import { beginningOf, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
@@ -22,7 +22,7 @@ export interface Entry extends Expiring<string> {
   readonly isBare?: boolean
   /** False if its cache has no namespace. Absent in the values of stores up to 0.8.0. */
   readonly hasNamespace?: boolean
-  /** Set instead of `value` if the value is stored in parts. Older stores see a miss. */
+  /** Set instead of `value` if the value is stored in parts. */
   readonly parts?: Head
 }
 
@@ -55,7 +55,6 @@ export class Entries {
   readonly bucket: Bucket<Entry>
   readonly #bytes: Bucket<Uint8Array>
   readonly #parts: Parts
-  readonly #expiry = new ExpirySupport()
   /** No time limit: each request of a turn has the client's. */
   readonly #turns = new Turns(Number.POSITIVE_INFINITY)
   /** The keys that a small write is reading. Small writes that follow it replace nothing else. */
@@ -159,7 +158,7 @@ export class Entries {
 
   async #set(key: string, content: Content, ttlMs: number | undefined): Promise<void> {
     if (ttlMs === undefined) await this.bucket.set(key, { ...content, until: null })
-    else await this.#expiry.set(this.bucket, key, content, ttlMs)
+    else await setExpiring(this.bucket, key, content, ttlMs)
   }
 
   async #setSmall(key: string, content: Content, ttlMs: number | undefined): Promise<void> {

@@ -223,7 +223,7 @@ export class KeyvRotunda {
     await this.#outage.write(this.#writes.settled().then(clear))
   }
 
-  /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
+  /** Removes expired values that the cluster keeps: they had over ten years to live, or were stored before it had expiry. Resolves with their number. */
   purge(): Promise<number> {
     return this.#calls.awaited(this.#entries.purge())
   }

@@ -33,7 +33,7 @@ export interface SecondaryStorage {
 
 type Stored = string | number | true | []
 
-/** Older stores show this as empty text, which better-auth takes for a missing value. */
+/** The mark of a deleted session. */
 const SIGNED_OUT: Stored = []
 /** Longer than any request is under way. */
 const SIGNED_OUT_MS = 3_600_000

@@ -97,7 +97,7 @@ export class RotundaStore extends Store {
     return this.#sessions.destroyAllOf(user, options)
   }
 
-  /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
+  /** Removes expired sessions that the cluster keeps: they had over ten years to live, or were stored before it had expiry. Resolves with their number. */
   purge(): Promise<number> {
     return this.#sessions.purge()
   }

@@ -5,21 +5,21 @@
  * a read from before the logout, which does not cover the delete's tombstone. **A session beside a tombstone is logged out.** So a load is one read, and a
  * save one write.
  *
- * That rule cannot see everything. Older nodes do not count tombstones, older stores cover them when they save, and tombstone GC removes them. So a
+ * That rule cannot see everything. Tombstone GC removes tombstones, and an import or a save by a store of 0.2.0 may have covered them. So a
  * logout first leaves a mark in a second bucket, and a session with a mark does not exist:
  *
  *     logout:  write the mark,     then delete the session
  *     save:    write the session,  then read the mark; if it is there, delete the session
  *
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
- * say `checkedMs`. Older stores know only the marks, and always read them.
+ * say `checkedMs`.
  */
 import type { Bucket, Quorum } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { Version } from '../../client/errors.js'
 import { type Merge, newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
-import { type Expiring, ExpirySupport, pagesOf, purge } from '../expiring.js'
+import { canExpire, type Expiring, pagesOf, purge, setExpiring } from '../expiring.js'
 import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'
 import { type GroupUsers, type Listing, SessionUsers } from './session-users.js'
 
@@ -31,7 +31,7 @@ export interface SessionData {
   }
 }
 
-/** Older stores know `value` and `until` only. Their touch changes `until` and keeps the other fields. */
+/** The first stores wrote only `value` and `until`. Their touch changed `until` and kept the other fields. */
 interface SessionRecord extends Expiring<SessionData> {
   /** Grows with each save. A write that only extends the session keeps it, and so loses against a concurrent save. */
   readonly revision?: number
@@ -85,7 +85,7 @@ export interface RecordOptions {
 }
 
 const HOUR_MS = 60 * 60 * 1_000
-/** A touch does not change `until`. Without this margin, an older store beside this one would end or purge sessions that are in use. */
+/** Part of the stored format: `until` is this much later than `expires` in a record that goes by the cluster's expiry. */
 const GRACE_MS = 24 * HOUR_MS
 
 /** Well within the time for which a cluster keeps every tombstone. */
@@ -106,7 +106,6 @@ export function isBaseForSave(read: SessionRead): boolean {
 
 const ENDED: SessionRecord = { value: { cookie: { originalMaxAge: 0 } }, until: 0 }
 
-/** Older stores must not go by the cluster's expiry of a record that it holds for longer. */
 function graceMsOf(lineage: Lineage | undefined): number {
   return lineage === undefined ? GRACE_MS : 0
 }
@@ -130,7 +129,7 @@ function endOf({ value, expiresAt }: Version<SessionRecord>): number {
   return expiresAt === undefined ? value.expires! : expiresAt.getTime() - (value.lineage?.heldMs ?? 0)
 }
 
-/** The version of the last save. One without a revision is a save by an older store. */
+/** The version of the last save. One without a revision was written by one of the first stores. */
 function lastSaved(versions: readonly Version<SessionRecord>[]): SessionRecord {
   const rank = ({ value }: Version<SessionRecord>) => value.revision ?? Number.POSITIVE_INFINITY
   const highest = Math.max(...versions.map(rank))
@@ -144,7 +143,6 @@ export class SessionRecords {
   readonly #sessions: Bucket<SessionRecord>
   readonly #logouts: Bucket<Expiring<true>>
   readonly #options: RecordOptions
-  readonly #expiry = new ExpirySupport()
   /** A read has shown siblings, so the bucket does not have `resolve: newest`. */
   #showsSiblings = false
   readonly users: SessionUsers
@@ -156,7 +154,7 @@ export class SessionRecords {
       versions.reduce((best, version) => (endOf(version) > endOf(best) ? version : best)).value
     this.#sessions = db.bucket(bucket, { merge: longestLived })
     this.#logouts = db.bucket<Expiring<true>>(`${bucket}-logouts`, { merge: newest })
-    this.users = new SessionUsers(db, bucket, this.#expiry, options.groupUsers)
+    this.users = new SessionUsers(db, bucket, options.groupUsers)
     this.#options = options
   }
 
@@ -207,12 +205,9 @@ export class SessionRecords {
     const until = expiryMs + graceMsOf(lineage)
     const expiring = { ...record, expires: expiryMs, until, checkedMs: Date.now() }
     const keptMs = ttlMs + (lineage?.heldMs ?? 0)
-    await this.#expiry.attempt(
-      keptMs,
-      () => this.#sessions.put(id, expiring, { context, ttlMs: keptMs }),
-      () => this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY }),
-    )
-    // An older store's logout of a session that was not yet written has left no tombstone.
+    if (canExpire(keptMs)) await this.#sessions.put(id, expiring, { context, ttlMs: keptMs })
+    else await this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY })
+    // The logout of a session that was not yet written may have left no tombstone.
     const meetsTombstone = session !== undefined && isRecent(read)
     if (!meetsTombstone && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
   }
@@ -240,15 +235,15 @@ export class SessionRecords {
     return found === after || found === before
   }
 
-  /** Extends a touchable session. Calls `otherwise` if the cluster cannot. */
-  touch(id: string, ttlMs: number, otherwise: () => Promise<void>): Promise<void> {
-    return this.#expiry.attempt(ttlMs, () => this.#sessions.touch(id, { ttlMs }), otherwise)
+  /** Extends a touchable session, by a time that the cluster allows. */
+  async touch(id: string, ttlMs: number): Promise<void> {
+    await this.#sessions.touch(id, { ttlMs })
   }
 
   /** `lifeMs`: how long a concurrent save would live. The mark outlives that. */
   async destroy(id: string, lifeMs: number, isStored = true): Promise<void> {
     try {
-      await this.#expiry.set(this.#logouts, id, { value: true }, lifeMs + HOUR_MS)
+      await setExpiring(this.#logouts, id, { value: true }, lifeMs + HOUR_MS)
       // A delete of nothing leaves no tombstone, and the session may be on the other side of a partition.
       if (!isStored) await this.#sessions.put(id, ENDED, { context: null })
     } finally {

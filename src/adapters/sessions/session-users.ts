@@ -16,7 +16,7 @@ import type { RotundaError } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
 import { GROUPED_SUFFIX } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
-import { type Expiring, type ExpirySupport, pagesOf, purge } from '../expiring.js'
+import { type Expiring, pagesOf, purge, setExpiring } from '../expiring.js'
 
 /** What a session's record notes about its entry in the bucket of users. */
 export interface Listing {
@@ -65,10 +65,9 @@ export class SessionUsers {
   /** The list that this store writes, and all that it reads. */
   readonly #own: List
   readonly #lists: readonly List[]
-  readonly #expiry: ExpirySupport
   #failedMs = Number.NEGATIVE_INFINITY
 
-  constructor(db: Pick<Client, 'bucket'>, bucket: string, expiry: ExpirySupport, groupUsers: GroupUsers) {
+  constructor(db: Pick<Client, 'bucket'>, bucket: string, groupUsers: GroupUsers) {
     this.#notes = db.bucket<Entry>(`${bucket}-users`, { merge: newest })
     const plain: List = { entries: this.#notes, prefixOf: (user) => `${keyOf(user)}/` }
     const name = `${bucket}-users${GROUPED_SUFFIX}`
@@ -79,7 +78,6 @@ export class SessionUsers {
     if (groupUsers === 'only') this.#lists = grouped
     else this.#lists = groupUsers ? [...grouped, plain] : [plain, ...grouped]
     this.#own = this.#lists[0]!
-    this.#expiry = expiry
   }
 
   /** `ttlMs`: what is left of the session's life. Resolves with the listing's `untilMs`. */
@@ -87,7 +85,7 @@ export class SessionUsers {
     const untilMs = Date.now() + 2 * ttlMs
     const { entries, prefixOf } = this.#own
     const key = prefixOf(user) + id
-    await this.#expiry.set(entries, key, { value: true }, 2 * ttlMs + HOUR_MS)
+    await setExpiring(entries, key, { value: true }, 2 * ttlMs + HOUR_MS)
     if (Math.abs(Date.now() - this.#failedMs) < CONFIRM_AGAIN_MS) return 0
     try {
       const keys = entries.keys({ prefix: key, limit: 1, r: 'quorum', timeoutMs: CONFIRM_MS })
@@ -131,7 +129,7 @@ export class SessionUsers {
   }
 
   endUnlisted(user: string, except: string | undefined): Promise<void> {
-    return this.#expiry.set(this.#notes, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
+    return setExpiring(this.#notes, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
   }
 
   /** Whether an unlisted session has been ended. `names`: its id and generation. Both times are the cluster's. */

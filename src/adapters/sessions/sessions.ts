@@ -5,7 +5,7 @@ import type { Quorum } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
 import type { Merge } from '../../client/merges.js'
-import type { Expiring } from '../expiring.js'
+import { canExpire, type Expiring } from '../expiring.js'
 import { StoreCalls } from '../store-calls.js'
 import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
@@ -323,7 +323,7 @@ export class Sessions<Data extends SessionData> {
       return
     const isTouchable = origin.isTouchable && expiryMs <= origin.listedUntilMs
     const keptMs = ttlMs + (origin.lineage?.heldMs ?? 0)
-    await (isTouchable ? this.#records.touch(id, keptMs, rewrite) : rewrite())
+    await (isTouchable && canExpire(keptMs) ? this.#records.touch(id, keptMs) : rewrite())
   }
 
   async destroy(id: string): Promise<void> {

@@ -1,9 +1,6 @@
-/** What tests of expiry and of the stores share: one real node in this process, and a view of it as a cluster without expiry. */
+/** What tests of expiry and of the stores share: one real node in this process. */
 import test from 'ava'
-import { Client } from '../../../src/client/client.js'
-import { connect, type RotundaError } from '../../../src/client/node.js'
-import { nodePlatform } from '../../../src/client/node-platform.js'
-import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { connect } from '../../../src/client/node.js'
 import { startNode } from '../../../src/index.js'
 
 export const HOUR_MS = 3_600_000
@@ -17,19 +14,6 @@ export const node = await startNode({
 })
 export const db = await connect(node.url, PATIENT)
 export const overHttp = await connect(node.url, { ...PATIENT, transport: 'http' })
-
-/** Refuses what a cluster refuses while one of its members runs a build without expiry. */
-export const withoutExpiry = new Client(
-  nodePlatform,
-  new LocalTargets((fields, answer) => {
-    if (typeof fields.ttl === 'number')
-      return answer({ status: 'error', code: 'BAD_PARAM', message: 'no expiry', written: 'no' })
-    db.call(fields, fields.op !== 'get', db.deadline({})).then(answer, ({ code, message }: RotundaError) =>
-      answer({ status: 'error', code, message }),
-    )
-  }),
-  PATIENT,
-)
 
 test.after.always(async () => {
   await Promise.all([db.close(), overHttp.close()])

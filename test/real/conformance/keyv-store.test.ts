@@ -5,7 +5,7 @@ import Keyv from 'keyv'
 import { KeyvRotunda } from '../../../src/adapters/caches/keyv.js'
 import { open } from '../../../src/client/node.js'
 import { all } from './client-world.js'
-import { db, HOUR_MS, hoursLeft, newBucket, node, withoutExpiry } from './expiry-world.js'
+import { db, HOUR_MS, hoursLeft, newBucket, node } from './expiry-world.js'
 
 async function opened(client = db) {
   const bucket = await newBucket()
@@ -13,19 +13,29 @@ async function opened(client = db) {
   return { bucket, store, raw: db.bucket(bucket), cache: new Keyv({ store, throwOnErrors: true }) }
 }
 
-for (const [cluster, client] of Object.entries({ 'with expiry': db, 'without expiry': withoutExpiry }))
-  test(`${cluster}: times to live as people give them`, async (t) => {
-    const { cache, store, raw } = await opened(client)
-    const lasting = [undefined, null, 0, '0', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53, `${HOUR_MS}`]
-    const brief = [-1, 0.5, 1, '1']
-    const keys = [...lasting, ...brief].map((_, index) => `k${index}`)
-    await Promise.all([...lasting, ...brief].map((ttl, index) => cache.set(keys[index]!, 'v', ttl as number)))
-    await sleep(5)
-    t.deepEqual(await cache.get(keys), [...lasting.map(() => 'v'), ...brief.map(() => undefined)])
-    t.is(hoursLeft((await raw.get('keyv:k7')).expiresAt), client === db ? 1 : undefined)
-    t.is(await store.purge(), client === db ? 0 : 3)
-    t.false((await raw.get('keyv:k11')).found)
-  })
+test('times to live as people give them', async (t) => {
+  const { cache, store, raw } = await opened()
+  const lasting = [undefined, null, 0, '0', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53, `${HOUR_MS}`]
+  const brief = [-1, 0.5, 1, '1']
+  const keys = [...lasting, ...brief].map((_, index) => `k${index}`)
+  await Promise.all([...lasting, ...brief].map((ttl, index) => cache.set(keys[index]!, 'v', ttl as number)))
+  await sleep(5)
+  t.deepEqual(await cache.get(keys), [...lasting.map(() => 'v'), ...brief.map(() => undefined)])
+  t.is(hoursLeft((await raw.get('keyv:k7')).expiresAt), 1)
+  t.is(await store.purge(), 0)
+  t.false((await raw.get('keyv:k11')).found)
+})
+
+test('a value that lives longer than the cluster allows keeps its own expiry, and is purged', async (t) => {
+  const { cache, store, raw } = await opened()
+  await cache.set('k', 'v', 20 * 365 * 24 * HOUR_MS)
+  const { value, expiresAt } = await raw.get('keyv:k')
+  const entry = value as { until: number }
+  t.deepEqual([hoursLeft(new Date(entry.until)), expiresAt], [20 * 365 * 24, undefined])
+  t.deepEqual([await store.purge(), await cache.get('k')], [0, 'v'])
+  await raw.set('keyv:k', { ...entry, until: 1 })
+  t.deepEqual([await store.has('keyv:k'), await store.purge()], [false, 1])
+})
 
 test('what older stores wrote is read, siblings too', async (t) => {
   const { cache, raw } = await opened()

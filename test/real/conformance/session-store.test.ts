@@ -1,4 +1,4 @@
-/** The stores for express-session and @fastify/session, on clusters with and without expiry. Races are played in a fixed order. */
+/** The stores for express-session and @fastify/session. Races are played in a fixed order. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -12,7 +12,7 @@ import type { Client } from '../../../src/client/client.js'
 import { connect } from '../../../src/client/node.js'
 import { limits } from '../../../src/common/limits.js'
 import { startTestCluster } from '../../../src/testing/index.js'
-import { db, HOUR_MS, hoursLeft, newBucket, overHttp, withoutExpiry } from './expiry-world.js'
+import { db, HOUR_MS, hoursLeft, newBucket, overHttp } from './expiry-world.js'
 
 declare module 'express-session' {
   interface SessionData {
@@ -105,85 +105,92 @@ async function application(t: ExecutionContext, store: RotundaStore, during: (it
   }
 }
 
-const CLUSTERS = Object.entries({ 'with expiry': db, 'without expiry': withoutExpiry })
+/** Longer than a cluster keeps a value that expires. */
+const DECADES_MS = 20 * 365 * 24 * HOUR_MS
 const STORES = Object.entries({
   express: RotundaStore,
   fastify: FastifyStore as unknown as typeof RotundaStore,
 })
 
-for (const [cluster, client] of CLUSTERS) {
-  test(`${cluster}: a request that changes the session does not undo a logout`, async (t) => {
-    const bucket = await newBucket()
-    const during = (item: string): unknown => item === 'slow' && browse('/logout')
-    const browse = await application(t, new RotundaStore(client, { bucket }), during)
-    await browse('/milk')
-    t.is(await browse('/'), '["milk"]')
-    t.is(await browse('/slow'), '["milk","slow"]')
-    t.is(await browse('/'), 'null')
-    t.true((await db.bucket(bucket).keys().next()).done)
-  })
-}
+test('a request that changes the session does not undo a logout', async (t) => {
+  const bucket = await newBucket()
+  const during = (item: string): unknown => item === 'slow' && browse('/logout')
+  const browse = await application(t, new RotundaStore(db, { bucket }), during)
+  await browse('/milk')
+  t.is(await browse('/'), '["milk"]')
+  t.is(await browse('/slow'), '["milk","slow"]')
+  t.is(await browse('/'), 'null')
+  t.true((await db.bucket(bucket).keys().next()).done)
+})
 
-for (const [name, Store] of STORES)
-  for (const [cluster, client] of CLUSTERS) {
-    for (const resolve of ['siblings', 'newest'])
-      test(`${name}, ${cluster}, resolve ${resolve}: a logout in the middle of a save holds`, async (t) => {
-        const { a, b, raw } = await opened(Store, client, {}, { resolve })
-        a.hooks.beforePut = () => b.destroy('s')
-        await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
-        t.is(await a.get('s'), null)
-        t.false((await raw.get('s')).found)
-      })
-
-    test(`${name}, ${cluster}: a logout holds if the saving process dies after its write`, async (t) => {
-      const { a, b, raw } = await opened(Store, client)
-      a.hooks.beforePut = () => promisify(b.store.clear.bind(b.store))()
-      a.hooks.afterPut = () => Promise.reject(new Error('died'))
-      await t.throwsAsync(a.set('s', (await a.get('s'))!), { message: 'died' })
-      t.true((await raw.get('s')).found)
-      t.is(await b.get('s'), null)
+for (const [name, Store] of STORES) {
+  for (const resolve of ['siblings', 'newest'])
+    test(`${name}, resolve ${resolve}: a logout in the middle of a save holds`, async (t) => {
+      const { a, b, raw } = await opened(Store, db, {}, { resolve })
+      a.hooks.beforePut = () => b.destroy('s')
+      await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+      t.is(await a.get('s'), null)
       t.false((await raw.get('s')).found)
     })
 
-    test(`${name}, ${cluster}: a new session may take the id of a destroyed one`, async (t) => {
-      const { a, b } = await opened(Store, client)
-      await a.destroy('s')
-      await b.set('s', sessionFor(HOUR_MS, 'new'))
-      t.deepEqual((await a.get('s'))?.cart, ['new'])
-    })
+  test(`${name}: a logout holds if the saving process dies after its write`, async (t) => {
+    const { a, b, raw } = await opened(Store, db)
+    a.hooks.beforePut = () => promisify(b.store.clear.bind(b.store))()
+    a.hooks.afterPut = () => Promise.reject(new Error('died'))
+    await t.throwsAsync(a.set('s', (await a.get('s'))!), { message: 'died' })
+    t.true((await raw.get('s')).found)
+    t.is(await b.get('s'), null)
+    t.false((await raw.get('s')).found)
+  })
 
-    test(`${name}, ${cluster}: a touch moves the expiry of session and cookie, and revives nothing`, async (t) => {
-      const { a } = await opened(Store, client)
-      await a.touch('s', sessionFor(3 * HOUR_MS, 'not saved'))
-      const touched = (await a.get('s'))!
-      t.deepEqual([hoursLeft(touched.cookie.expires), touched.cart], [3, []])
-      await a.touch('s', sessionFor(50))
-      await sleep(60)
-      await a.touch('s', sessionFor(HOUR_MS))
-      await a.set('s', touched)
-      t.is(await a.get('s'), null)
-    })
+  test(`${name}: a new session may take the id of a destroyed one`, async (t) => {
+    const { a, b } = await opened(Store, db)
+    await a.destroy('s')
+    await b.set('s', sessionFor(HOUR_MS, 'new'))
+    t.deepEqual((await a.get('s'))?.cart, ['new'])
+  })
 
-    test(`${name}, ${cluster}: 300 parallel saves and touches leave one version`, async (t) => {
-      const { a, raw } = await opened(Store, client)
-      await Promise.all(
-        Array.from({ length: 300 }, (_, n) =>
-          (n % 2 ? a.set : a.touch)('s', sessionFor(2 * HOUR_MS, `${n}`)),
-        ),
-      )
-      t.deepEqual(
-        (await raw.versions('s')).versions.map(({ value }) => value.value.cart),
-        [['299']],
-      )
-    })
-  }
+  test(`${name}: a touch moves the expiry of session and cookie, and revives nothing`, async (t) => {
+    const { a } = await opened(Store, db)
+    await a.touch('s', sessionFor(3 * HOUR_MS, 'not saved'))
+    const touched = (await a.get('s'))!
+    t.deepEqual([hoursLeft(touched.cookie.expires), touched.cart], [3, []])
+    await a.touch('s', sessionFor(50))
+    await sleep(60)
+    await a.touch('s', sessionFor(HOUR_MS))
+    await a.set('s', touched)
+    t.is(await a.get('s'), null)
+  })
+
+  test(`${name}: 300 parallel saves and touches leave one version`, async (t) => {
+    const { a, raw } = await opened(Store, db)
+    await Promise.all(
+      Array.from({ length: 300 }, (_, n) => (n % 2 ? a.set : a.touch)('s', sessionFor(2 * HOUR_MS, `${n}`))),
+    )
+    t.deepEqual(
+      (await raw.versions('s')).versions.map(({ value }) => value.value.cart),
+      [['299']],
+    )
+  })
+}
 
 for (const [name, Store] of STORES) {
-  test(`${name}: without expiry, a touch loses against a concurrent save`, async (t) => {
-    const { a, b } = await opened(Store, withoutExpiry)
-    a.hooks.beforePut = () => b.set('s', sessionFor(HOUR_MS, 'milk')).then(() => sleep(3))
-    await a.touch('s', sessionFor(2 * HOUR_MS))
+  test(`${name}: a session that lives for decades is touched by a write, which loses against a concurrent save`, async (t) => {
+    const { a, b, raw } = await opened(Store, db)
+    await a.touch('s', sessionFor(DECADES_MS))
+    t.is((await raw.get('s')).expiresAt, undefined)
+    a.hooks.beforePut = () => b.set('s', sessionFor(DECADES_MS, 'milk')).then(() => sleep(3))
+    await a.touch('s', sessionFor(DECADES_MS + HOUR_MS))
     t.deepEqual((await b.get('s'))?.cart, ['milk'])
+  })
+
+  test(`${name}: a logout in the middle of a save holds for a session that lives for decades`, async (t) => {
+    const { a, b, raw } = await opened(Store, db)
+    await a.set('s', sessionFor(DECADES_MS))
+    a.hooks.beforePut = () => b.destroy('s')
+    await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+    t.is(await a.get('s'), null)
+    t.false((await raw.get('s')).found)
   })
 
   test(`${name}: a touch does not write the session, and is left out below touchAfterMs`, async (t) => {
@@ -194,7 +201,7 @@ for (const [name, Store] of STORES) {
     await a.touch('s', sessionFor(4 * HOUR_MS))
     const after = await raw.get('s')
     t.deepEqual([after.value, hoursLeft(after.expiresAt)], [before.value, 4])
-    t.true(after.value!.until > after.expiresAt!.getTime(), 'older stores take it as live')
+    t.true(after.value!.until > after.expiresAt!.getTime(), 'the record goes by the expiry of the cluster')
   })
 
   test(`${name}: sessions of older stores are listed and purged, and get the cluster's expiry when touched`, async (t) => {
@@ -506,33 +513,29 @@ const CARTS: RotundaStoreOptions = {
   }),
 }
 
-for (const [name, Store] of STORES)
-  for (const [cluster, client] of CLUSTERS) {
-    test.serial(
-      `${name}, ${cluster}: a save under way neither undoes a regenerate nor is merged into it`,
-      async (t) => {
-        const { a, b } = await opened(Store, client, CARTS)
-        const loaded = (await a.get('s'))!
-        await b.store.compareAndSet('s', 's', of('new'))
-        await b.store.compareAndSet('s', 'new', of('newer'))
-        await a.store.compareAndSet('s', 's', of('s', { ...loaded, cart: ['old'] }))
-        t.deepEqual([await generationIn(b), (await b.get('s'))!.cart], ['newer', ['newer']])
-        // These read first.
-        await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
-        await t.throwsAsync(a.store.compareAndSet('s', 'new', of('stolen')), ENOENT)
-        await a.set('s', loaded)
-        t.is(await generationIn(b), 'newer')
-      },
-    )
+for (const [name, Store] of STORES) {
+  test.serial(`${name}: a save under way neither undoes a regenerate nor is merged into it`, async (t) => {
+    const { a, b } = await opened(Store, db, CARTS)
+    const loaded = (await a.get('s'))!
+    await b.store.compareAndSet('s', 's', of('new'))
+    await b.store.compareAndSet('s', 'new', of('newer'))
+    await a.store.compareAndSet('s', 's', of('s', { ...loaded, cart: ['old'] }))
+    t.deepEqual([await generationIn(b), (await b.get('s'))!.cart], ['newer', ['newer']])
+    // These read first.
+    await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
+    await t.throwsAsync(a.store.compareAndSet('s', 'new', of('stolen')), ENOENT)
+    await a.set('s', loaded)
+    t.is(await generationIn(b), 'newer')
+  })
 
-    test(`${name}, ${cluster}: a logout beside a regenerate holds`, async (t) => {
-      const { a, b } = await opened(Store, client)
-      a.hooks.beforePut = () => b.destroy('s')
-      await t.throwsAsync(a.store.compareAndSet('s', 's', of('new')), ENOENT)
-      await t.throwsAsync(b.store.compareAndSet('s', 's', of('s')), ENOENT)
-      t.is(await b.get('s'), null)
-    })
-  }
+  test(`${name}: a logout beside a regenerate holds`, async (t) => {
+    const { a, b } = await opened(Store, db)
+    a.hooks.beforePut = () => b.destroy('s')
+    await t.throwsAsync(a.store.compareAndSet('s', 's', of('new')), ENOENT)
+    await t.throwsAsync(b.store.compareAndSet('s', 's', of('s')), ENOENT)
+    t.is(await b.get('s'), null)
+  })
+}
 
 test.serial(
   'a regenerated session is loaded by one read, saved by one write and extended by a touch',
