@@ -53,7 +53,6 @@ import type { Skip, Skipped, Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
 import {
   type CallReply,
-  creditFor,
   type Fields,
   type KeyState,
   type Marked,
@@ -255,8 +254,6 @@ export interface Bucket<Value, Input = never>
 
 export class PlainBucket<Value, Input = never> {
   readonly #caller: Caller
-  /** The size of all values read so far. `entries` sizes its batches by it. */
-  #bytesRead = 0
   readonly #name: Key
   readonly #coder: ValueCoder<Value>
   readonly #quorums: Pick<BucketOptions<Value>, 'r' | 'w'>
@@ -292,7 +289,7 @@ export class PlainBucket<Value, Input = never> {
     caller.warnings.checkPlace(new.target === PlainBucket ? 'db.bucket' : 'db.documents', options)
   }
 
-  /** The field of the requests that take their turn with the updates of a bucket with `rerun`. Older nodes know no `false`. */
+  /** The field of the requests that take their turn with the updates of a bucket with `rerun`. */
   protected get ordered(): true | undefined {
     return (this.holdsDocuments && this.#rerun) || undefined
   }
@@ -503,10 +500,8 @@ export class PlainBucket<Value, Input = never> {
     return {
       fields: { bucket: this.#name },
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
-      get: (key, options) => this.get(key, only(options, 'r')),
       readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
       coder: this.#coder,
-      bytesRead: () => this.#bytesRead,
     }
   }
 
@@ -581,7 +576,7 @@ export class PlainBucket<Value, Input = never> {
 
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
   clear(options: ClearOptions = {}): Promise<number> {
-    return this.#caller.closing.awaits(clearKeys(this.#caller, this, this.#name, options, this.#quorums.w))
+    return this.#caller.closing.awaits(clearKeys(this.#caller, this.#name, options, this.#quorums.w))
   }
 
   /** @internal For the stores, whose calls are series of calls. */
@@ -711,7 +706,6 @@ export class PlainBucket<Value, Input = never> {
   }
 
   async #versions(key: Key, reply: KeyState, deadline: Deadline): Promise<Versions<Value>> {
-    this.#bytesRead += creditFor(reply)
     const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
     // Without a schema nothing is awaited: promises are much of what a read costs.
     const versions =

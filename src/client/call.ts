@@ -12,7 +12,6 @@
  * A retry leaves the client's zone only if the zone has failed, or has had a fair time.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
-import { lacksParameter } from '../common/older-answers.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
@@ -22,15 +21,7 @@ import { MAX_SILENT_MS } from './transport/connection.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
 import { FAIR_TIMEOUT_MS } from './transport/node-health.js'
 import { SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
-import {
-  asUpgradeError,
-  type ErrorReply,
-  type Fields,
-  type Lost,
-  type Reply,
-  type Target,
-  type Targets,
-} from './transport/target.js'
+import type { ErrorReply, Fields, Lost, Reply, Target, Targets } from './transport/target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './transport/token-source.js'
 
 export type Outcome =
@@ -66,8 +57,6 @@ const RACE_SHARE = 0.2
 const MISS_CHECKS = 2
 /** Two of five nodes may fall sick together. */
 const MAX_SHORT_ATTEMPTS = 2
-/** What a long attempt gets with the default timeout. */
-const LATE_MS = 2_250
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
@@ -91,8 +80,6 @@ interface Try {
   isPing?: true
   /** The time that the node was given. */
   readonly timeout?: number
-  /** It is a blind write, and says that it is a retry. */
-  readonly isRetry?: boolean
   forget: () => void
 }
 
@@ -134,10 +121,6 @@ export class Call {
   #shortTimeouts = 0
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   #wasHasty = false
-  /** A node has refused `strict`, or the age of a blind write: the cluster has a member before 0.10.0. */
-  #isClusterOld = false
-  /** Until then a short attempt may be on its way to a coordinator. */
-  #lateUntilMs = Number.NEGATIVE_INFINITY
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -258,14 +241,13 @@ export class Call {
     const timeout = isShort ? SHORT_ATTEMPT_MS : Math.max(1, Math.floor(shareMs))
     const sinceMs = this.#platform.monotonicMs()
     const fields = this.#fieldsAt(sinceMs)
-    const isRetry = fields.age !== undefined && isBlind(fields)
-    const one: Try = { target, sinceMs, timeout, isRetry, forget: () => {} }
+    const one: Try = { target, sinceMs, timeout, forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed =
       fields.op === 'ping' ? fields : isShort ? { timeout, strict: true, ...fields } : { timeout, ...fields }
-    const answered = (reply: Reply | Lost): void => this.#answered(one, asUpgradeError(fields, reply))
+    const answered = (reply: Reply | Lost): void => this.#answered(one, reply)
     const arriving = (): void => {
       one.arrivingMs = this.#platform.monotonicMs()
     }
@@ -304,7 +286,7 @@ export class Call {
     // The program's own repeat comes with the age that it had at the start.
     const sinceMs = typeof fields.age === 'number' ? this.#startMs - fields.age : this.#writtenSinceMs
     if (sinceMs === undefined || !(fields.op === 'change' || isBlind(fields))) return fields
-    return { ...fields, age: this.#isClusterOld ? undefined : Math.ceil(nowMs - sinceMs) }
+    return { ...fields, age: Math.ceil(nowMs - sinceMs) }
   }
 
   #wakeIn(ms: number): void {
@@ -371,16 +353,11 @@ export class Call {
     const nowMs = this.#platform.monotonicMs()
     const ms = Math.round(nowMs - one.sinceMs)
     const error = reply.status === 'error' ? reply : undefined
-    const isTooNew = error?.code === 'BAD_PARAM' && (one.isRetry || lacksParameter(error, 'strict'))
-    this.#isClusterOld ||= !!isTooNew
     // Only a coordinator says how many answers it has `got`.
     const isUnmet = error?.code === 'FALLBACK_NEEDED' || (error?.code === 'QUORUM_UNMET' && 'got' in error)
-    if (isTooNew || (this.#shortAt && isUnmet)) return this.#repeatLong(one, error!, nowMs)
+    if (this.#shortAt && isUnmet) return this.#repeatLong(one, error!, nowMs)
     const hasTimedOut = reply.status === 'lost' ? ms >= one.timeout! : error?.code === 'TIMEOUT'
     this.#wasHasty = hasTimedOut && nowMs - this.#startMs < FAIR_TIMEOUT_MS
-    // A socket that falls silent ends a long attempt just as soon.
-    if (hasTimedOut && this.#shortAt && (error ? !('got' in error) : one.target.hasPool))
-      this.#lateUntilMs = one.sinceMs + LATE_MS
     this.#endShort(hasTimedOut)
     shortAttempts.took(fields, one.target, ms, reply.status === 'written')
     if ((reply as Reply).sloppy) shortAttempts.pause(nowMs)
@@ -417,17 +394,13 @@ export class Call {
     }
   }
 
-  /**
-   * The attempt needs fallbacks, or a cluster without members before 0.10.0. Such a cluster marks no retry, so an earlier
-   * short attempt gets the time of a long one to arrive.
-   */
+  /** Follows a short attempt that needs fallbacks. */
   #repeatLong({ sinceMs }: Try, { written }: ErrorReply, nowMs: number): void {
     if (written === 'maybe') this.#writtenSinceMs ??= sinceMs
     this.#endShort(false)
-    this.#request.shortAttempts.pause(nowMs, this.#isClusterOld)
+    this.#request.shortAttempts.pause(nowMs)
     this.#tried.pop()
-    if (!this.#isClusterOld || nowMs >= this.#lateUntilMs) this.#ask()
-    else this.#pause(Math.min(this.#lateUntilMs - nowMs, this.#leftMs * SHARE_OF_TIME))
+    this.#ask()
   }
 
   #noteFailure({ target, sinceMs }: Try, { error, reason, mayHaveBegun }: Failure, ms: number): void {
@@ -468,14 +441,11 @@ export class Call {
     if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && callWindow?.requeue(this)) return
     const askedMs = (error?.retryAfterSeconds ?? 0) * 1_000
     const ownMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
-    this.#pause(jittered(Math.max(ownMs, askedMs), this.#platform.random()))
-  }
-
-  #pause(pauseMs: number): void {
+    const pauseMs = jittered(Math.max(ownMs, askedMs), this.#platform.random())
     this.#isBackingOff = true
     if (pauseMs < this.#leftMs) this.#wakeIn(pauseMs)
     else this.#expire()
-    this.#request.callWindow?.leave(this)
+    callWindow?.leave(this)
   }
 
   #expire(): void {

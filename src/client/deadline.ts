@@ -74,8 +74,8 @@ export class Deadline {
     return isPromise(work) ? this.#race(work) : work
   }
 
-  /** Waits for `ms`, at most until the deadline. `onStart` gets a function that ends the wait. Throws the reason of the signal. */
-  async pause(ms: number, onStart?: (end: () => void) => void): Promise<void> {
+  /** Waits for `ms`, at most until the deadline. Throws the reason of the signal. */
+  async pause(ms: number): Promise<void> {
     const { signal } = this
     let timer: Timer | undefined
     let stopListening: (() => void) | undefined
@@ -84,7 +84,6 @@ export class Deadline {
         // A timer may fire a millisecond early.
         timer = this.#platform.later(Math.max(0, Math.ceil(Math.min(ms, this.leftMs + 1))), end)
         stopListening = onAbort(signal, end)
-        onStart?.(end)
       })
     timer?.cancel()
     stopListening?.()

@@ -1,7 +1,6 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
 
 import { backoffMs } from '../../common/backoff.js'
-import { lacksParameter } from '../../common/older-answers.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../client.js'
@@ -20,11 +19,6 @@ export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
 
 const FIRST_PAUSE_MS = 4
 const MAX_PAUSE_MS = 100
-
-/** The longest backoff in ms before a refused write is retried; 0: none. `state` is the key in the last refusal. */
-export type Backoff = (refusals: number, state: AtomicReply) => number
-
-const SHORT_BACKOFF: Backoff = (refusals) => backoffMs(refusals / 2, FIRST_PAUSE_MS, MAX_PAUSE_MS)
 
 export function isWritten({ status }: CallReply): boolean {
   return status === 'written'
@@ -61,14 +55,11 @@ export class AtomicKey {
   }
 
   /**
-   * A write that the node applies to whichever version the key has. Undefined if the node is of 0.2.0, which has none.
+   * A write that the node applies to whichever version the key has.
    * It is never repeated: a busy key forgets within milliseconds whether the first attempt was applied.
    */
-  unconditional(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply | undefined> {
-    return this.ask(op, { unconditional: true, ...fields }, deadline).catch((error) => {
-      if (!lacksParameter(error, 'unconditional', 'return')) throw error
-      return undefined
-    })
+  unconditional(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {
+    return this.ask(op, { unconditional: true, ...fields }, deadline)
   }
 
   /**
@@ -78,9 +69,7 @@ export class AtomicKey {
   async untilWritten(
     first: AtomicReply,
     deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply | undefined> | undefined,
-    read = () => this.read(deadline),
-    backoff = SHORT_BACKOFF,
+    attempt: (state: AtomicReply) => Promise<AtomicReply | undefined>,
   ): Promise<AtomicReply> {
     let state = first
     for (let refusals = 1; ; refusals++) {
@@ -88,14 +77,14 @@ export class AtomicKey {
       if (reply === undefined || isWritten(reply)) return reply ?? state
       state = reply
       // Every other retry has no pause, because the state in the refusal is stale after one.
-      const pauseMs = refusals % 2 === 1 ? 0 : backoff(refusals, state)
-      if (pauseMs === 0) continue
+      if (refusals % 2 === 1) continue
+      const pauseMs = backoffMs(refusals / 2, FIRST_PAUSE_MS, MAX_PAUSE_MS)
       await deadline.pause(this.caller.platform.random() * pauseMs)
       if (deadline.leftMs <= 0)
         throw timedOut(
           `other writes of this key came first for ${deadline.timeoutMs} ms; nothing was written`,
         )
-      state = await read()
+      state = await this.read(deadline)
     }
   }
 

@@ -38,7 +38,6 @@ import {
   checkOptions,
   checkWrite,
   LOCK_OPTIONS,
-  only,
   refuseForeign,
 } from '../options/arguments.js'
 import { FOREIGN_SCOPES } from '../options/foreign-options.js'
@@ -491,7 +490,6 @@ export class AtomicKeys<Value, Input = never> {
   #listable(): Listable<Value> {
     return {
       fields: { bucket: this.#name, atomic: true },
-      get: (key, options) => this.get(key, only(options, 'r', 'w', 'context')),
       coder: this.#coder,
       readOf: (key, reply, deadline) => this.#toRead(key, reply, deadline),
     }
@@ -564,7 +562,7 @@ export class AtomicKeys<Value, Input = never> {
     it: AtomicKey,
     deadline: Deadline,
     conditional: (state: AtomicReply, checked: Checked) => Promise<AtomicReply> | undefined,
-    atNode: () => Promise<AtomicReply | undefined>,
+    atNode: () => Promise<AtomicReply>,
     read: (checked: Checked) => Promise<AtomicReply> = () => readVersion(it, deadline),
   ): Promise<AtomicReply> {
     return it.inTurn('write', deadline, async (letPass) => {
@@ -573,11 +571,10 @@ export class AtomicKeys<Value, Input = never> {
         const timer = this.#caller.platform.later(deadline.leftMs / 2, letPass)
         return check.finally(() => timer.cancel())
       }
-      const attempt = (state: AtomicReply) => conditional(state, checked)
       const state = await read(checked)
-      const reply = await attempt(state)
+      const reply = await conditional(state, checked)
       if (reply === undefined || isWritten(reply)) return reply ?? state
-      return (await atNode()) ?? it.untilWritten(reply, deadline, attempt, () => read(checked))
+      return await atNode()
     })
   }
 

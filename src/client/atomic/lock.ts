@@ -2,13 +2,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * A lock as its caller has it: the request that waits for it, then the renewals of its lease. The node decides each
- * step (src/common/values/lock-value.ts), unless it is of 0.2.0 (lock-by-writes.ts).
+ * step (src/common/values/lock-value.ts).
  *
  * A lease is counted from before its request was sent, so it ends here before it ends on the nodes.
  */
 
 import { encoder } from '../../common/encoding/msgpack.js'
-import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/values/lock-value.js'
+import { DEFAULT_LEASE_MS } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField } from '../bucket.js'
 import type { CallOptions } from '../client.js'
 import { closedError, type GoOn, RELEASING } from '../closing.js'
@@ -17,8 +17,7 @@ import { amended, RotundaError } from '../errors.js'
 import { checkOption } from '../options/arguments.js'
 import type { Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
-import { type AtomicKey, isWritten, timedOut } from './atomic-key.js'
-import { acquireByWrites, stepByWrites } from './lock-by-writes.js'
+import { type AtomicKey, timedOut } from './atomic-key.js'
 
 export interface Lock extends AsyncDisposable {
   /** A fencing token: greater than that of every earlier holder. Give it to what the lock protects. */
@@ -168,17 +167,8 @@ class Claim {
       return asUnserved(error)
     })
     if (reply.status === 'ok') return { version: reply.version! }
-    this.#mayBeNamed = reply.status === 'unsupported'
-    if (!this.#mayBeNamed) return { label: reply.label }
-    const state = await acquireByWrites(
-      this.#key,
-      { lease, attempt: NO_ATTEMPT, label, ttlMs },
-      waits,
-      deadline,
-    )
-    const lock = lockIn(state.value)
-    const { version, label: held } = lock?.holder ?? {}
-    return isGrantedTo(lock, lease) ? { version: version || state.version! } : { label: held }
+    this.#mayBeNamed = false
+    return { label: reply.label }
   }
 
   /** False if the lock is lost. It counts as admitted, so that a client with too many calls does not lose its locks. */
@@ -188,12 +178,8 @@ class Claim {
     const reply = await key.ask('lock.renew', { lease }, deadline).catch((error) => {
       if (error?.code !== 'LOCK_LOST') throw error
     })
-    const isRenewed =
-      reply?.status === 'unsupported'
-        ? isWritten(await stepByWrites(key, { step: 'renew', lease, ttlMs: 0 }, deadline))
-        : reply !== undefined
-    if (isRenewed) this.#since = since
-    return isRenewed
+    if (reply !== undefined) this.#since = since
+    return reply !== undefined
   }
 
   get #now() {
@@ -287,9 +273,6 @@ class Claim {
     if (!this.#mayBeNamed) return
     const [key, lease] = [this.#key, this.#lease]
     const deadline = key.caller.deadline({})
-    await asOneCall(key.caller, deadline, async () => {
-      const { status } = await key.ask('lock.release', { lease }, deadline)
-      if (status === 'unsupported') await stepByWrites(key, { step: 'release', lease }, deadline)
-    })
+    await asOneCall(key.caller, deadline, () => key.ask('lock.release', { lease }, deadline))
   }
 }

@@ -2,7 +2,6 @@
 
 import { md5Hex } from '../../common/encoding/md5.js'
 import { decoder, encoder } from '../../common/encoding/msgpack.js'
-import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
 import { isRemoval } from '../../common/values/removals.js'
 import {
   type BucketOptions,
@@ -144,7 +143,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       w,
       ...ttlField(ttlMs),
       return: options.return ? 'body' : undefined,
-      // Older nodes do not know the option, so its default is not sent. The node checks other values.
+      // `true` is the node's default. The node checks other values.
       create: create === true ? undefined : create,
     }
     const given = textOf(change)
@@ -216,19 +215,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       const text = wholeUpdateText(base.versions, draft.value, { context: base.life, digest })
       return writtenIn(await this.#request(key, text, how, deadline))
     }
-    try {
-      // With `seen`, a concurrent delete wins over the put.
-      return await super.writeUpdate(key, draft, base, w, deadline, read && { seen: base.seen || 'none' })
-    } catch (error) {
-      if (!lacksParameter(error as Error, 'seen')) throw error
-      return super.writeUpdate(key, draft, base, w, deadline)
-    }
+    // With `seen`, a concurrent delete wins over the put.
+    return super.writeUpdate(key, draft, base, w, deadline, read && { seen: base.seen || 'none' })
   }
 
-  /**
-   * Resolves with undefined if the value must be put: it is no object, it is beyond
-   * the limits of a change, or the cluster has older members.
-   */
+  /** Resolves with undefined if the value must be put: it is no object, or it is beyond the limits of a change. */
   async #tryAsChange(
     key: Key,
     text: string | undefined,
@@ -239,13 +230,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     try {
       return writtenIn(await this.#request(key, text, how, deadline))
     } catch (error) {
-      if (!(error instanceof RotundaError)) throw error
-      const { defaults, context, ...update } = lacksUpdateField(error)
-        ? JSON.parse(text).update
-        : ({} as Fields)
-      if (defaults ?? context) return this.#tryAsChange(key, jsonText({ update }), how, deadline)
-      // A cluster that is too old has also refused an earlier attempt that got no answer.
-      if (changeUpgradeError(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate))
+      if (error instanceof RotundaError && error.code === 'TOO_LARGE' && !error.isIndeterminate)
         return undefined
       throw error
     }
@@ -337,7 +322,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         )
     } catch (error) {
       const isMissing = storesNull && (error as RotundaError)?.code === 'NOT_FOUND'
-      if (!isMissing && !changeUpgradeError(error as Error)) throw error
+      if (!isMissing) throw error
     }
     return this.#sendChange(
       key,
@@ -478,8 +463,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         this.#remember(key, text, how, sinceMs)
         throw asIndeterminate(error)
       }
-      const tooOld = changeUpgradeError(error)
-      throw tooOld === undefined ? error : new RotundaError({ ...error, ...tooOld })
+      throw error
     }
   }
 }

@@ -16,7 +16,7 @@ import { SKIP } from '../skip.js'
 import { type CallReply, markedAs, type Written } from '../transport/target.js'
 import type { Edited } from '../value-coder.js'
 
-/** The refusals of a value that is no object or too large, and of a cluster that is too old. */
+/** The refusals of a value that is no object or too large. */
 const NO_DOCUMENT: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
 
 function unchanged(value: unknown): unknown {

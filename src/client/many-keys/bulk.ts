@@ -1,12 +1,11 @@
 /** Calls for many keys, and the listing of buckets. Except in `getMany`, the timeout applies to each key or step. */
 
-import type { Bucket, WriteOptions } from '../bucket.js'
+import type { WriteOptions } from '../bucket.js'
 import type { Caller, CallOptions } from '../client.js'
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from '../options/arguments.js'
 import { traced } from '../tracing.js'
-import type { Fields, Reply } from '../transport/target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
@@ -42,8 +41,6 @@ const AT_ONCE = 100
 const FIRST_BATCH = 8
 /** Batches double while they take less than this share of the time limit, and else halve: large values must not time each other out. */
 const QUICK_SHARE = 0.1
-/** The values that a batch may read, judging by the batch before it. */
-const BATCH_BYTES = 16 * 1024 * 1024
 
 /** The results of each batch. An item begins when it is yielded. After a failure no further batch begins, and no call is under way when it rejects. */
 export async function* inBatches<Item, Result>(
@@ -51,10 +48,8 @@ export async function* inBatches<Item, Result>(
   options: CallOptions,
   items: Many<Item>,
   work: (item: Item) => Promise<Result>,
-  bytesRead = () => 0,
 ): AsyncGenerator<Result[]> {
   const batch: Promise<Result>[] = []
-  let bytesBefore = 0
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
   let size = Math.min(FIRST_BATCH, maxSize)
   const run = async (): Promise<Result[]> => {
@@ -63,11 +58,9 @@ export async function* inBatches<Item, Result>(
     await Promise.allSettled(calls)
     const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
     size = wasQuick ? Math.min(2 * size, maxSize) : Math.ceil(size / 2)
-    size = Math.min(size, Math.ceil((BATCH_BYTES * calls.length) / (bytesRead() - bytesBefore)))
     return Promise.all(calls)
   }
   const begin = (item: Item): boolean => {
-    if (batch.length === 0) bytesBefore = bytesRead()
     const call = work(item)
     // It may fail before its batch is awaited.
     call.catch(() => {})
@@ -205,9 +198,8 @@ export function checkClear(given: ClearOptions, others: readonly string[]): void
     throw badArgument(`clear takes { prefix: text, ${others.join(', ')} }`)
 }
 
-export async function clearKeys<Value>(
+export async function clearKeys(
   caller: Caller,
-  bucket: Bucket<Value>,
   name: string | Uint8Array,
   given: ClearOptions,
   bucketW: WriteOptions['w'],
@@ -216,25 +208,14 @@ export async function clearKeys<Value>(
   const { prefix, onProgress, ...options } = given
   const { w = bucketW } = options
   const goOn = caller.closing.steps()
-  const call = (fields: Fields, isWrite: boolean) =>
-    goOn(() => caller.call(fields, isWrite, caller.deadline(options)))
   let deleted = 0
   let cursor: unknown
   do {
-    const range = { bucket: name, prefix, cursor }
-    let step: Reply
-    try {
-      step = await call({ op: 'clear', ...range, w }, true)
-      deleted += step.deleted as number
-    } catch (error) {
-      // Earlier builds know neither the op nor the path. A listing takes the same cursor, so each step may meet either build.
-      const code = (error as RotundaError | undefined)?.code
-      if (code !== 'BAD_PARAM' && code !== 'NOT_FOUND') throw deleted > 0 ? asIndeterminate(error) : error
-      step = await call({ op: 'list', ...range }, false)
-      const keys = step.keys as (string | Uint8Array)[]
-      await goOn(() => bucket.deleteMany(keys, options))
-      deleted += keys.length
-    }
+    const fields = { op: 'clear', bucket: name, prefix, cursor, w }
+    const step = await goOn(() => caller.call(fields, true, caller.deadline(options))).catch((error) => {
+      throw deleted > 0 ? asIndeterminate(error) : error
+    })
+    deleted += step.deleted as number
     onProgress?.(deleted)
     cursor = step.cursor
   } while (cursor)

@@ -150,7 +150,6 @@ export class TimeField {
           ...bucket,
           fields: conditions ? { ...this.#index, ...jsonTerms(Object.entries(conditions)) } : bucket.fields,
           coder: new ValueCoder(caller, '', { codec: 'bytes' }),
-          get: async () => ({ found: false }),
           readOf: async (_, { versions = [] }) => ({
             found: true,
             value: (versions as RawVersion[]).map(({ value }) => value),

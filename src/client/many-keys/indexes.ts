@@ -127,7 +127,6 @@ export function openIndex<Value>(
     )
   refuseForeign('index', how, [...FOREIGN_TO_INDEXES, [/^(?!grouped$)/, Boolean, 'it takes only grouped']])
   checkOption('grouped', how.grouped, typeof how.grouped === 'boolean', 'true or false')
-  // Nodes of 0.5.0 refuse the field even if it is false.
   const fields = { ...bucket.fields, index, ...(how.grouped === true && { grouped: true }) }
   const change = (op: string, options: CallOptions, then?: (goOn: GoOn) => Promise<void>) =>
     traced(caller.platform, { op, bucket: bucket.fields.bucket as string, key: undefined }, async () => {

@@ -1,12 +1,10 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
 import { encoder } from '../../common/encoding/msgpack.js'
-import { NO_RANGES } from '../../common/needs-upgrade.js'
-import { lacksRanges } from '../../common/older-answers.js'
 import type { Caller, CallOptions } from '../client.js'
 import type { GoOn } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
-import { CodecError, RotundaError } from '../errors.js'
+import { CodecError } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
 import { isFields } from '../schemas/trees.js'
 import { traced } from '../tracing.js'
@@ -75,18 +73,15 @@ export interface Listable<Value> {
   lateFields?: ((deadline: Deadline) => Promise<Fields>) | undefined
   /** The `r` of a call with these options. Atomic buckets have none. */
   quorumOf?(options: CallOptions): unknown
-  get(key: string, options: CallOptions): Read<Value>
   /** What `get` makes of a node's answer. */
   readOf(key: string, reply: CallReply, deadline: Deadline): Read<Value>
   /** For the entries that have only a value and its content type. */
   readonly coder: ValueCoder<Value>
-  /** The size of all values read so far. Not needed if they are small. */
-  readonly bytesRead?: () => number
 }
 
 interface Answer {
   readonly keys: readonly Key[]
-  /** Absent while the cluster has older members. */
+  /** Absent unless values were asked for. */
   readonly entries?: readonly CallReply[]
   /** In hex. A query has them if its keys are not in their own order. */
   readonly positions?: readonly string[] | undefined
@@ -280,36 +275,25 @@ export class Listing<Value> {
     wanted: number,
     deadline: Deadline,
   ): Promise<Answer> {
-    const { prefix } = options
-    const r = this.#bucket.quorumOf?.(options) ?? options.r
-    const plain = {
+    const fields = {
       op: 'list',
       ...this.#bucket.fields,
       ...(this.#bucket.lateFields && (await this.#goOn(() => this.#bucket.lateFields!(deadline)))),
-      prefix,
-      cursor,
-      limit: Math.min(wanted, REQUEST_KEYS),
-    }
-    const { bucket, atomic } = this.#bucket.fields
-    const call = { op: atomic ? 'atomic.list' : 'list', bucket: bucket as Key, key: undefined }
-    const ask = async (fields: Fields) =>
-      (await traced(this.#caller.platform, call, () =>
-        this.#goOn(() => this.#caller.call(fields, false, deadline)),
-      )) as unknown as Answer
-    // Nodes of 0.2.0 refuse these fields even if they are null or false, so those are left out.
-    const range = {
+      prefix: options.prefix,
       start: options.start ?? undefined,
       end: options.end ?? undefined,
       reverse: options.reverse || undefined,
+      cursor,
+      limit: Math.min(wanted, REQUEST_KEYS),
+      r: this.#bucket.quorumOf?.(options) ?? options.r,
+      values: values || undefined,
+      brief: values || undefined,
     }
-    try {
-      return await ask({ ...plain, ...range, r, values: values || undefined, brief: values || undefined })
-    } catch (error) {
-      if (!(error instanceof RotundaError) || !lacksRanges(error)) throw error
-      if (range.start || range.end || range.reverse || r === 'local')
-        throw new RotundaError({ ...error, ...NO_RANGES })
-      return await ask(plain)
-    }
+    const { bucket, atomic } = this.#bucket.fields
+    const call = { op: atomic ? 'atomic.list' : 'list', bucket: bucket as Key, key: undefined }
+    return (await traced(this.#caller.platform, call, () =>
+      this.#goOn(() => this.#caller.call(fields, false, deadline)),
+    )) as unknown as Answer
   }
 
   /** The usual case without promises, which would cost more than the decoding. Undefined for any other. */
@@ -323,7 +307,7 @@ export class Listing<Value> {
     }
   }
 
-  /** Reads a key by itself if the node sent no values. `earlier`: the entries of a page so far. */
+  /** `earlier`: the entries of a page so far. */
   async *#entriesOf(
     part: Part,
     walk: Walk,
@@ -334,24 +318,22 @@ export class Listing<Value> {
     const { start, end, reverse, limit, cursor, onError, ...options } = walk.options
     const [caller, bucket] = [this.#caller, this.#bucket]
     const read = async (at: number) => {
-      const [key, entry] = [keys[at]!, entries?.[at]]
+      const [key, entry] = [keys[at]!, entries![at]!]
       try {
         const text = keyText(key)
-        if (entry && hasValue(entry)) {
+        if (hasValue(entry)) {
           const decoded = bucket.coder.decoded(text, entry)
           const value = await bucket.coder.checked(text, decoded, caller.deadline(options), entry.value)
           return { key, found: true, value }
         }
-        const { found, value } = await (entry
-          ? bucket.readOf(text, entry, caller.deadline(options))
-          : this.#goOn(() => bucket.get(text, options)))
+        const { found, value } = await bucket.readOf(text, entry, caller.deadline(options))
         return { key, found, value }
       } catch (error) {
         if (!isOfEntry(error, options)) throw error
         return { key, error }
       }
     }
-    for await (const reads of inBatches(caller, options, keys.keys(), read, bucket.bytesRead))
+    for await (const reads of inBatches(caller, options, keys.keys(), read))
       for (const one of reads)
         if ('error' in one) await leaveOut(walk, part, one.key, one.error, earlier)
         else if (one.found) yield [one.key as string, one.value as Value]

@@ -375,9 +375,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
    * Uses TLS if the member advertises it, or if all configured URLs are https:// (a proxy may terminate TLS). Such a
    * client never sends plaintext, and reaches members without TLS through the others.
    */
-  #urlOf({ address, tls = address.endsWith('/') }: Member): string {
+  #urlOf({ address, tls }: Member): string {
     const isSecure = tls || this.#options.urls.every((url) => url.startsWith('https:'))
-    return `${isSecure ? 'https' : 'http'}://${address.replace(/\/$/, '')}`
+    return `${isSecure ? 'https' : 'http'}://${address}`
   }
 
   /** A member reached at a configured URL needs no second connection. Connections race only while none works. */

@@ -21,8 +21,6 @@ export interface Hello {
   readonly maxFrameBytes: number
   readonly maxInFlight: number
   readonly maxValueBytes: number
-  /** The features that all members support. Builds without expiry do not send it. */
-  readonly features?: readonly string[]
 }
 
 export interface ConnectionEvents {
@@ -339,11 +337,7 @@ export class Connection implements Target {
       }
       bytes += size
       request.isSent = true
-      const message: Record<string, unknown> = { id: request.id, ...request.fields }
-      // Builds without expiry refuse the field, and keep every value for ever anyway.
-      if (message.ttl === 'none' && this.hello!.features === undefined) message.ttl = undefined
-      if (message.brief && !this.hello!.features?.includes('indexes')) message.brief = undefined
-      this.#writer.write(message)
+      this.#writer.write({ id: request.id, ...request.fields })
     }
     if (bytes > 0) this.#socket.send(this.#writer.take())
   }

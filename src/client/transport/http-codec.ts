@@ -2,7 +2,6 @@
 
 import { encoder } from '../../common/encoding/msgpack.js'
 import type { ErrorCode } from '../../common/errors.js'
-import { isPlainNotFound } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 import { concatBytes } from '../codecs.js'
 import { LONG_BODY_BYTES } from '../platform.js'
@@ -12,21 +11,11 @@ const OK = 200
 const NOT_FOUND = 404
 const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
+/** The message of NOT_FOUND for a missing key. Nothing else tells it from the refusal of a change with `create: false`. */
+const MISSING_KEY = 'There is nothing here.'
 const META = 'rotunda-meta-'
 /** Fields of a reply that HTTP sends as headers. */
 const MARKS = ['first', 'sick', 'sloppy', 'unordered']
-
-/**
- * The codes from status 500 on that lack `mayBeWritten` in the table of errors, whose sentences would add a kilobyte to
- * the browser bundle. A test compares the two.
- */
-export const NEVER_WRITTEN: readonly ErrorCode[] = [
-  'NOT_IMPLEMENTED',
-  'STORAGE_DAMAGED',
-  'OVERLOADED',
-  'NOT_READY',
-  'NOT_PASSED_ON',
-]
 
 /** One character for each byte, as in `btoa` and in headers. */
 function latin1(bytes: Uint8Array): string {
@@ -174,8 +163,7 @@ async function unmarkedReplyOf(response: Response, fields: Fields, arriving: () 
   const { op } = fields
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
-  // Older builds send no Rotunda-Api, but all their answers about a value have a context.
-  const isMarked = context !== undefined || headers.has('Rotunda-Api')
+  const isMarked = headers.has('Rotunda-Api')
   // Strips the quotes, and anything added for the representation or by a compressing proxy.
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
@@ -304,8 +292,12 @@ export async function errorOf(response: Response, op: unknown, context: string |
   const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
   if (!isMarked || typeof error?.code !== 'string') return foreignReply(response)
   // Other 404s mean a wrong path, such as one that still has a gateway's prefix.
-  if (status === NOT_FOUND && /value|atomic/.test(`${operationNamed(op)?.path}`) && isPlainNotFound(error))
+  if (
+    status === NOT_FOUND &&
+    /value|atomic/.test(`${operationNamed(op)?.path}`) &&
+    error.message === MISSING_KEY
+  )
     return { status: 'missing', context }
-  const mayBe = status >= 500 && !NEVER_WRITTEN.includes(error.code)
-  return { status: 'error', written: mayBe ? 'maybe' : 'no', ...error, value: atomicValueIn(error) }
+  // A node says `written` itself. A gateway's error does not.
+  return { status: 'error', written: status >= 500 ? 'maybe' : 'no', ...error, value: atomicValueIn(error) }
 }

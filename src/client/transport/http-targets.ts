@@ -4,7 +4,6 @@
  */
 
 import { md5Top32 } from '../../common/encoding/md5.js'
-import { lacksParameter } from '../../common/older-answers.js'
 import { answerTimer } from '../deadline.js'
 import type { Platform, Timer } from '../platform.js'
 import { DISTANCE_PINGS } from './home-zone.js'
@@ -24,7 +23,6 @@ import { LEAVES_SICK_NODE, NodeStanding } from './node-health.js'
 import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
 import {
   creditFor,
-  type ErrorReply,
   type Fields,
   type Lost,
   type Reply,
@@ -48,7 +46,7 @@ const REPEAT_WAIT_MS = 240_000
 /** A live node answers within the timeout that it was sent, so a small margin is enough. */
 const TIMEOUT_FACTOR = 1.05
 
-/** A longer cursor of a watch goes in a header, where earlier builds take more. A short one needs no CORS preflight. */
+/** A longer cursor of a watch goes in a header, where nodes take more. A short one needs no CORS preflight. */
 const URL_CURSOR_CHARS = 1_024
 /** Half of the size that a node accepts for a request's headers. */
 const MAX_CURSOR_CHARS = 32_768
@@ -299,12 +297,7 @@ class HttpTarget implements Target {
   }
 
   async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
-    const reply = await replyOf(await this.#request(fields, signal), fields, arriving)
-    // Builds without expiry refuse the parameter, and keep every value for ever anyway.
-    const isRefused = reply.code === 'BAD_PARAM' && !lacksParameter(reply as ErrorReply, 'age', 'strict')
-    if (isRefused && fields.op === 'put' && fields.ttl === 'none')
-      return this.#send({ ...fields, ttl: undefined }, signal, arriving)
-    return reply
+    return replyOf(await this.#request(fields, signal), fields, arriving)
   }
 }
 

@@ -20,9 +20,8 @@ const SHARE = 0.05
 const MOST_SAVED = 10
 /** A node that has let one time out is avoided this long, in which its probes can show that it is sick. */
 const AVOIDED_MS = 2_000
-/** No attempt is short this long after a call has needed fallbacks, or has met a cluster before 0.10.0. */
+/** No attempt is short this long after a call has needed fallbacks. */
 const PAUSE_MS = 60_000
-const OLD_CLUSTER_PAUSE_MS = 3_600_000
 
 export class ShortAttempts {
   /** Whether a node's last write was quick. It lacks the nodes that have never had a quick one. */
@@ -39,11 +38,8 @@ export class ShortAttempts {
     return sickNodes > 1 || nowMs < this.#pausedUntilMs
   }
 
-  pause(nowMs: number, isClusterOld = false): void {
-    this.#pausedUntilMs = Math.max(
-      this.#pausedUntilMs,
-      nowMs + (isClusterOld ? OLD_CLUSTER_PAUSE_MS : PAUSE_MS),
-    )
+  pause(nowMs: number): void {
+    this.#pausedUntilMs = nowMs + PAUSE_MS
   }
 
   /** True if the first attempt of this request is short; call `ended` for it. */

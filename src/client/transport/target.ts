@@ -1,9 +1,6 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
 
 import type { ErrorCode, ErrorReason } from '../../common/errors.js'
-import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RERUN } from '../../common/needs-upgrade.js'
-import { lacksOp, lacksParameter } from '../../common/older-answers.js'
-import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 import type { NodeStanding } from './node-health.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
@@ -37,9 +34,8 @@ export interface KeyState extends Marked {
   readonly expiresAt?: string | null
 }
 
-/** `unsupported`: the node is too old for locks. */
 export interface SuccessReply extends Answer, KeyState {
-  readonly status: 'value' | 'siblings' | 'missing' | 'written' | 'ok' | 'pong' | 'unsupported'
+  readonly status: 'value' | 'siblings' | 'missing' | 'written' | 'ok' | 'pong'
 }
 
 /** With CONDITION_FAILED it shows the key as it is. */
@@ -130,26 +126,6 @@ export function valueBytesIn(reply: KeyState): number {
 /** How many bytes of a watch's flow-control window a `change` uses. */
 export function creditFor(change: KeyState): number {
   return 256 + valueBytesIn(change)
-}
-
-/** A node without atomic keys or indexes knows neither their ops nor their paths. This gives the error that upgraded members give. */
-export function asUpgradeError(fields: Fields, error: Reply | Lost): Reply | Lost {
-  if (error.status !== 'error') return error
-  if (error.code === 'BAD_PARAM' && lacksParameter(error, 'ordered')) return { ...error, ...NO_RERUN }
-  const isUnknown =
-    error.code === 'NOT_FOUND' ||
-    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index', 'grouped')))
-  if (isUnknown && (fields.index !== undefined || fields.op === 'index.list'))
-    return { ...error, ...(fields.grouped ? NO_GROUPED_INDEXES : NO_INDEXES) }
-  if (!isUnknown || !isAtomicRequest(fields)) return error
-  // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
-  if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' }
-  return {
-    ...error,
-    code: 'NOT_READY',
-    reason: undefined,
-    message: 'Atomic keys work once every member is upgraded.',
-  }
 }
 
 /** A watch on one node. */

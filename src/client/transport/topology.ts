@@ -8,7 +8,7 @@ export interface Member {
   readonly id: string
   readonly name: string
   readonly address: string
-  /** True if the address uses TLS. Older nodes omit this, and append a slash to the address instead. */
+  /** True if the address uses TLS. */
   readonly tls?: boolean
   readonly zone?: string
   readonly status: string

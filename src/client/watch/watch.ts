@@ -13,7 +13,6 @@ import { type Attempt, RotundaError, type Version } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
 import { RETRYABLE } from '../reply-meaning.js'
 import {
-  asUpgradeError,
   type ChangeReply,
   type CursorReply,
   creditFor,
@@ -268,7 +267,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       (reply) => {
         // Cursors use up no credit, so they must not pile up.
         if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
-        queue.push(withOwnValues(asUpgradeError(this.#fields, reply) as StreamReply))
+        queue.push(withOwnValues(reply as StreamReply))
         this.#wake()
       },
     )

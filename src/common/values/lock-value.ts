@@ -1,6 +1,6 @@
 /**
- * The value of a lock's atomic key, and the steps that change it. Nodes apply them in a round; a client applies them by
- * conditional writes where a node of 0.2.0 cannot. The key's expiry is the holder's lease.
+ * The value of a lock's atomic key, and the steps that change it. Nodes apply them in a round. The key's expiry is the
+ * holder's lease.
  *
  *   (missing) ─ a acquires ─▶ { holder: a granted, waiting: [] } ─ b acquires ─▶ { holder: a granted, waiting: [b] }
  *             ─ a releases ─▶ { holder: b offered, waiting: [] }, for OFFER_MS ─ b acquires ─▶ { holder: b granted, … }
@@ -8,8 +8,8 @@
  * If the holder or the next waiter has died, the key expires with its queue, and the other waiters join a new one.
  * Every step may be repeated.
  *
- * Clients of 0.2.0 write the same JSON with bare ids, and drop fields that they do not know. So a grant is written as
- * one text, which they keep: `LEASE VERSION TTL ATTEMPT LABEL`.
+ * A grant is stored as one text: `LEASE VERSION TTL ATTEMPT LABEL`. A bare lease is an offer, or a grant that a client of
+ * 0.2.0 has stored.
  */
 
 /** A request for a lock. `lease` names the caller, and `attempt` this one of its requests. */
@@ -20,7 +20,7 @@ export interface LockClaim {
   readonly ttlMs: number
 }
 
-/** `ttlMs` is 0 in an offer, and for a client of 0.2.0. `version` is the fencing token, or 0 if the value does not tell it. */
+/** `ttlMs` is 0 in an offer, and in any other bare lease. `version` is the fencing token, or 0 if the value does not tell it. */
 export interface LockHolder extends LockClaim {
   readonly version: number
 }
@@ -55,7 +55,7 @@ export const DEFAULT_LEASE_MS = 30_000
 /** Further waiters get their places later. */
 export const MAX_QUEUED = 256
 /** The `attempt` of a grant that only its holder can release. */
-export const NO_ATTEMPT = '-'
+const NO_ATTEMPT = '-'
 /** The next waiter has this long to take a lock that was offered to it. */
 const OFFER_MS = 2_000
 

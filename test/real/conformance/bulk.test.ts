@@ -5,7 +5,6 @@ import test from 'ava'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import { limits } from '../../../src/common/limits.js'
-import { NO_RANGES } from '../../../src/common/needs-upgrade.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { type Scope, TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../../src/server/access.js'
@@ -64,33 +63,6 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
     t.deepEqual(await all(from.entries()), pairs(2, 'x'))
   })
 }
-
-test('with an older node, entries reads each key, and a range is refused in one sentence', async (t) => {
-  const server = await TestServer.during(t)
-  await filled(server, 102)
-  const older = new LocalTargets((fields, answer) => {
-    const unknown = ['start', 'end', 'reverse', 'values'].find((name) => fields[name] !== undefined)
-    if (unknown === undefined) server.api.perform(fields, answer)
-    else
-      answer({
-        status: 'error',
-        code: 'BAD_PARAM',
-        message: `Unknown field "${unknown}"; list takes prefix.`,
-      })
-  })
-  const bucket = new Client(nodePlatform, older, { timeoutMs: 60_000 }).bucket('b')
-  const entries = bucket.entries()
-  await entries.next()
-  await bucket.delete('k0101')
-  t.deepEqual(
-    (await all(entries)).at(-1),
-    ['k0100', 100],
-    'a key that is deleted after it was listed is left out',
-  )
-  t.deepEqual((await bucket.page({ limit: 2, reverse: false })).entries, pairs(2))
-  for (const range of [{ start: 'k' }, { end: 'k' }, { reverse: true }])
-    t.like(await rejection(bucket.page(range)), { code: 'BAD_PARAM', message: NO_RANGES.message })
-})
 
 test('entries makes no read of single keys', async (t) => {
   const server = await TestServer.during(t)
@@ -173,18 +145,6 @@ for (const transport of ['websocket', 'http'] as const)
     grant(server, 'read', 'write')
     t.is(await bucket.clear(), 1)
   })
-
-test('steps that meet a build without clear go key by key', async (t) => {
-  const server = await TestServer.during(t)
-  const bucket = await filled(server, STEP + 150)
-  let steps = 0
-  const mixed = new LocalTargets((fields, answer) =>
-    server.api.perform(fields.op === 'clear' && ++steps !== 2 ? { op: 'unknown' } : fields, answer),
-  )
-  t.is(await new Client(nodePlatform, mixed, { timeoutMs: 60_000 }).bucket('b').clear(), STEP + 150)
-  t.is(steps, 3)
-  t.deepEqual(await all(bucket.keys()), [])
-})
 
 test('one request outlasts its timeout and failed deletes, with a bounded number under way', async (t) => {
   let nowMs = 0
@@ -270,29 +230,4 @@ test('a clear stops when its connection is closed', async (t) => {
   server.database.resume()
   await until(() => server.acts.length === 2)
   t.is((await all(bucket.keys())).length, 1)
-})
-
-test('entries reads large values a few at a time', async (t) => {
-  const { server } = await opened(t)
-  let [reads, most] = [0, 0]
-  const codec = {
-    contentType: 'application/octet-stream',
-    encode: (value: Uint8Array) => value,
-    decode: (bytes: Uint8Array) => {
-      most = Math.max(most, ++reads)
-      return bytes
-    },
-  }
-  // A node bounds the values that it sends with a page. An older one sends none, and they are read by key.
-  const targets = new LocalTargets(({ values, brief, ...fields }, ...rest) =>
-    server.api.perform(fields, ...rest),
-  )
-  const db = new Client(nodePlatform, targets, { timeoutMs: 60_000 })
-  const bucket = db.bucket('b', { codec })
-  const value = new Uint8Array(1024 * 1024)
-  await bucket.setMany(pairs(60).map(([key]) => [key, value] as const))
-  reads = most = 0
-  for await (const _ of bucket.entries()) reads--
-  t.is(reads, 0)
-  t.true(most >= 8 && most <= 16, `${most} values at a time`)
 })

@@ -110,17 +110,14 @@ test('set, take and delete succeed although every conditional write is refused',
   t.is(sent.length, 9)
 })
 
-test('an unconditional write is never repeated, and a node of 0.2.0 gets conditional ones', async (t) => {
-  const unknown = { status: 'error', code: 'BAD_PARAM', message: 'Unknown field "unconditional"; it takes…' }
-  const replies = [LOST, unknown]
-  let rivals = 4
-  const { keys, direct } = await behind(t, async ({ version, unconditional }, pass) => {
-    if (version !== undefined && rivals-- > 0) await direct.increment('k')
-    return unconditional ? replies.shift()! : pass()
+test('an unconditional write is never repeated', async (t) => {
+  const { keys, direct, sent } = await behind(t, async ({ version, unconditional }, pass) => {
+    if (version !== undefined) await direct.increment('k')
+    return unconditional ? LOST : pass()
   })
   await direct.increment('k')
   t.like(await rejection(keys.set('k', 10)), { isIndeterminate: true, isRetryable: false })
-  t.like(await keys.take('k'), { value: 5 })
+  t.deepEqual(sent, ['atomic.get', 'atomic.replace', 'atomic.replace'])
 })
 
 test('an increment is repeated only while it cannot have begun', async (t) => {
@@ -182,29 +179,7 @@ test('an increment goes to a silent node only after a ping', async (t) => {
   t.deepEqual(asked, ['ping', 'ping', 'atomic.increment', 'ping'])
 })
 
-test('a node without atomic keys is reported as NOT_READY', async (t) => {
-  const unknown = {
-    status: 'error',
-    code: 'BAD_PARAM',
-    message: 'No op is called "atomic.create"; there are get.',
-    written: 'no',
-  }
-  const { keys } = await behind(t, async () => unknown)
-  const error = await rejection(keys.create('k', 1, { timeoutMs: 300 }))
-  t.like(error, { code: 'NOT_READY', isRetryable: true, isIndeterminate: false })
-})
-
 const LEASE_MS = 60_000
-
-/** A node of 0.2.0, which has no ops for locks. */
-function old(line: Line): Line {
-  const unknown = {
-    status: 'error',
-    code: 'BAD_PARAM',
-    message: 'No op is called "lock.acquire"; there are get.',
-  }
-  return async (fields, pass) => (`${fields.op}`.startsWith('lock.') ? unknown : line(fields, pass))
-}
 
 /** A lock whose client has clocks that the test moves. */
 async function locked(t: ExecutionContext) {
@@ -267,76 +242,16 @@ test('a lock whose answer came after its lease is renewed before it is granted',
   await lock.release()
 })
 
-test('with a node of 0.2.0, waiters that are refused pause ever longer, and the holder never does', async (t) => {
-  const clock = manualClock()
-  let refusals = 0
-  const crowded: Line = async ({ op }, pass) => {
-    if (op === 'atomic.get' || refusals === 0) return pass()
-    refusals--
-    // Another client's write comes first, and leaves the holder as it is.
-    await direct.update('job', (queue) => queue!)
-    return pass()
-  }
-  const { keys, direct } = await behind(t, old(crowded), { ...clock, random: () => 0.5 })
-  const held = await keys.lock('job')
-  refusals = 20
-  // The clock stands still, so a pause would not end.
-  await held.release()
-  t.deepEqual([refusals, (await direct.get('job')).found], [0, false])
-
-  await direct.lock('job', { ttlMs: 600_000 })
-  refusals = 1_000
-  const late = rejection(keys.lock('job', { timeoutMs: 5_000 }))
-  await clock.passUntil(() => clock.monotonicMs() > 5_000)
-  t.like(await late, { code: 'TIMEOUT' })
-  t.true(1_000 - refusals <= 20, `${1_000 - refusals} writes`)
-})
-
-test('with a node of 0.2.0, waiters of one client ask as one, and find their turn without a watch', async (t) => {
-  const { db, keys, sent, direct } = await behind(
-    t,
-    old((_, pass) => pass()),
-  )
+test('the waiters of one client ask for a lock as one', async (t) => {
+  const { db, keys, sent, direct } = await behind(t, (_, pass) => pass())
   const held = await direct.lock('job')
   const turns = Array.from({ length: 100 }, () => keys.lock('job'))
-  await until(() => sent.length >= 4)
-  t.deepEqual(sent, ['lock.acquire', 'atomic.get', 'atomic.replace', 'atomic.get'])
+  await until(() => sent.length > 0)
+  await direct.holder('job')
+  t.deepEqual(sent, ['lock.acquire'])
   await held.release()
-  const first = await turns[0]!
-  t.true(first.version > held.version)
+  t.true((await turns[0]!).version > held.version)
   await Promise.allSettled([db.close(), ...turns])
-})
-
-test('with a node of 0.2.0, a lock is tried, labelled, renewed and released', async (t) => {
-  const { keys, direct, sent } = await behind(
-    t,
-    old((_, pass) => pass()),
-  )
-  const lock = (await keys.tryLock('job', { label: 'first', ttlMs: 3_000 }))!
-  t.like(await direct.holder('job'), { label: 'first', version: lock.version })
-  t.is(await keys.tryLock('job'), undefined)
-  t.is(await direct.tryLock('job'), undefined)
-  const next = direct.lock('job', { timeoutMs: 60_000 })
-  await until(() => sent.includes('atomic.replace'))
-  await lock.release()
-  t.true((await next).version > lock.version)
-})
-
-test('with a node of 0.2.0, a waiter that gives up names the holder, and leaves the queue', async (t) => {
-  const clock = manualClock()
-  const { keys, direct } = await behind(
-    t,
-    old((_, pass) => pass()),
-    clock,
-  )
-  const held = await direct.lock('job', { label: 'cron' })
-  let isOver = false
-  const late = rejection(keys.lock('job', { timeoutMs: 1_000 })).finally(() => (isOver = true))
-  await clock.passUntil(() => isOver)
-  t.like(await late, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
-  await clock.passUntil(() => clock.monotonicMs() > 2_000)
-  await held.release()
-  t.is(await direct.holder('job'), undefined)
 })
 
 test('a grant whose answer was lost is found by its repeat', async (t) => {

@@ -274,17 +274,6 @@ test.serial('an append and a removal share no write, which would be a rewrite of
   t.deepEqual((await documents.get('k')).value, { list: ['b'] })
 })
 
-test.serial('set and update are puts while the cluster has older members', async (t) => {
-  const message = 'A change takes set, increment, add or remove, not replaceAll; nothing was written.'
-  const { documents } = await relayed(async (fields) =>
-    fields.op === 'change' ? { status: 'error', code: 'BAD_PARAM', message, written: 'no' } : askNode(fields),
-  )
-  await documents.set('k', { n: 1 }, { ttlMs: HOUR_MS })
-  await documents.update('k', (old) => ({ ...old, m: 2 }))
-  const read = await documents.get('k')
-  t.deepEqual([read.value, hoursLeft(read.expiresAt)], [{ n: 1, m: 2 }, 1])
-})
-
 test.serial('set and update take values that no change can hold', async (t) => {
   const documents = db.documents<object>(await newBucket())
   const deep = times(40, () => 0).reduce((inner: object) => ({ inner }), {})
@@ -343,15 +332,8 @@ test.serial('an update that must be a put is refused if the document was created
   }
 })
 
-test.serial('a put with seen needs a context, and older nodes get it without seen', async (t) => {
-  const { documents, name } = await relayed(async (fields) =>
-    fields.seen
-      ? { status: 'error', code: 'BAD_PARAM', message: 'Unknown field "seen"', written: 'no' }
-      : askNode(fields),
-  )
-  await documents.set('k', { n: 1 })
-  await documents.update('k', () => ({ n: 2, list: times(30_000, () => 0) }))
-  t.is((await documents.get('k')).value?.n, 2)
+test.serial('a put with seen needs a context', async (t) => {
+  const name = await newBucket()
   const put = { op: 'put', bucket: name, key: 'k', value: Buffer.from('{}'), seen: 'none' }
   t.like(await askNode(put), { code: 'BAD_PARAM' })
 })
@@ -578,12 +560,7 @@ test.serial('an update does not run again while an attempt of it may still be ap
   t.deepEqual([error.code, error.isIndeterminate, runs], ['TIMEOUT', true, 1])
 })
 
-test.serial('rerun is refused by an older node and by a plain bucket', async (t) => {
-  const { documents, sent } = answering({ ...STALE, code: 'BAD_PARAM', message: 'Unknown field "ordered".' })
-  t.like(await rejection(documents.update('k', () => ({ n: 1 }), { rerun: true })), {
-    reason: 'rerun-needs-upgrade',
-  })
-  t.is(sent.length, 1)
+test.serial('rerun is refused by a plain bucket', async (t) => {
   await t.throwsAsync(
     db.bucket('b').update('k', () => 1, { rerun: true }),
     { instanceOf: TypeError },

@@ -7,7 +7,6 @@ import { type ClientEvent, connect, open, union } from '../../../src/client/node
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
 import { RETRYABLE } from '../../../src/client/reply-meaning.js'
-import { NEVER_WRITTEN } from '../../../src/client/transport/http-codec.js'
 import { ERRORS } from '../../../src/common/errors.js'
 import { TcpProxy } from '../../support/model/tcp-proxy.js'
 import { TestServer } from '../../support/model/test-server.js'
@@ -62,11 +61,6 @@ test('the client retries the errors that the table calls retryable', (t) => {
       .flatMap(([code, { retry }]) => (retry ? code : []))
       .sort(),
   )
-})
-
-test('over HTTP, the client knows after which errors a write may have happened', (t) => {
-  for (const [code, { status, mayBeWritten }] of Object.entries(ERRORS))
-    t.is(status >= 500 && !NEVER_WRITTEN.includes(code as never), mayBeWritten, code)
 })
 
 for (const transport of ['websocket', 'http', 'in-process'] as const) {
@@ -231,17 +225,19 @@ for (const [status, body] of [
     }
   })
 
-test('http: nodes mark their answers, and earlier builds are known without the mark', async (t) => {
+test('http: nodes mark their answers, and a write whose answer lacks the mark fails', async (t) => {
   const server = await TestServer.during(t)
   const unmarked: Platform['fetch'] = async (url, request) => {
     const { body, status, headers } = await fetch(url, request)
     t.is(headers.get('Rotunda-Api'), '1')
     return new Response(body, { status, headers: [...headers].filter(([name]) => name !== 'rotunda-api') })
   }
-  const bucket = openedOn(t, { fetch: unmarked }, urlOf(server), { transport: 'http' }).bucket<number>('b')
-  for (const expected of [1, 2]) t.is((await bucket.update('k', (count = 0) => count + 1)).value, expected)
-  t.is((await bucket.keys().next()).value, 'k')
-  await bucket.delete('k')
+  const options = { transport: 'http', timeoutMs: 1_000 } as const
+  const error = await rejection(
+    openedOn(t, { fetch: unmarked }, urlOf(server), options).bucket('b').set('k', 1),
+  )
+  t.true(error.isIndeterminate)
+  t.regex(error.attempts[0]!.reason, /HTTP 204 from a server that is not a Rotunda node/)
   const astray = openedOn(t, {}, `${urlOf(server)}/prefix`, { transport: 'http' })
   t.regex((await rejection(astray.bucket('b').get('k'))).message, /at this path/)
 })

@@ -2,8 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { maximum, open } from '../../../src/client/node.js'
-import { nodePlatform } from '../../../src/client/node-platform.js'
-import { openedOn } from './client-world.js'
 import { db, HOUR_MS, hoursLeft, newBucket, node } from './expiry-world.js'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -79,16 +77,6 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.false((await bucket.get('k')).found)
   })
 }
-
-test('by HTTP, update works at a node that does not know the parameter ttl', async (t) => {
-  const fetch: typeof nodePlatform.fetch = (url, init) =>
-    nodePlatform.fetch(String(url).replace('ttl=', 'unknown='), init)
-  const bucket = openedOn(t, { fetch }, node.url, { transport: 'http' }).bucket<number>(await newBucket())
-  await bucket.set('k', 1)
-  await bucket.update('k', () => 2)
-  await t.throwsAsync(bucket.set('k', 3, { ttlMs: HOUR_MS }), { code: 'BAD_PARAM' })
-  t.is((await bucket.get('k')).value, 2)
-})
 
 test.serial('a get keeps its place among sets, sets that expire, and deletes', async (t) => {
   const bucket = node.bucket<number>(await newBucket())

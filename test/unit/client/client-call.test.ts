@@ -205,40 +205,18 @@ test('the retry of a put or delete tells its age only if it has no context', (t)
   }
 })
 
-for (const [first, isQuick, reply, resentMs, hasPool = false] of [
-  ['a long attempt', false, LOST, 400],
-  [
-    'a short attempt that its coordinator has ended',
-    true,
-    error('TIMEOUT', { written: 'maybe', got: 1 }),
-    400,
-  ],
-  ['a short attempt that its node has forwarded', true, error('TIMEOUT', { written: 'maybe' }), 2_250],
-  ['a short attempt that fetch has given up', true, LOST, 2_250, true],
-  ['a short attempt on a socket that has fallen silent', true, LOST, 400],
-] as const)
-  test(`an older cluster gets a retry without its age, ${resentMs} ms after ${first}`, (t) => {
-    const { time, tries, outcomes, answer } = started({ op: 'delete' }, 'ab', { hasPool }, isQuick)
-    time.advance(400)
-    answer(reply)
-    answer(error('BAD_PARAM'))
-    while (tries.length < 3 && time.nowMs < 5_000) time.advance(10)
-    t.deepEqual(
-      tries.map(({ to, atMs, fields }) => [to, atMs, fields.age]),
-      [
-        ['a', 0, undefined],
-        ['b', 400, 400],
-        ['b', resentMs, undefined],
-      ],
-    )
-    answer(error('BAD_PARAM'))
-    t.like(outcomes, [{ failure: { code: 'BAD_PARAM', isIndeterminate: true } }])
-  })
+test('a retry that is refused with BAD_PARAM ends its call, which may have been written', (t) => {
+  const { time, tries, outcomes, answer } = started({ op: 'delete' })
+  time.advance(400)
+  answer(LOST)
+  answer(error('BAD_PARAM'))
+  t.is(tries.length, 2)
+  t.like(outcomes, [{ failure: { code: 'BAD_PARAM', isIndeterminate: true } }])
+})
 
 for (const [what, refusal, age] of [
   ['needs fallbacks', error('FALLBACK_NEEDED'), undefined],
   ['has reached too few owners', error('QUORUM_UNMET', { written: 'maybe', got: 1 }), 0],
-  ['meets an older node', error('BAD_PARAM', { message: 'Unknown field "strict"; put takes w.' }), undefined],
 ] as const)
   test(`a short attempt is strict, and a long one follows at once if it ${what}`, (t) => {
     const { tries, outcomes, answer } = started({ op: 'put', replace: true }, 'a', {}, true)

@@ -227,19 +227,6 @@ test('a retired connection ends when its last request is answered', (t) => {
   t.deepEqual([replies[0]?.status, connection.state], ['ok', 'closed'])
 })
 
-test('an older node is not sent the fields that it would refuse', (t) => {
-  const sent = (hello: Fields, ttl: unknown) => {
-    const { time, socket, ask } = opened(hello)
-    ask({ ttl, brief: true })
-    time.run()
-    return [socket.frames[0]![0]!.ttl, socket.frames[0]![0]!.brief]
-  }
-  t.deepEqual(sent({}, 'none'), [undefined, undefined])
-  t.deepEqual(sent({}, 5), [5, undefined])
-  t.deepEqual(sent({ features: ['expiry'] }, 'none'), ['none', undefined])
-  t.deepEqual(sent({ features: ['indexes'] }, 5), [5, true])
-})
-
 test('gets and puts are timed apart, errors and other requests not at all', (t) => {
   const { time, socket, connection, ask } = opened()
   for (const [op, status, ms] of [

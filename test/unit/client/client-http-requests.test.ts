@@ -130,13 +130,14 @@ test('a failed fetch may have begun, unless it could not connect', async (t) => 
 })
 
 test('an error over HTTP says whether the write may have happened', async (t) => {
-  for (const [status, code, written] of [
-    [400, 'BAD_PARAM', 'no'],
-    [500, 'INTERNAL', 'maybe'],
-    [503, 'OVERLOADED', 'no'],
-    [504, 'TIMEOUT', 'maybe'],
+  for (const [status, code, said, written] of [
+    [503, 'OVERLOADED', 'no', 'no'],
+    [504, 'TIMEOUT', 'no', 'no'],
+    [504, 'TIMEOUT', 'maybe', 'maybe'],
+    [400, 'BAD_PARAM', undefined, 'no'],
+    [500, 'INTERNAL', undefined, 'maybe'],
   ] as const)
-    t.like(await replyTo({ op: 'put' }, json({ error: { code } }, status)), {
+    t.like(await replyTo({ op: 'put' }, json({ error: { code, written: said } }, status)), {
       status: 'error',
       code,
       written,

@@ -77,6 +77,7 @@ function answerTo({ op, key, bucket, atomic, r }: Fields): Reply {
     status: 'written',
     ...value,
     keys,
+    entries: keys.map(() => value),
     indexes,
     buckets: [],
     deleted: 1,

@@ -88,11 +88,11 @@ test('the pool dials no member without `direct`, nor one that it reaches by anot
 test('the pool dials a member with TLS if it says so, or if all configured URLs have it', (t) => {
   const schemes = (...urls: string[]) => {
     const { sockets, choose } = connected('', { urls })
-    sockets[0]!.answer('topology', topology('bcd', { c: { tls: true }, d: { address: 'd:1/' } }))
+    sockets[0]!.answer('topology', topology('bcd', { c: { tls: true }, d: { tls: false } }))
     choose()
     return sockets.slice(urls.length).map(({ url }) => url.replace('/v1/ws', ''))
   }
-  t.deepEqual(schemes('http://x:1', 'https://y:1'), ['ws://b:1', 'wss://c:1', 'wss://d:1'])
+  t.deepEqual(schemes('http://x:1', 'https://y:1'), ['ws://b:1', 'wss://c:1', 'ws://d:1'])
   t.deepEqual(schemes('https://x:1'), ['wss://b:1', 'wss://c:1', 'wss://d:1'])
 })
 

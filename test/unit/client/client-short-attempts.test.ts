@@ -57,13 +57,6 @@ test('no attempt is short beside two sick nodes, or for a minute after a sloppy 
   t.deepEqual([attempts.isPaused(0, 59_000), attempts.isPaused(0, 60_000)], [true, false])
 })
 
-test('no attempt is short for an hour after a cluster has been too old', (t) => {
-  const attempts = new ShortAttempts()
-  attempts.pause(0, true)
-  attempts.pause(1_000)
-  t.deepEqual([attempts.isPaused(0, 3_599_000), attempts.isPaused(0, 3_600_000)], [true, false])
-})
-
 test('ten short attempts may be open or time out, and then one for twenty writes', (t) => {
   const { attempts, target, begins } = afterQuickWrite()
   const open = Array.from({ length: 100 }, () => begins()).filter(Boolean)
