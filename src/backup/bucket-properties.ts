@@ -4,9 +4,7 @@ import { Fault, UsageError } from '../config/errors.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { Members } from './members.js'
 
-/** Undefined if a member runs a build that cannot list them. */
-export async function propertiesIn(members: Members): Promise<readonly SavedBucket[] | undefined> {
-  if (!members.isUpgraded) return undefined
+export async function propertiesIn(members: Members): Promise<readonly SavedBucket[]> {
   const answer = await members.askAny({ method: 'GET', path: '/v1/cluster/backup/buckets' })
   return members.json<{ buckets: SavedBucket[] }>(answer, ['buckets']).buckets
 }
@@ -21,13 +19,9 @@ export interface RestoredProperties {
 export async function restoreProperties(
   members: Members,
   saved: readonly SavedBucket[],
-  present: readonly SavedBucket[] | undefined,
+  present: readonly SavedBucket[],
   isDryRun: boolean,
 ): Promise<RestoredProperties> {
-  if (present === undefined) {
-    const reason = 'a member runs a release before 0.3.0; the manifest of the backup has them'
-    return { set: [], failed: saved.map(({ bucket }) => ({ bucket, reason })) }
-  }
   const known = new Set(present.map(({ bucket }) => bucket))
   const [set, failed] = [[] as string[], [] as RestoredProperties['failed'][number][]]
   for (const { bucket, properties } of saved.filter((one) => !known.has(one.bucket))) {

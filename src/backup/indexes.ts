@@ -2,23 +2,11 @@
 
 import type { IndexDefinitionJson } from '../common/status/cluster-json.js'
 import { Fault, UsageError } from '../config/errors.js'
-import { WIRE_OF } from '../wire/versions.js'
 import type { Members } from './members.js'
 
-/** Undefined if no member that may know some has told them. */
-export async function indexesIn(members: Members): Promise<readonly IndexDefinitionJson[] | undefined> {
-  if (!members.isUpgraded || members.all.every(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF.indexes))
-    return []
-  // Members take turns. One that was downgraded answers without them, or without the grouped ones.
-  const isMixed = new Set(members.all.map(({ speaks }) => speaks?.wire[1])).size > 1
-  let plain: IndexDefinitionJson[] | undefined
-  for (const _ of members.all) {
-    const answer = await members.askAny({ method: 'GET', path: '/v1/cluster/backup/buckets' })
-    const { indexes } = members.json<{ indexes?: IndexDefinitionJson[] }>(answer, [])
-    if (indexes !== undefined && (!isMixed || indexes.some(({ grouped }) => grouped))) return indexes
-    plain ??= indexes
-  }
-  return plain
+export async function indexesIn(members: Members): Promise<readonly IndexDefinitionJson[]> {
+  const answer = await members.askAny({ method: 'GET', path: '/v1/cluster/backup/buckets' })
+  return members.json<{ indexes: IndexDefinitionJson[] }>(answer, ['indexes']).indexes
 }
 
 export interface RestoredIndexes {
@@ -34,12 +22,9 @@ export async function restoreIndexes(
 ): Promise<RestoredIndexes> {
   const outcome: RestoredIndexes = { created: [], failed: [] }
   if (saved.length === 0) return outcome
-  const present = new Set((await indexesIn(members))?.map(pathOf))
+  const present = new Set((await indexesIn(members)).map(pathOf))
   for (const index of saved.filter((one) => !present.has(pathOf(one)))) {
     try {
-      if (!members.supportsIndexes) throw new Fault('a member runs a release before 0.5.0')
-      if (index.grouped && members.all.some(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF.groupedIndexes))
-        throw new Fault('a member runs a release before 0.6.0')
       if (!isDryRun) await members.askAny({ method: 'PUT', path: pathOf(index) })
       outcome.created.push(index)
     } catch (error) {

@@ -2,7 +2,7 @@
 
 import type { ClusterJson, LastBackupJson, MemberJson } from '../common/status/cluster-json.js'
 
-export type Member = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
+export type Member = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls'>
 
 /** The current placement table, as one node has it. */
 export interface RingSnapshot {
@@ -38,14 +38,6 @@ export interface Members {
   readonly lastBackup: LastBackupJson | undefined
   /** The cluster's wall time, by which values expire. */
   readonly nowMs: number
-  /** False if a member runs a build without atomic keys. */
-  readonly supportsAtomicKeys: boolean
-  /** False if a member runs a release before 0.3.0. */
-  readonly isUpgraded: boolean
-  /** False if a member runs a release before 0.4.0. */
-  readonly supportsRecovery: boolean
-  /** False if a member runs a release before 0.5.0. */
-  readonly supportsIndexes: boolean
   member(id: string): Member | undefined
   /** Refreshes the members and the placement table. */
   ring(): Promise<RingSnapshot>

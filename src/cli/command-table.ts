@@ -554,7 +554,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'Exit code 0 if every kind of call that works now would go on working through each other member, and every bucket could meet its own r and w. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
       'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
-      '--wait gives up at once if waiting cannot help. Nodes of earlier releases can be asked too.',
+      '--wait gives up at once if waiting cannot help.',
     ],
     examples: ['rotunda ok-to-stop n2 --wait', 'rotunda ok-to-stop --zone east'],
     load: async () => (await import('./commands/ok-to-stop.js')).okToStop,

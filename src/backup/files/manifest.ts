@@ -67,7 +67,7 @@ export interface Manifest {
   readonly atomicFloor?: number
   /** The buckets that have properties. Absent in backups of releases before 0.3.0. */
   readonly buckets?: readonly SavedBucket[]
-  /** Absent if there are none. Releases before 0.5.0 ignore them. */
+  /** Absent if there are none. */
   readonly indexes?: readonly IndexDefinitionJson[]
   /** Present in a point of a series, whose `ranges` are empty. */
   readonly series?: SeriesPoint

@@ -43,7 +43,7 @@ export interface RestoreTarget {
   restore(rows: Page, tally: Tally): Promise<void>
 }
 
-/** What a request of a restore says about the whole, for the audit log. Builds before 0.3.0 refuse it. */
+/** What a request of a restore says about the whole, for the audit log. */
 export function describingQuery({ backup }: Manifest, { bucket, into, prefix, dryRun }: Settings) {
   return { backup, bucket: into ?? bucket, prefix, dryRun: dryRun ? 'true' : undefined }
 }
@@ -175,7 +175,7 @@ export class MergeTarget implements RestoreTarget {
         history: mark?.history,
         rounds: mark?.rounds.toString(),
         reaped: allowReaped ? 'allow' : undefined,
-        ...(members.isUpgraded && describingQuery(manifest, settings)),
+        ...describingQuery(manifest, settings),
       }
       const answer = await members.ask(member, rowsRequest('/v1/cluster/restore', query, rows))
       if (answer === undefined) continue

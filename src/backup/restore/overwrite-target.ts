@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { forEachConcurrently } from '../../common/concurrency.js'
 import { ERRORS, type ErrorCode } from '../../common/errors.js'
-import { codeOfFailedRow } from '../../common/older-answers.js'
 import { Fault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
@@ -32,13 +31,13 @@ const MAX_UNSERVED_KEYS = 16
 
 interface Answer {
   readonly effects: readonly (RestoreEffect | 'failed')[]
-  /** Absent if 0, and from nodes before 0.4.0. */
+  /** Absent if 0. */
   readonly undated?: number
   readonly spared?: number
   /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */
   readonly reason?: string
-  /** That code. Absent from nodes before 0.4.0. */
-  readonly code?: string
+  /** That code. */
+  readonly code?: ErrorCode
 }
 
 /** Limits a request to the keys that were last written between two times. */
@@ -134,7 +133,7 @@ export class OverwriteTarget implements RestoreTarget {
   }
 
   /** How the written keys read otherwise than in the backup. `buckets` are the properties in the cluster. */
-  async differences(buckets: readonly SavedBucket[]): Promise<string[]> {
+  differences(buckets: readonly SavedBucket[]): string[] {
     const { bucket, into = bucket } = this.#settings
     const found: string[] = []
     if (this.#unchecked !== undefined)
@@ -145,16 +144,9 @@ export class OverwriteTarget implements RestoreTarget {
       found.push(
         `${count(this.#withTombstones, 'key')} had a value beside a concurrent delete; only the value is written`,
       )
-    if (this.#withSiblings === 0) return found
-    const keys = count(this.#withSiblings, 'key')
-    if (resolvesNewest(buckets, into))
+    if (this.#withSiblings > 0 && resolvesNewest(buckets, into))
       found.push(
-        `${into} has resolve: newest, so ${keys} kept only the newest of their siblings; to keep all, remove that property, and restore again with --overwrite`,
-      )
-    const views = await Promise.all(this.#members.all.map((member) => this.#members.view(member)))
-    if (views.some((view) => /^0\.[0-6]\./.test(view?.condition?.build ?? '')))
-      found.push(
-        `a member runs a release before 0.7.0, so another sibling of ${keys} may be the newest now; upgrade all members, and restore again with --overwrite`,
+        `${into} has resolve: newest, so ${count(this.#withSiblings, 'key')} kept only the newest of their siblings; to keep all, remove that property, and restore again with --overwrite`,
       )
     return found
   }
@@ -178,10 +170,9 @@ export class OverwriteTarget implements RestoreTarget {
   /** Spares keys that were written since `beforeMs`. Throws DamageFault before it deletes. */
   async prune(isAtomic: boolean, beforeMs: number, tally: Tally): Promise<void> {
     const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
-    await forEachConcurrently(this.lacking(isAtomic), PRUNES_AT_ONCE, async (rows) => {
-      if (this.#members.supportsRecovery) await this.#send(rows, tally, { afterMs, beforeMs })
-      else await this.#send(await this.#writtenBefore(rows, beforeMs, tally), tally, { afterMs })
-    })
+    await forEachConcurrently(this.lacking(isAtomic), PRUNES_AT_ONCE, (rows) =>
+      this.#send(rows, tally, { afterMs, beforeMs }),
+    )
   }
 
   /** `kinds`: true for atomic keys, and false for plain ones. */
@@ -237,25 +228,12 @@ export class OverwriteTarget implements RestoreTarget {
         while (saved && (saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0)
           saved.advance()
         if (saved?.row === undefined || !key.equals(saved.row.rowKey))
-          // Nodes of all releases take this hash, and go by the key alone.
+          // The hash need not be that of a group: nodes go by the key alone.
           rows.push({ rowKey: makeRowKey(stored, key, false), object: NOTHING })
       }
       yield rows.sort(ascending)
       cursor = page.cursor
     }
-  }
-
-  /** For nodes before 0.4.0, which lack `writtenBefore`: a dry run tells which of the keys are older. */
-  async #writtenBefore(rows: Page, beforeMs: number, tally: Tally): Promise<Page> {
-    if (rows.length === 0) return rows
-    const { effects, reason } = await this.#ask(rows, { dryRun: 'true', writtenAfter: String(beforeMs - 1) })
-    if (effects.includes('failed'))
-      this.#warn(`some keys could not be read for --prune: ${reason ?? 'TIMEOUT'}`)
-    const spared = rows.filter((_, index) => effects[index] === 'removed')
-    for (const row of spared) tally.note('newer', row)
-    tally.add('spared', spared.length)
-    tally.add('failed', effects.filter((effect) => effect === 'failed').length)
-    return rows.filter((_, index) => effects[index] === 'newer')
   }
 
   async #ask(rows: Page, query: Readonly<Record<string, string | undefined>>): Promise<Answer> {
@@ -275,8 +253,7 @@ export class OverwriteTarget implements RestoreTarget {
       undated: noRevive ? 'keep' : undefined,
     }
     for (let [left, failures] = [rows, 0]; left.length > 0; ) {
-      const answer = await this.#ask(left, query)
-      const { effects, reason, undated = 0, spared = 0 } = answer
+      const { effects, reason, code, undated = 0, spared = 0 } = await this.#ask(left, query)
       tally.addAll({ undated, spared })
       for (const [index, effect] of effects.entries()) {
         if (effect === 'failed') continue
@@ -284,7 +261,7 @@ export class OverwriteTarget implements RestoreTarget {
         if (!dryRun && ['returned', 'changed', 'removed'].includes(effect)) tally.add('written', 1)
       }
       const failed = left.filter((_, index) => effects[index] === 'failed')
-      const isRefused = ERRORS[codeOfFailedRow(answer) as ErrorCode]?.retry === false
+      const isRefused = code !== undefined && ERRORS[code]?.retry === false
       failures = isRefused || failed.length < left.length ? 0 : failures + 1
       if (reason !== undefined && (isRefused || failures >= TRIES))
         this.#giveUp(failed.shift()!, reason, isRefused, tally)

@@ -81,15 +81,15 @@ export class Restore {
     const saved = this.#savedBuckets()
     const present = await propertiesIn(members)
     const properties = await restoreProperties(members, saved, present, dryRun)
-    const buckets = [...(present ?? []), ...saved.filter((one) => properties.set.includes(one.bucket))]
+    const buckets = [...present, ...saved.filter((one) => properties.set.includes(one.bucket))]
     const rewrite = isRewrite(settings)
       ? new OverwriteTarget(members, backup, settings, this.#output.warn)
       : undefined
     const target =
       rewrite ?? (await MergeTarget.find({ members, manifest: backup.manifest, settings, buckets }))
-    const warnings = [(overwrite && (await rewrite?.hiddenWrites())) || [], ...this.#timeWarnings()].flat()
+    const warnings = [(overwrite && (await rewrite?.hiddenWrites())) || [], this.#timeWarning() ?? []].flat()
     if (bucket === undefined) await this.#raiseFloor()
-    const kinds = restoreAtomic && members.supportsAtomicKeys ? [false, true] : [false]
+    const kinds = restoreAtomic ? [false, true] : [false]
     // The backup of one member's directory does not tell which keys the original lacks.
     const isCopy = settings.into !== undefined && !prune && backup.manifest.directory === undefined
     const mayHaveExtra = isCopy && (await rewrite!.hasKeys(kinds))
@@ -118,7 +118,7 @@ export class Restore {
       if (mayHaveExtra && this.#damaged.length === 0)
         for (const isAtomic of kinds)
           for await (const rows of rewrite!.lacking(isAtomic)) extraKeys += rows.length
-      if (rewrite) warnings.push(...(await rewrite.differences(buckets)))
+      if (rewrite) warnings.push(...rewrite.differences(buckets))
       if (this.#hasOlderRows)
         warnings.push('keys whose later changes are in a damaged file may be as in an earlier point')
     } finally {
@@ -158,13 +158,10 @@ export class Restore {
     return [`the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`]
   }
 
-  *#timeWarnings(): Generator<string> {
+  #timeWarning(): string | undefined {
     const [{ writtenAfter }, { ended }] = [this.#settings, this.#backup.manifest]
-    if (writtenAfter === undefined) return
-    if (ended !== null && ended > writtenAfter)
-      yield `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`
-    if (!this.#members.supportsRecovery)
-      yield 'a member runs a release before 0.4.0, so keys whose time of deletion is unknown come back without being counted apart'
+    if (writtenAfter === undefined || ended === null || ended <= writtenAfter) return undefined
+    return `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`
   }
 
   #savedBuckets(): readonly SavedBucket[] {
@@ -234,20 +231,18 @@ export class Restore {
     }
     this.#tally.addAll(tally.counts)
     // A later run must come back for what was left out, and report it again.
-    const { unsupported = 0, failed = 0 } = tally.counts
-    if (!isDamaged && unsupported + failed + setAside === 0) progress.done(range, tally.counts)
+    const { failed = 0 } = tally.counts
+    if (!isDamaged && failed + setAside === 0) progress.done(range, tally.counts)
   }
 
   async *#chosen(pages: Pages, tally: Tally, bar: Progress): AsyncGenerator<Page> {
     const settings = this.#settings
-    const isUnasked = isRewrite(settings) && !settings.restoreAtomic
-    // An older build would take atomic keys for plain ones.
-    const takesAtomic = !isUnasked && this.#members.supportsAtomicKeys
+    const takesAtomic = settings.restoreAtomic || !isRewrite(settings)
     for await (const page of pages) {
       const chosen = page.filter(this.#isChosen)
       const rows = takesAtomic ? chosen : chosen.filter(({ rowKey }) => !isAtomicRowKey(rowKey))
       tally.add('keys', chosen.length)
-      tally.add(isUnasked ? 'atomic' : 'unsupported', chosen.length - rows.length)
+      tally.add('atomic', chosen.length - rows.length)
       bar.read(
         chosen.length,
         chosen.reduce((sum, { object }) => sum + object.length, 0),
@@ -259,7 +254,7 @@ export class Restore {
   /** Keeps the versions of atomic keys growing, also of those that the backup's cluster had forgotten. */
   async #raiseFloor(): Promise<void> {
     const { atomicFloor } = this.#backup.manifest
-    if (atomicFloor === undefined || this.#settings.dryRun || !this.#members.supportsAtomicKeys) return
+    if (atomicFloor === undefined || this.#settings.dryRun) return
     this.#floor ??= this.#members.askAny(
       rowsRequest('/v1/cluster/restore', { floor: String(atomicFloor) }, []),
     )

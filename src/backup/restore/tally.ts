@@ -12,7 +12,7 @@ import type { CopiedRow } from '../../wire/backup-rows.js'
  *
  * - `keys`: read from the backup. `written`: sent, and now on a quorum. `known`: their owners had them already.
  * - `held`: left out, because they may have been deleted since.
- * - `unsupported`: atomic keys, left out because a member runs a build without them. `atomic`: left out without --atomic.
+ * - `atomic`: atomic keys, left out without --atomic.
  * - `failed`: an overwrite could not write them.
  * - `undated`: gone without a trace, so that --written-after cannot tell when. Also counted as `returned` or `deleted`.
  * - `spared`: written after the restore began, and therefore not pruned. Also counted as `newer`.
@@ -24,7 +24,6 @@ export const COUNTS = [
   'written',
   'known',
   'held',
-  'unsupported',
   'atomic',
   'failed',
   'undated',

@@ -43,18 +43,14 @@ export class LiveBackup {
       }),
     )
     const buckets = await propertiesIn(members)
-    if (buckets === undefined)
-      output.warn('the properties of buckets are not included, because a member runs a release before 0.3.0')
     const indexes = await indexesIn(members)
-    if (indexes === undefined)
-      output.warn('indexes are not included, because no member with release 0.5.0 or later has listed them')
     const { clusterId: cluster, settings } = members
     const found = { cluster, n: settings.n, q: ring.q, ring: ring.digest, members: known }
     const overdueSeconds = overdueAfter ?? members.lastBackup?.overdueSeconds
     const manifest = manifests.begin({
       ...found,
-      ...(buckets && { buckets }),
-      ...(indexes?.length ? { indexes } : {}),
+      buckets,
+      ...(indexes.length > 0 && { indexes }),
       ...(overdueSeconds !== undefined && { overdueSeconds }),
     })
     return new LiveBackup(members, output, { ...manifest, backup: backup ?? manifest.backup })

@@ -1,11 +1,10 @@
 /** `rotunda atomic get|create|replace|delete|increment`: one request for an atomic key, without retries. */
 
-import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, errorBody, type HttpRequest, type HttpResponse, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, keyPath, refuseOldNode } from '../remote/keys.js'
+import { expiryOf, expirySentence, keyPath } from '../remote/keys.js'
 import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, print, printJson, printLine } from '../terminal.js'
 import { valueBytes } from './put.js'
@@ -107,7 +106,6 @@ async function askKey(invocation: Invocation, request: Request): Promise<Answer>
   const version = Number(/"(\d+)/.exec(answer.headers.etag ?? '')?.[1])
   if (answer.status < 300 && version > 0 && answer.headers['rotunda-api'] !== undefined)
     return { ...answer, version, expiresAt: expiryOf(answer) }
-  refuseOldNode(answer, settings.url)
   const fault = faultOf(answer, nameOf(invocation), settings)
   const isMissing = answer.status === 404 || (answer.status === 412 && answer.headers.etag === undefined)
   if (isMissing && (await hasKey('kv', operands[0]!, operands[1]!, settings)))
@@ -118,7 +116,7 @@ async function askKey(invocation: Invocation, request: Request): Promise<Answer>
 function faultOf(answer: HttpResponse, name: string, { url, operation }: Settings): Error {
   const error = errorBody(answer)
   const { code, version, forgotten } = error ?? ({} as Record<string, unknown>)
-  if (code === 'NOT_FOUND' && reasonOf(error) !== 'no-route') return new Fault(`nothing is stored at ${name}`)
+  if (code === 'NOT_FOUND' && error?.reason !== 'no-route') return new Fault(`nothing is stored at ${name}`)
   if (code === 'CONDITION_FAILED') {
     const state = version === undefined ? 'is missing' : `is there, with the version ${version}`
     const fate =

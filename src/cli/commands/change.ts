@@ -1,4 +1,3 @@
-import { changeUpgradeError, reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
@@ -23,9 +22,7 @@ export async function change({ settings, operands }: Invocation): Promise<number
     body: await changeBytes(argument, settings.file),
     timeoutMs: settings.timeout,
   })
-  const tooOld = changeUpgradeError(errorBody(answer))
-  if (tooOld !== undefined) throw new Fault(tooOld.message)
-  if (settings.noCreate && codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route')
+  if (settings.noCreate && codeOf(answer) === 'NOT_FOUND' && errorBody(answer)?.reason !== 'no-route')
     throw new Fault(`nothing is stored at ${shownKey(bucket, key)}, so nothing was changed`)
   await reportWrite(answer, settings, `Changed ${shownKey(bucket, key)}.`)
   return 0

@@ -6,7 +6,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { compactionNotes, sizeText } from '../../diagnostics/load/usage.js'
 import { joinNames } from '../../diagnostics/members.js'
-import { askAboutSpace } from '../remote/newer-routes.js'
+import { askJson } from '../remote/http.js'
 import { LiveLine, printError, printJson, printLine } from '../terminal.js'
 
 type Members = readonly MemberUsageJson[]
@@ -22,15 +22,10 @@ export async function compact({ settings, operands }: Invocation): Promise<numbe
   const { url, timeout: timeoutMs, waitForCompaction: waits, cancelCompaction: cancels } = settings
   if (waits && cancels) throw new UsageError('--cancel takes effect at once: leave out --wait')
   const query = { member: operands.join() || undefined }
-  const ask: Ask = async (method) =>
-    (
-      await askAboutSpace<{ members: Members }>(url, {
-        method,
-        path: '/v1/cluster/compact',
-        query,
-        timeoutMs,
-      })
-    ).members
+  const ask: Ask = async (method) => {
+    const request = { method, path: '/v1/cluster/compact', query, timeoutMs }
+    return (await askJson<{ members: Members }>(url, request, ['members'])).members
+  }
   const first = await ask(cancels ? 'DELETE' : 'POST')
   const members = waits ? await follow(first, ask) : first
   const names = joinNames(members.filter(({ problem }) => problem === undefined).map(({ name }) => name))

@@ -7,8 +7,8 @@ import { joinNames, processesByHost } from '../../diagnostics/members.js'
 import { scrubAgeSeconds } from '../../diagnostics/storage/tables.js'
 import type { Survey } from '../../diagnostics/survey.js'
 import { surveyCluster } from '../remote/member-routes.js'
-import { askAboutActivity } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
+import { askAboutActivity } from './top.js'
 
 /** `rotunda doctor`: reports current and upcoming problems with their remedies. Exit code 0 if there are none. */
 export async function doctor({ settings }: Invocation): Promise<number> {
@@ -25,9 +25,9 @@ export async function doctor({ settings }: Invocation): Promise<number> {
 }
 
 /** Adds the subjects and keys behind busy members, if the token may see them. */
-async function withNames(survey: Survey, { url, timeout }: Invocation['settings']): Promise<Survey> {
+async function withNames(survey: Survey, settings: Invocation['settings']): Promise<Survey> {
   if (!survey.members.some(({ report }) => report?.condition?.hotSpot)) return survey
-  const activity = await askAboutActivity(url, timeout).catch(ignoreFault)
+  const activity = await askAboutActivity(settings).catch(ignoreFault)
   return { ...survey, hotSpots: activity?.hotSpots }
 }
 

@@ -12,7 +12,6 @@ import {
 import { shownKey } from '../../io/plain-json.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { ask, json } from '../remote/http.js'
-import { refuseOldNode } from '../remote/keys.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
 
 export async function explain({ settings, operands }: Invocation): Promise<number> {
@@ -25,7 +24,6 @@ export async function explain({ settings, operands }: Invocation): Promise<numbe
     query: { atomic: atomic ? 'true' : undefined },
     timeoutMs,
   })
-  if (atomic) refuseOldNode(answer, url)
   const explained = json<Explained>(answer, url, ['preferenceList', 'replicas'])
   if (settings.json) await printJson(explained)
   else await printLine(explainedText(shownKey(bucket, key), explained, atomic))

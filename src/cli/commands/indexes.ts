@@ -1,17 +1,14 @@
 /** `rotunda index create`, `list` and `drop`. A query is `rotunda list --index`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
-import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
-import { lacksParameter } from '../../common/older-answers.js'
 import type { IndexDefinitionJson, IndexJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { bucketLabel, indexLabel } from '../../diagnostics/load/usage.js'
 import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
 import { FIELD_RULE, isValidField } from '../../protocol/indexes/definitions.js'
-import { ask, errorBody, type HttpResponse, json, refusal } from '../remote/http.js'
+import { ask, type HttpResponse, json, refusal } from '../remote/http.js'
 import { base64 } from '../remote/keys.js'
-import { view } from '../remote/member-routes.js'
 import { LiveLine, oneLine, printJson, printLine, table } from '../terminal.js'
 
 const POLL_MS = { first: 50, longest: 1_000 }
@@ -97,7 +94,7 @@ async function change(method: 'PUT' | 'DELETE', bucket: string, field: string, s
     throw refusal(answer, settings.url)
 }
 
-async function request(
+function request(
   method: 'GET' | 'PUT' | 'DELETE',
   bucket: string,
   rest: string,
@@ -109,11 +106,5 @@ async function request(
     grouped: grouped && method !== 'GET' ? 'true' : undefined,
     timeout: timeoutMs?.toString(),
   }
-  const answer = await ask(url, { method, path, query, timeoutMs })
-  if (answer.status === 400 && lacksParameter(errorBody(answer), 'grouped'))
-    throw new Fault(NO_GROUPED_INDEXES.message)
-  // `view` throws if the address is that of no node at all.
-  if (answer.status === 404 && (await view(url, undefined, timeoutMs)) !== undefined)
-    throw new Fault(NO_INDEXES.message)
-  return answer
+  return ask(url, { method, path, query, timeoutMs })
 }

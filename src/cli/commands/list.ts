@@ -4,14 +4,12 @@ import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
-import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
-import { lacksParameter, lacksRanges } from '../../common/older-answers.js'
-import { Fault, UsageError } from '../../config/errors.js'
+import { UsageError } from '../../config/errors.js'
 import { type Invocation, type Settings, setting } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import { jsonOrUndefined, plainJson } from '../../io/plain-json.js'
-import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
-import { base64, bucketPath, checked64, rangeText, refuseOldNode } from '../remote/keys.js'
+import { ask, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
+import { base64, bucketPath, checked64, rangeText } from '../remote/keys.js'
 import { warnOfOtherKind } from '../remote/other-kind.js'
 import { isInteractive, print, printError, printOrExit } from '../terminal.js'
 
@@ -65,7 +63,6 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     member: 'keys',
     path: bucketPath(bucket, atomic ? 'atomic' : 'kv'),
     query: {
-      // It comes first, so that an older node names it in its refusal.
       index,
       grouped: settings.grouped ? 'true' : undefined,
       ...termsOf(settings),
@@ -149,7 +146,7 @@ async function printAll<Item>(
 /** Yields only non-empty pages. */
 async function* pages<Item>(
   listing: Listing<Item>,
-  { url, limit, timeout, atomic }: Settings,
+  { url, limit, timeout }: Settings,
 ): AsyncGenerator<readonly Item[]> {
   const { member, path, pageSize } = listing
   const { Agent } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
@@ -160,12 +157,6 @@ async function* pages<Item>(
     do {
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
-      if (atomic) refuseOldNode(answer, url)
-      if (answer.status >= 400 && lacksParameter(errorBody(answer), 'index', 'grouped'))
-        throw new Fault((listing.query?.grouped ? NO_GROUPED_INDEXES : NO_INDEXES).message)
-      if (answer.status >= 400 && lacksRanges(errorBody(answer))) throw new Fault(NO_RANGES.message)
-      if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
-        throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [
         member,
         'cursor',
@@ -188,7 +179,6 @@ async function askWithRetries(url: URL, httpRequest: HttpRequest): Promise<HttpR
   for (let attempt = 1; ; attempt++) {
     const answer = await ask(url, httpRequest)
     if ((answer.status !== 503 && answer.status !== 504) || attempt === TRIES) return answer
-    if (errorBody(answer)?.reason === NO_INDEXES.reason) return answer
     await sleep(backoffMs(attempt - 1, INITIAL_BACKOFF_MS))
   }
 }

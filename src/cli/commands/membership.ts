@@ -3,8 +3,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hostName } from '../../common/core-names.js'
 import { bytesText } from '../../common/encoding/bytes-text.js'
-import { NO_CANCEL } from '../../common/needs-upgrade.js'
-import { reasonOf } from '../../common/older-answers.js'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
@@ -17,6 +15,7 @@ import {
   wayBackText,
 } from '../../diagnostics/storage/losses.js'
 import { ask, errorBody, json, postJson } from '../remote/http.js'
+import { isFromMember } from '../remote/member-routes.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
 
@@ -58,15 +57,10 @@ export async function record(
   told: (changed: Changed) => string,
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
-  const send = (content: object) => postJson(url, `/v1/cluster/${kind}`, content, timeoutMs)
-  // Earlier builds check no room and refuse the field, so it is only sent when it is needed.
-  const post = async () => {
-    const first = await send(wanted)
-    const isForced = settings.forceFit && reasonOf(errorBody(first)) === 'needs-force'
-    return isForced ? send({ ...wanted, force: true }) : first
-  }
+  const force = settings.force || settings.forceFit || undefined
+  const post = () => postJson(url, `/v1/cluster/${kind}`, { ...wanted, force }, timeoutMs)
   let answer = await post()
-  while (reasonOf(errorBody(answer)) === 'still-moving') {
+  while (errorBody(answer)?.reason === 'still-moving') {
     if (!settings.wait)
       throw new Fault(
         `NOT_READY: ${errorBody(answer)!.message} With --wait the command waits for them first.`,
@@ -77,8 +71,6 @@ export async function record(
     await sleep(POLL_MS)
     answer = await post()
   }
-  if (errorBody(answer)?.message.includes('takes no "cancel"'))
-    throw new UsageError(`${NO_CANCEL.code}: ${NO_CANCEL.message}`)
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
   if (changed.loss !== undefined && changed.loss.partitions > 0) {
@@ -105,7 +97,7 @@ export const leave = (invocation: Invocation): Promise<number> =>
 
 export async function removeMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
-  return change('remove', invocation, forced(invocation))
+  return change('remove', invocation, {})
 }
 
 /** Says which partitions the member's removal leaves without a copy or a majority. If there is no plan, the change reports why. */
@@ -137,18 +129,13 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
   return 0
 }
 
-/** Earlier builds refuse the field, so it is only sent when it is set. */
-function forced({ settings }: Invocation): { force?: true } {
-  return settings.force ? { force: true } : {}
-}
-
 export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
   const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members, such as --require-auth`
   const room = await roomText(invocation, member, by)
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
-  return record('replace', invocation, { member, by, ...forced(invocation) }, told)
+  return record('replace', invocation, { member, by }, told)
 }
 
 /** The new node does not run yet, so its room cannot be checked. Empty if the size is unknown. */
@@ -197,7 +184,7 @@ async function untilLeft(
   settings: Invocation['settings'],
 ): Promise<void> {
   const { url, timeout, json: isSilent } = settings
-  const cluster = json<ClusterJson>(await look(url, recordedBy, timeout), url, ['self', 'members'])
+  const cluster = await look(url, recordedBy, timeout)
   const leavers = [...new Set(members.split(','))].flatMap((member) => {
     const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
     return meant.find(({ status }) => status === 'leaving') ?? meant.at(-1) ?? []
@@ -234,7 +221,7 @@ async function untilStopped(
   let cluster: ClusterJson
   for (let toldMs = performance.now(); ; await sleep(POLL_MS)) {
     try {
-      cluster = json<ClusterJson>(await look(asked, leaver.id, timeout), asked, ['self', 'members'])
+      cluster = await look(asked, leaver.id, timeout)
     } catch (error) {
       if (!(error instanceof Fault) || !mayVanish) throw error
       return tell(`${name} no longer answers. Keep its directory until another member shows it as removed.`)
@@ -291,14 +278,13 @@ async function probe(member: MemberJson): Promise<'running' | 'silent' | 'gone'>
   if (!URL.canParse(urlOf(member))) return 'gone'
   const askedMs = performance.now()
   try {
-    const { status, headers } = await ask(new URL(urlOf(member)), {
+    const answer = await ask(new URL(urlOf(member)), {
       method: 'GET',
       path: '/v1/cluster',
       withinMs: PROBE_MS,
     })
-    if (status !== 200) return status === 503 ? 'silent' : 'gone'
-    // The first release does not say who answers.
-    return (headers['rotunda-member'] ?? member.id) === member.id ? 'running' : 'gone'
+    if (answer.status !== 200) return answer.status === 503 ? 'silent' : 'gone'
+    return isFromMember(answer, member.id) ? 'running' : 'gone'
   } catch (error) {
     if (!(error instanceof Fault)) throw error
     return performance.now() - askedMs > PROBE_MS / 2 ? 'silent' : 'gone'

@@ -3,9 +3,8 @@ import type { PaceSetJson } from '../../common/status/cluster-json.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { PACE_MEANINGS, paceRow, pacesOf, paceText } from '../../diagnostics/jobs/pace.js'
-import { joinNames } from '../../diagnostics/members.js'
 import { json, postJson } from '../remote/http.js'
-import { surveyCluster, view } from '../remote/member-routes.js'
+import { surveyCluster } from '../remote/member-routes.js'
 import { printJson, printLine, table } from '../terminal.js'
 
 export async function pace({ settings, operands }: Invocation): Promise<number> {
@@ -35,20 +34,11 @@ async function show({ url, timeout: timeoutMs, json: asJson }: Settings): Promis
 async function set(pace: string, settings: Settings): Promise<void> {
   const { url, timeout: timeoutMs, paceFor: forSeconds } = settings
   const answer = await postJson(url, '/v1/cluster/pace', { pace, forSeconds }, timeoutMs)
-  // `view` throws if the address is that of no node at all.
-  if (answer.status === 404 && (await view(url, undefined, timeoutMs)) !== undefined)
-    throw new Fault(
-      `${url.origin} runs an earlier release, which has no paces: name an upgraded member with --url`,
-    )
-  const result = json<PaceSetJson>(answer, url, ['pace', 'notFollowing'])
+  const result = json<PaceSetJson>(answer, url, ['pace'])
   if (result.pace !== pace)
     throw new Fault(
       `another request has set the pace to ${paceText(result)}: run this command again to replace it`,
     )
   if (settings.json) return await printJson(result)
   await printLine(`The pace is now ${paceText(result)}.\n${PACE_MEANINGS[result.pace]}`)
-  if (result.notFollowing.length > 0)
-    await printLine(
-      `An earlier release runs on ${joinNames(result.notFollowing)}, where the pace stays gentle until the upgrade.`,
-    )
 }

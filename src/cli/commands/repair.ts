@@ -2,12 +2,12 @@
 
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
-import type { ClusterJson } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { currentMembers } from '../../diagnostics/members.js'
-import { ask, json } from '../remote/http.js'
+import { ask, codeOf, json } from '../remote/http.js'
+import { supportedCluster } from '../remote/supported-cluster.js'
 import { printJson, printLine } from '../terminal.js'
 
 /** A repair reads the whole table, and parts of all others. */
@@ -16,7 +16,7 @@ const TIMEOUT_MS = limits.maxTimeoutMs
 export async function repair({ settings, operands }: Invocation): Promise<number> {
   const { url } = settings
   const [member] = operands as [string]
-  const cluster = json<ClusterJson>(await ask(url, { method: 'GET', path: '/v1/cluster' }), url, ['members'])
+  const cluster = supportedCluster(await ask(url, { method: 'GET', path: '/v1/cluster' }), url)
   const processes = currentMembers(cluster.members).filter(({ id, name }) =>
     [id, name, hostName(name)].includes(member),
   )
@@ -31,6 +31,9 @@ export async function repair({ settings, operands }: Invocation): Promise<number
       query,
       timeoutMs: TIMEOUT_MS,
     })
+    // An error that another member has passed on lacks its reason, and would get the advice for a key.
+    if (codeOf(answer) === 'TIMEOUT')
+      throw new Fault('TIMEOUT: The repair may go on; "rotunda doctor" shows when it has ended.')
     tables += json<{ readonly tables: number }>(answer, url, ['tables']).tables
   }
   if (settings.json) await printJson({ tables })

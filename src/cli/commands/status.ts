@@ -30,6 +30,7 @@ import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
+import { whyUnsupported } from '../remote/supported-cluster.js'
 import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, printOrExit, table } from '../terminal.js'
 
 const WATCH_MS = 2_000
@@ -76,6 +77,10 @@ async function statusNow({
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}Not a member of a cluster yet: ${cluster.waitsFor}`
   const ring = json<RingJson>(answers[1], url, ['members', 'partitions'])
+  // Every release sends what the table needs.
+  const unsupported = whyUnsupported(cluster)
+  if (unsupported !== undefined)
+    return `${which}${oneLine(unsupported)}\n\n${memberTable(cluster.members, ring)}`
   const [arrived, warnings] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
     warningLines(url, cluster).catch(ignoreFault),
@@ -139,6 +144,39 @@ function statusText(
 ): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
+  const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
+  const pace = cluster.condition?.pace
+  const work = [
+    copiesByZone(members, ring),
+    pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
+    cluster.condition?.unknownBacklogs?.includes('hints') === true &&
+      `${asked?.name ?? 'this node'} is still counting its hints`,
+    ...processesByHost(members).flatMap(refillLines),
+    ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
+    pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,
+    transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
+    reapingStoppedBy.length > 0 &&
+      `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(withReason).join(', ')}`,
+  ]
+  const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)
+  const lines = [
+    `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
+    ...work.filter((each) => each !== false),
+    ...upgradeBlockers(cluster),
+    ...sharedAddresses(members).map(
+      ({ names, address }) =>
+        `${joinNames(names)} tell clients the same address, ${address}: give each its own with --advertise`,
+    ),
+    ...refused,
+    ...warnings,
+    ...(cluster.condition?.exposure ?? []).map((sentence) => `unsafe: ${sentence}`),
+    '',
+    memberTable(members, ring),
+  ]
+  return lines.join('\n')
+}
+
+function memberTable(members: readonly MemberJson[], ring: RingJson): string {
   const owned = partitionsOwned(ring)
   const hosts = processesByHost(members)
   const hasCores = hosts.some((cores) => cores.length > 1)
@@ -155,50 +193,8 @@ function statusText(
       cores.reduce((sum, { id }) => sum + (owned.get(id) ?? 0), 0),
     ]
   })
-  const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
-  const pace = cluster.condition?.pace
-  const work = [
-    copiesByZone(members, ring),
-    pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
-    cluster.condition?.unknownBacklogs?.includes('hints') === true &&
-      `${asked?.name ?? 'this node'} is still counting its hints`,
-    ...hosts.flatMap(refillLines),
-    ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
-    pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,
-    transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
-    // Earlier builds do not send this field.
-    reapingStoppedBy?.length > 0 &&
-      `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(withReason).join(', ')}`,
-  ]
-  // Earlier builds do not send this field.
-  const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)
-  const lines = [
-    `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
-    ...work.filter((each) => each !== false),
-    ...upgradeBlockers(cluster),
-    ...sharedAddresses(members).map(
-      ({ names, address }) =>
-        `${joinNames(names)} tell clients the same address, ${address}: give each its own with --advertise`,
-    ),
-    ...refused,
-    ...warnings,
-    ...(cluster.condition?.exposure ?? []).map((sentence) => `unsafe: ${sentence}`),
-    '',
-    table(
-      [
-        'NAME',
-        'ADDRESS',
-        'ZONE',
-        'WEIGHT',
-        ...(hasCores ? ['CORES'] : []),
-        'STATUS',
-        'LIVENESS',
-        'PARTITIONS',
-      ],
-      rows,
-    ),
-  ]
-  return lines.join('\n')
+  const head = ['NAME', 'ADDRESS', 'ZONE', 'WEIGHT', ...(hasCores ? ['CORES'] : [])]
+  return table([...head, 'STATUS', 'LIVENESS', 'PARTITIONS'], rows)
 }
 
 function refillLines(cores: readonly [MemberJson, ...MemberJson[]]): string[] {
@@ -225,7 +221,8 @@ function upgradeBlockers({ members, versions }: ClusterJson): string[] {
     const highest = (member: MemberJson) => member.speaks?.[what][1] ?? 1
     const best = Math.max(...present.map(highest))
     const behind = present.filter((member) => highest(member) < best).map(({ name }) => name)
-    if (behind.length === 0) return []
+    // A member that is down, and too old to link, holds nothing back.
+    if (behind.length === 0 || best <= versions[what]) return []
     const verb = behind.length === 1 ? 'speaks' : 'speak'
     return [`${what} version ${best} waits for ${behind.join(', ')}, which ${verb} ${versions[what]} at most`]
   }

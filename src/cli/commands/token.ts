@@ -17,8 +17,7 @@ interface Token {
   readonly scopes: readonly string[]
   readonly madeAt: string
   readonly endsAt: string | null
-  /** Earlier builds do not say it. */
-  readonly byCertificate?: boolean
+  readonly byCertificate: boolean
 }
 
 interface MadeToken extends Token {
@@ -112,14 +111,14 @@ export async function listTokens({ settings }: Invocation): Promise<number> {
   const answer = await ask(url, { method: 'GET', path: PATH, timeoutMs })
   const { unheard, ...listed } = json<{
     readonly tokens: readonly Token[]
-    readonly lastUsedAt?: Readonly<Record<string, string>>
+    readonly lastUsedAt: Readonly<Record<string, string>>
     readonly unheard?: readonly string[]
   }>(answer, url, ['tokens'])
   const tokens = listed.tokens.map((token) => ({
     ...token,
-    lastUsedAt: listed.lastUsedAt?.[token.id] ?? null,
+    lastUsedAt: listed.lastUsedAt[token.id] ?? null,
   }))
-  const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, lastUsedAt, byCertificate = false }) => [
+  const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, lastUsedAt, byCertificate }) => [
     ...[id, name, byCertificate ? 'certificate' : 'token', scopes.join(' '), day(madeAt)],
     endsAt === null ? 'never' : day(endsAt),
     scopesInWords(scopes),
@@ -131,7 +130,7 @@ export async function listTokens({ settings }: Invocation): Promise<number> {
       table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'EXPIRES', 'ACCESS', 'LAST USED'], rows),
     )
   if (unheard !== undefined)
-    printError(`warning: later uses at ${unheard.join(', ')} are unknown: unreachable, or not upgraded`)
+    printError(`warning: later uses at ${unheard.join(', ')} are unknown: unreachable`)
   return 0
 }
 

@@ -1,14 +1,19 @@
 /** `rotunda top`: the heaviest callers and keys of the last minute, and the slowest requests. */
-import type { Invocation } from '../../config/settings.js'
+import type { ActivityJson } from '../../common/status/activity-json.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { type ActivityTable, activityNotes, activityTables } from '../../diagnostics/load/activity.js'
-import { askAboutActivity } from '../remote/newer-routes.js'
+import { askJson } from '../remote/http.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
 
 export async function top({ settings }: Invocation): Promise<number> {
-  const activity = await askAboutActivity(settings.url, settings.timeout)
+  const activity = await askAboutActivity(settings)
   const parts = [...activityTables(activity).map(tableText), activityNotes(activity).map(oneLine).join('\n')]
   await (settings.json ? printJson(activity) : printLine(parts.filter(Boolean).join('\n\n')))
   return 0
+}
+
+export function askAboutActivity({ url, timeout: timeoutMs }: Settings): Promise<ActivityJson> {
+  return askJson(url, { method: 'GET', path: '/v1/cluster/activity', timeoutMs }, ['callers', 'keys', 'slow'])
 }
 
 function tableText({ title, head, figures, rows }: ActivityTable): string {

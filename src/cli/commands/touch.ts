@@ -1,4 +1,3 @@
-import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
@@ -21,14 +20,12 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
     timeoutMs: settings.timeout,
   })
   const name = shownKey(bucket, key)
-  if (codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route') {
+  if (codeOf(answer) === 'NOT_FOUND' && errorBody(answer)?.reason !== 'no-route') {
     const advice = (await hasKey('atomic', bucket, key, settings))
       ? '; an atomic key has that name, and "rotunda atomic replace --ttl" extends it'
       : ''
     throw new Fault(`nothing is stored at ${name}, or it has expired${advice}`)
   }
-  if (codeOf(answer) === 'METHOD_NOT_ALLOWED')
-    throw new Fault(`${url.origin} runs a version without expiry: upgrade all members first`)
   if (answer.status !== 204 || answer.headers['rotunda-api'] === undefined) throw refusal(answer, url)
   const expiresAt = expiryOf(answer)
   if (settings.json) await printJson({ expiresAt: expiresAt ?? null })

@@ -2,12 +2,12 @@
 import type { UsageJson } from '../../common/status/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
 import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/load/usage.js'
-import { askAboutSpace } from '../remote/newer-routes.js'
+import { askJson } from '../remote/http.js'
 import { oneLine, printJson, printLine, table, wrapped } from '../terminal.js'
 
 export async function usage({ settings }: Invocation): Promise<number> {
   const request = { method: 'GET', path: '/v1/cluster/usage', timeoutMs: settings.timeout } as const
-  const found = await askAboutSpace<UsageJson>(settings.url, request)
+  const found = await askJson<UsageJson>(settings.url, request, ['members'])
   await (settings.json ? printJson(found) : printLine(usageText(found)))
   return 0
 }

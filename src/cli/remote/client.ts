@@ -2,22 +2,22 @@
 import type { Client, ClientOptions } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
-import { NO_RANGES } from '../../common/needs-upgrade.js'
-import { lacksRanges } from '../../common/older-answers.js'
 import { Fault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
+import { supportedCluster } from './supported-cluster.js'
 
-/** The first URL is that of the chosen node. Throws Fault if it cannot be reached. */
+/** The first URL is that of the chosen node. Throws Fault if it cannot be reached, or its cluster is too old. */
 export async function connectClient(
   urls: readonly URL[],
   options: Pick<ClientOptions, 'timeoutMs' | 'onEvent'>,
 ): Promise<Client> {
   if (urls.some(({ username, password }) => username !== '' || password !== ''))
     throw new Fault('this command cannot send a user and password to a proxy; give it the address of a node')
-  // Probe over HTTP first, so that connection errors read the same as in other commands.
-  await ask(urls[0]!, { method: 'GET', path: '/health/live' })
+  // Ask over HTTP first, so that connection errors read the same as in other commands. The client handles refusals.
+  const answer = await ask(urls[0]!, { method: 'GET', path: '/v1/cluster' })
+  if (answer.status === 200) supportedCluster(answer, urls[0]!)
   try {
     const hrefs = urls.map(({ href }) => href)
     return await connect(hrefs, { ...options, ...tokenOption(), tls: tlsOptions() })
@@ -28,8 +28,7 @@ export async function connectClient(
 
 /** Turns a client error into a Fault. Other errors are bugs and stay unchanged. */
 export function faultOf(error: unknown): unknown {
-  if (!(error instanceof RotundaError)) return error
-  return new Fault(lacksRanges(error) ? NO_RANGES.message : withAdvice(error))
+  return error instanceof RotundaError ? new Fault(withAdvice(error)) : error
 }
 
 const PAGE_KEYS = 1_000
@@ -38,7 +37,7 @@ const VALUES_MS = 5_000
 
 interface Page {
   readonly keys: readonly (string | Uint8Array)[]
-  /** For each key the answer of a get, if values were asked for and all members can send them. */
+  /** For each key the answer of a get, if values were asked for. */
   readonly entries?: readonly object[]
   readonly cursor: string | null
 }
@@ -72,7 +71,7 @@ export async function* listPages(
       const deadline = client.deadline(values ? { timeoutMs: VALUES_MS } : {})
       return client.call({ ...fields, atomic: range.atomic || undefined, values }, false, deadline)
     }
-    // Nodes of 0.2.0 refuse the field `values`. A small node refuses a page with a very large value, which a get returns.
+    // A small node refuses a page with a very large value, which a get returns.
     const page = (await ask(asksValues || undefined).catch((error: unknown) => {
       if (!asksValues || !(error instanceof RotundaError)) throw error
       asksValues = false

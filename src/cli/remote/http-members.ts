@@ -7,9 +7,9 @@ import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
 import type { ClusterJson, LastBackupJson, RingJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from './http.js'
-import { MemberRoutes, type Route } from './member-routes.js'
+import { MemberRoutes } from './member-routes.js'
+import { supportedCluster } from './supported-cluster.js'
 
 /** For one request, including all its retries. */
 const TIMEOUT_MS = 60_000
@@ -60,22 +60,6 @@ export class HttpMembers implements Members {
     return this.#cluster.condition?.atomic?.floor ?? 0
   }
 
-  get supportsAtomicKeys(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.atomicKeys
-  }
-
-  get isUpgraded(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.dryRestores
-  }
-
-  get supportsRecovery(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.recovery
-  }
-
-  get supportsIndexes(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF.indexes
-  }
-
   get lastBackup(): LastBackupJson | undefined {
     return this.#cluster.condition?.lastBackup ?? undefined
   }
@@ -103,7 +87,7 @@ export class HttpMembers implements Members {
   /** Asks the --url node, or else the first member that answers. */
   async ring(): Promise<RingSnapshot> {
     const own = await Promise.all(this.#members.map((member) => this.#routes.to(member)))
-    const urls = new Map([this.#url, ...own.flat().map(({ url }) => url)].map((url) => [url.href, url]))
+    const urls = new Map([this.#url, ...own.flat()].map((url) => [url.href, url]))
     let fault: unknown
     for (let round = 0; round < ROUNDS; round++) {
       if (round > 0) await sleep(backoffMs(round + 1, INITIAL_BACKOFF_MS))
@@ -159,11 +143,9 @@ export class HttpMembers implements Members {
     const untilMs = performance.now() + TIMEOUT_MS
     let unreached = 0
     for (let pauses = 0; ; pauses++) {
-      const routes = await this.#routes.to(member)
-      const route: Route | undefined = routes[unreached % routes.length]
-      const answer =
-        route &&
-        (await this.#routes.ask({ ...route, isNamed: route.isNamed && mayName }, member, httpRequest))
+      const urls = await this.#routes.to(member)
+      const url = urls[unreached % urls.length]!
+      const answer = await this.#routes.ask(url, mayName ? member.id : undefined, httpRequest)
       if (answer === undefined) unreached++
       else if (answer.status === 200 || answer.status === 204) {
         this.#silent.delete(member.id)
@@ -192,7 +174,6 @@ export class HttpMembers implements Members {
   /** Skips replacements that have not joined yet: they have no data and no address. */
   #updateMembers({ members }: ClusterJson): void {
     this.#members = members.filter(({ status, address }) => status !== 'removed' && address !== '')
-    this.#routes.setMembers(this.#members)
   }
 }
 
@@ -205,7 +186,7 @@ async function page(url: URL, path: string): Promise<HttpResponse> {
 }
 
 async function clusterOf(url: URL): Promise<ClusterJson> {
-  const cluster = json<ClusterJson>(await page(url, '/v1/cluster'), url, ['clusterId', 'members', 'self'])
+  const cluster = supportedCluster(await page(url, '/v1/cluster'), url)
   if (cluster.clusterId === '') throw new Fault(`the node at ${url.origin} is not a member of a cluster yet`)
   return cluster
 }

@@ -4,12 +4,12 @@
  */
 
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import type { ErrorCode, ErrorReason } from '../../common/errors.js'
+import { ERRORS, type ErrorCode, type ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { coreIn, coreProtocol } from '../../common/network/core-address.js'
 import { sharedLookup, wasSlowLookup } from '../../common/network/name-lookup.js'
-import { type AnsweredError, isPlainNotFound, reasonOf, wroteNothing } from '../../common/older-answers.js'
 import { VERSION } from '../../common/version.js'
+import type { WrittenState } from '../../common/written.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { printError } from '../terminal.js'
@@ -91,6 +91,16 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
   }
 }
 
+/** The JSON answer, which has at least these members. The node is told `timeoutMs` too. */
+export async function askJson<T extends object>(
+  url: URL,
+  request: HttpRequest,
+  members: readonly (keyof T)[],
+): Promise<T> {
+  const query = { ...request.query, timeout: request.timeoutMs?.toString() }
+  return json<T>(await ask(url, { ...request, query }), url, members)
+}
+
 /** For the routes that change the cluster. The node is told `timeoutMs` too. */
 export function postJson(url: URL, path: string, content: object, timeoutMs?: number): Promise<HttpResponse> {
   const query = { timeout: timeoutMs?.toString() }
@@ -165,9 +175,16 @@ export function unreachable(url: URL, error: unknown): string {
   }
 }
 
-interface ErrorBody extends AnsweredError {
+/** A node's error, as JSON or as the client's `RotundaError`. */
+interface AnsweredError {
   readonly code: string
   readonly message: string
+  readonly reason?: ErrorReason | undefined
+  /** Absent for a read. */
+  readonly written?: WrittenState
+}
+
+interface ErrorBody extends AnsweredError {
   readonly [number: string]: unknown
 }
 
@@ -196,16 +213,15 @@ const ADVICE_BY_REASON: Partial<Record<ErrorReason, string | undefined>> = {
 }
 
 /** Formats an error of the client library in the same way. */
-export function withAdvice(error: AnsweredError & { readonly message: string }): string {
+export function withAdvice(error: AnsweredError): string {
   const next = adviceFor(error)
   return `${error.code}: ${error.message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
 }
 
-function adviceFor(error: AnsweredError): string | undefined {
-  const reason = reasonOf(error)
+function adviceFor({ code, reason, written }: AnsweredError): string | undefined {
   if (reason !== undefined && Object.hasOwn(ADVICE_BY_REASON, reason)) return ADVICE_BY_REASON[reason]
-  if (error.code === 'TIMEOUT' && wroteNothing(error)) return 'allow more with --timeout'
-  return ADVICE[error.code as ErrorCode]
+  if (code === 'TIMEOUT' && written !== 'maybe') return 'allow more with --timeout'
+  return ADVICE[code as ErrorCode]
 }
 
 /** The error to throw for an unexpected response. */
@@ -215,7 +231,7 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   if (isOfNoPath(error, url)) return noPath(url)
   const { code, message } = error
   // It has its numbers and its advice, and ends with a command to copy.
-  if (reasonOf(error) === 'needs-force') return new Fault(`${code}: ${message}`)
+  if (error.reason === 'needs-force') return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
@@ -238,13 +254,15 @@ function noNode({ status }: HttpResponse, { origin }: URL): Fault {
 }
 
 /** With a wrong base path, a request matches no route or is taken for a key. */
-function isOfNoPath(error: ErrorBody, { pathname }: URL): boolean {
-  const { code } = error
-  if (code === 'NOT_FOUND') return reasonOf(error) === 'no-route' || isPlainNotFound(error)
-  return /\/v1(\/|$)/.test(pathname) && (code === 'BAD_KEY' || code === 'METHOD_NOT_ALLOWED')
+function isOfNoPath({ code, message, reason }: ErrorBody, { pathname }: URL): boolean {
+  if (reason === 'no-route') return true
+  const isOfKey = code === 'BAD_KEY' || code === 'METHOD_NOT_ALLOWED' || message === ERRORS.NOT_FOUND.sentence
+  return isOfKey && /\/v1(\/|$)/.test(pathname)
 }
 
 function noPath({ origin, pathname }: URL): Fault {
+  if (pathname === '/')
+    return new Fault(`${origin} has no route for this command: check its release with "rotunda status"`)
   const [before] = pathname.split(/\/v1(?:\/|$)/) as [string]
   const meant = before === pathname ? '' : ` (${origin}${before})`
   return new Fault(

@@ -1,11 +1,10 @@
 /** URL paths and output that the key commands share. Keys are bytes; binary ones are written in base64url with --key64. */
 
-import { lacksParameter, reasonOf } from '../../common/older-answers.js'
-import { Fault, UsageError } from '../../config/errors.js'
+import { UsageError } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { timeText } from '../../diagnostics/storage/replicas.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
-import { errorBody, type HttpResponse, isFromNode, refusal } from './http.js'
+import { type HttpResponse, isFromNode, refusal } from './http.js'
 
 /** The plain keys, or the atomic ones. */
 type KeySpace = 'kv' | 'atomic'
@@ -25,13 +24,6 @@ export function keyPath(space: KeySpace, bucket: string, key: string, isKey64: b
 /** The path of a bucket's listing, whose prefixes are in base64url. */
 export function bucketPath(bucket: string, space: KeySpace = 'kv'): string {
   return `/v1/${space}64/${base64(bucket)}`
-}
-
-/** Throws Fault if this answer to a request for atomic keys comes from a node that knows none. */
-export function refuseOldNode(answer: HttpResponse, url: URL): void {
-  const error = errorBody(answer)
-  if ((reasonOf(error) === 'no-route' && url.pathname === '/') || lacksParameter(error, 'atomic'))
-    throw new Fault(`${url.origin} runs a version without atomic keys: upgrade all members first`)
 }
 
 /** Ends a sentence that says that there are no keys. */

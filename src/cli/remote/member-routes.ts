@@ -2,40 +2,27 @@
  * Sends requests to specific members. Any node proxies a request with `?member=`, so --url is enough, even if it is a
  * balancer. A member that answers at its advertised address is asked there, to save the hop. The request still names
  * it, since the address may change hands.
- *
- * Earlier builds do not support `?member=`. They are asked at an address where they have identified themselves, and
- * the command fails if several members advertise the same one.
  */
 
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { Member } from '../../backup/members.js'
 import { coreIn } from '../../common/network/core-address.js'
-import { lacksParameter } from '../../common/older-answers.js'
 import type { ClusterJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
-import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
-import { jsonOrUndefined } from '../../io/plain-json.js'
+import { type Survey, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { clientAddress } from '../../wire/client-address.js'
-import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from './http.js'
-
-export interface Route {
-  readonly url: URL
-  /** Requests carry `?member=`. */
-  readonly isNamed: boolean
-}
+import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
+import { supportedCluster } from './supported-cluster.js'
 
 /** Short, because a firewall may silently drop traffic to the advertised address. */
 const PROBE_TIMEOUT_MS = 2_000
-/** A balancer would send at least one of this many probes to another node. */
-const PROBES = 4
 
 export class MemberRoutes {
   readonly #url: URL
   readonly #agentOf: ((url: URL) => Agent) | undefined
-  #members: readonly Member[] = []
-  /** Probed direct routes, by member id and address. */
-  readonly #own = new Map<string, Promise<Route | undefined>>()
+  /** The members' own URLs, if they answer there, by member id and address. */
+  readonly #own = new Map<string, Promise<URL | undefined>>()
   /** Addresses whose last request failed. */
   readonly #failed = new Set<string>()
 
@@ -45,37 +32,25 @@ export class MemberRoutes {
     this.#agentOf = agentOf
   }
 
-  setMembers(members: readonly Member[]): void {
-    this.#members = members
-  }
-
-  /** The routes to try, best first; empty if there is none. Throws Fault if the member's address is ambiguous. */
-  async to(member: Member): Promise<readonly Route[]> {
+  /** The URLs at which to ask the member, best first. */
+  async to(member: Member): Promise<readonly [URL, ...URL[]]> {
     const own = await this.#ownOf(member)
-    if (!supportsMemberProxy(member)) return own === undefined ? [] : [own]
-    const given = { url: this.#url, isNamed: true }
-    if (own === undefined) return [given]
-    return this.#failed.has(own.url.href) ? [given, own] : [own, given]
+    if (own === undefined) return [this.#url]
+    return this.#failed.has(own.href) ? [this.#url, own] : [own, this.#url]
   }
 
-  /** A route that may be unverified, for requests whose response identifies the member. */
-  async first(member: Member): Promise<Route> {
-    if (supportsMemberProxy(member)) return (await this.to(member))[0]!
-    return { url: this.#addressOf(member) ?? this.#url, isNamed: false }
-  }
-
-  /** Undefined if the route does not reach the member now. */
+  /** Undefined if the URL does not reach the member with this id now. Without an id, any member may answer. */
   async ask(
-    { url, isNamed }: Route,
-    member: Member,
+    url: URL,
+    member: string | undefined,
     httpRequest: HttpRequest,
   ): Promise<HttpResponse | undefined> {
-    const query = isNamed ? { ...httpRequest.query, member: member.id } : httpRequest.query
+    const query = { ...httpRequest.query, ...(member !== undefined && { member }) }
     const agent = this.#agentOf === undefined ? {} : { agent: this.#agentOf(url) }
-    const answer = await ask(url, { ...httpRequest, ...agent, query: query ?? {} }).catch(ignoreFault)
+    const answer = await ask(url, { ...httpRequest, ...agent, query }).catch(ignoreFault)
     const isLost =
       answer === undefined ||
-      (isNamed && !isFromMember(answer, member.id)) ||
+      (member !== undefined && !isFromMember(answer, member)) ||
       // Another process of its node has answered, so this one is down.
       (url !== this.#url && coreIn(`${url.pathname}/`) !== undefined && codeOf(answer) === 'NOT_FOUND')
     if (isLost) this.#failed.add(url.href)
@@ -83,35 +58,21 @@ export class MemberRoutes {
     return isLost ? undefined : answer
   }
 
-  #ownOf(member: Member): Promise<Route | undefined> {
-    const { id, address } = member
-    const known = this.#own.get(`${id} ${address}`)
-    if (known !== undefined) return known
-    const route = supportsMemberProxy(member) ? this.#named(member) : this.#plain(member)
-    this.#own.set(`${id} ${address}`, route)
-    return route
+  #ownOf(member: Member): Promise<URL | undefined> {
+    const name = `${member.id} ${member.address}`
+    if (!this.#own.has(name)) this.#own.set(name, this.#probe(member))
+    return this.#own.get(name)!
   }
 
-  async #named(member: Member): Promise<Route | undefined> {
+  /** A member that was left on a release that is too old counts as not answering. */
+  async #probe(member: Member): Promise<URL | undefined> {
     const url = this.#addressOf(member)
     if (url === undefined) return undefined
-    return (await selfAt(url, { member: member.id })) === member.id ? { url, isNamed: true } : undefined
-  }
-
-  async #plain(member: Member): Promise<Route | undefined> {
-    const { id, name, address } = member
-    const twin = this.#members.find((other) => other.id !== id && other.address === address)
-    if (twin !== undefined && address !== '')
-      throw new Fault(
-        `${twin.name} and ${name} tell clients the same address, ${address}, so it is unclear which of them answers there: give each its own with --advertise, or start ${name} with this build`,
-      )
-    for (const url of [this.#addressOf(member), this.#url]) {
-      if (url === undefined) continue
-      let probes = 0
-      while (probes < PROBES && (await selfAt(url, {})) === id) probes++
-      if (probes === PROBES) return { url, isNamed: false }
-    }
-    return undefined
+    const query = { member: member.id }
+    const cluster = await ask(url, { method: 'GET', path: '/v1/cluster', query, withinMs: PROBE_TIMEOUT_MS })
+      .then((answer) => supportedCluster(answer, url))
+      .catch(() => undefined)
+    return cluster?.self === member.id ? url : undefined
   }
 
   /** A member without TLS is asked with the protocol of --url, since a proxy may terminate TLS for it. */
@@ -122,27 +83,15 @@ export class MemberRoutes {
   }
 }
 
-/**
- * Earlier builds refuse `?member=`. If a proxy strips the header that names the responder, it is taken to be the right
- * one.
- */
+/** If a proxy strips the header that names the responder, it is taken to be the right one. */
 export function isFromMember(answer: HttpResponse, member: string): boolean {
   if (codeOf(answer) === 'NOT_PASSED_ON') return false
-  if (answer.status === 400 && lacksParameter(errorBody(answer), 'member')) return false
   return (answer.headers['rotunda-member'] ?? member) === member
-}
-
-/** The id of the member that answers there, if one does in time. */
-async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<string | undefined> {
-  const httpRequest = { method: 'GET', path: '/v1/cluster', query, withinMs: PROBE_TIMEOUT_MS } as const
-  const answer = await ask(url, httpRequest).catch(ignoreFault)
-  if (answer?.status !== 200) return undefined
-  return (jsonOrUndefined(answer.body.toString()) as Partial<ClusterJson> | undefined)?.self
 }
 
 /**
  * Asks all members through the --url node. If that has not joined yet, returns its explanation. Throws Fault if it is
- * unreachable.
+ * unreachable, or its cluster is too old.
  */
 export async function surveyCluster(url: URL, timeoutMs: number | undefined): Promise<Survey | string> {
   const own = (await view(url, undefined, timeoutMs))!
@@ -168,7 +117,10 @@ export async function view(
     (member !== undefined && (answer.status !== 200 || !isFromMember(answer, member)))
   )
     return undefined
-  return { cluster: json<ClusterJson>(answer, url, ['self', 'members']), askedMs, answeredMs }
+  // The --url node vouches for the releases of the members that it reaches.
+  const cluster =
+    member === undefined ? supportedCluster(answer, url) : json<ClusterJson>(answer, url, ['self', 'members'])
+  return { cluster, askedMs, answeredMs }
 }
 
 /** Wall time that cannot jump during a request. */

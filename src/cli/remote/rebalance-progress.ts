@@ -15,8 +15,9 @@ import {
   type TransferProgress,
 } from '../../diagnostics/jobs/rebalance.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
-import { ask, codeOf, type HttpResponse, json } from './http.js'
+import { ask, codeOf, json } from './http.js'
 import { isFromMember, MemberRoutes, surveyCluster } from './member-routes.js'
+import { supportedCluster } from './supported-cluster.js'
 
 const POLL_MS = 500
 /** A node that is starting is given a minute. */
@@ -38,7 +39,7 @@ export async function untilMoved(
   let disks: readonly string[] = []
   let surveyAtMs = performance.now() + LINE_MS / 2
   for (;;) {
-    const cluster = json<ClusterJson>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
+    const cluster = await look(url, recordedBy, timeoutMs)
     const { transfers, move } = cluster
     if (transfers === 0 || move == null) return reporter.end()
     if (orStalled && move.stalled != null) return reporter.stop?.()
@@ -67,15 +68,17 @@ export async function look(
   member: string | undefined,
   timeoutMs: number | undefined,
   polls = START_POLLS,
-): Promise<HttpResponse> {
+): Promise<ClusterJson> {
   const httpRequest = { method: 'GET', path: '/v1/cluster', timeoutMs } as const
   const named = member === undefined ? undefined : await ask(url, { ...httpRequest, query: { member } })
   const answer = named?.status === 200 && isFromMember(named, member!) ? named : await ask(url, httpRequest)
+  const cluster = codeOf(answer) === 'NOT_READY' ? undefined : supportedCluster(answer, url)
   // A node without a cluster shows no members and no move, as if all were done.
-  const waitsFor =
-    codeOf(answer) === 'NOT_READY' ? 'it is not ready' : json<ClusterJson>(answer, url, []).waitsFor
-  if (waitsFor == null) return answer
-  if (polls === 0) throw new Fault(`the node at ${url.origin} does not know its cluster: ${waitsFor}`)
+  if (cluster !== undefined && cluster.waitsFor == null) return cluster
+  if (polls === 0)
+    throw new Fault(
+      `the node at ${url.origin} does not know its cluster: ${cluster?.waitsFor ?? 'it is not ready'}`,
+    )
   await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   return look(url, member, timeoutMs, polls - 1)
 }
@@ -167,9 +170,13 @@ async function moveAt(routes: MemberRoutes, member: Member): Promise<MovedBytes>
 
 /** Ignores a response from another member at that address. */
 async function askMove(routes: MemberRoutes, member: Member): Promise<MovedBytes> {
-  const route = await routes.first(member)
-  const answer = await routes.ask(route, member, { method: 'GET', path: '/v1/cluster', withinMs: TIMEOUT_MS })
+  const [url] = await routes.to(member)
+  const answer = await routes.ask(url, member.id, {
+    method: 'GET',
+    path: '/v1/cluster',
+    withinMs: TIMEOUT_MS,
+  })
   if (answer === undefined) return undefined
-  const { self, move } = json<ClusterJson>(answer, route.url, ['self', 'members'])
+  const { self, move } = json<ClusterJson>(answer, url, ['self', 'members'])
   return self === member.id ? move : undefined
 }

@@ -187,5 +187,5 @@ test('a wait for a move takes no view from a node that is starting or joining', 
   await sleep(100)
   cluster.start(cluster.hosts.slice(1))
   cluster.settle()
-  t.true(hasMembers(JSON.parse((await patient).body.toString())))
+  t.true(hasMembers(await patient))
 })

@@ -40,6 +40,7 @@ test('a wrong path has the reason no-route, and a missing key has none', async (
 /** The command, the node's error, and the end of the line that the command prints. */
 const CASES: readonly (readonly [string, number, string, object, RegExp])[] = [
   ['put b k v', 504, 'TIMEOUT', { written: 'maybe' }, /; read the key to see, or allow more with --timeout$/],
+  ['get b k', 504, 'TIMEOUT', {}, /sentence; allow more with --timeout$/],
   ['put b k v', 504, 'TIMEOUT', { written: 'no' }, /sentence; allow more with --timeout$/],
   ['put b k v', 504, 'TIMEOUT', { reason: 'connection-lost' }, /; read the key to see$/],
   ['put b k v', 503, 'NOT_READY', { reason: 'see-doctor' }, /A sentence\.$/],
@@ -48,10 +49,7 @@ const CASES: readonly (readonly [string, number, string, object, RegExp])[] = [
   ['put b k v', 401, 'UNAUTHENTICATED', { reason: 'no-certificate' }, /--cert FILE and --key FILE$/],
   ['put b k v', 401, 'UNAUTHENTICATED', { reason: 'certificate-refused' }, /A sentence\.$/],
   ['atomic get b k', 404, 'NOT_FOUND', {}, /nothing is stored at .*k/],
-  ['atomic get b k', 404, 'NOT_FOUND', { reason: 'no-route' }, /without atomic keys/],
-  ['change b k {}', 400, 'BAD_PARAM', { reason: 'documents-need-upgrade' }, /Documents work once/],
-  ['change b k {}', 400, 'BAD_PARAM', { reason: 'replace-needs-upgrade' }, /The operators replace/],
-  ['list b', 400, 'BAD_PARAM', { reason: 'ranges-need-upgrade' }, /Listings take start/],
+  ['atomic get b k', 404, 'NOT_FOUND', { reason: 'no-route' }, /has no route for this command/],
 ]
 
 test('commands choose their advice by the fields of an error, not by its message', async (t) => {

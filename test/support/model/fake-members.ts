@@ -14,7 +14,6 @@ export class FakeMembers {
   clusterId = 'c'.repeat(32)
   readonly settings = { n: 3, q: 256 }
   readonly atomicFloor = 0
-  readonly isUpgraded = true
   readonly all = ['n1', 'n2', 'n3'].map((name) => ({
     id: name,
     name,
@@ -60,7 +59,7 @@ export class FakeMembers {
   }
 
   async askAny() {
-    return { status: 200, headers: {}, body: Buffer.from('{"buckets":[]}') }
+    return { status: 200, headers: {}, body: Buffer.from('{"buckets":[],"indexes":[]}') }
   }
 
   json({ body }: MemberAnswer): unknown {

@@ -405,7 +405,7 @@ export class MemoryDatabase implements Database {
       partitions: 2 ** PARTITION_BITS,
       ringDigest: '0123456789abcdef',
       members: [{ ...member, ...ALONE }],
-      versions: { wire: 2, storage: 1 },
+      versions: { wire: 19, storage: 1 },
       refused: [REFUSED],
       pendingHints: 0,
       tombstones: 0,

@@ -13,7 +13,7 @@ import { HttpMembers } from '../../../src/cli/remote/http-members.js'
 import { printError } from '../../../src/cli/terminal.js'
 import { connect } from '../../../src/client/node.js'
 import type { Invocation, Settings } from '../../../src/config/settings.js'
-import { joinObjects, makeRowKey, splitRowKey } from '../../../src/kernel/index.js'
+import { makeRowKey, splitRowKey } from '../../../src/kernel/index.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { type Overwrite, overwrite } from '../../../src/server/overwrite.js'
 import type { ServerState } from '../../../src/server/state.js'
@@ -37,7 +37,7 @@ async function overwritten(keys: readonly string[], reason: string) {
     written.push(...good)
     const answer = {
       effects: asked.map((key) => (good.includes(key) ? 'changed' : 'failed')),
-      ...(bad >= 0 && { reason }),
+      ...(bad >= 0 && { reason, code: reason.split(':')[0] }),
     }
     return {
       status: 200,
@@ -94,39 +94,34 @@ test.serial(
   },
 )
 
-for (const isMixed of [false, true])
-  test.serial(
-    `--prune spares keys that were written after it began${isMixed ? ', also on nodes of 0.3.0' : ''}`,
-    async (t) => {
-      const cluster = await startTestCluster()
-      const [db, members] = [
-        await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
-        await HttpMembers.find(new URL(cluster.urls[0]!)),
-      ]
-      t.teardown(async () => {
-        members.close()
-        await db.close()
-        await cluster.stop()
-      })
-      if (isMixed) Object.defineProperty(members, 'supportsRecovery', { value: false })
-      const [plain, atomic] = [db.bucket<number>('b'), db.atomic<number>('b')]
-      const setAll = async (keys: readonly string[]) => {
-        for (const key of keys) await Promise.all([plain.set(key, 1), atomic.set(key, 1)])
-      }
-      await setAll(['old', 'rewritten'])
-      await sleep(20)
-      const begunMs = Date.now()
-      await sleep(20)
-      await setAll(['new', 'rewritten'])
-      const empty = { manifest: BACKUP.manifest, rows: () => [] } as unknown as StoredBackup
-      const tally = new Tally(new Examples())
-      for (const isAtomic of [false, true])
-        await new OverwriteTarget(members, empty, SETTINGS, printError).prune(isAtomic, begunMs, tally)
-      t.like(tally.counts, { removed: 2, spared: 4, newer: 4 })
-      for (const keys of [plain, atomic])
-        for (const key of ['old', 'new', 'rewritten']) t.is((await keys.get(key)).found, key !== 'old', key)
-    },
-  )
+test.serial('--prune spares keys that were written after it began', async (t) => {
+  const cluster = await startTestCluster()
+  const [db, members] = [
+    await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
+    await HttpMembers.find(new URL(cluster.urls[0]!)),
+  ]
+  t.teardown(async () => {
+    members.close()
+    await db.close()
+    await cluster.stop()
+  })
+  const [plain, atomic] = [db.bucket<number>('b'), db.atomic<number>('b')]
+  const setAll = async (keys: readonly string[]) => {
+    for (const key of keys) await Promise.all([plain.set(key, 1), atomic.set(key, 1)])
+  }
+  await setAll(['old', 'rewritten'])
+  await sleep(20)
+  const begunMs = Date.now()
+  await sleep(20)
+  await setAll(['new', 'rewritten'])
+  const empty = { manifest: BACKUP.manifest, rows: () => [] } as unknown as StoredBackup
+  const tally = new Tally(new Examples())
+  for (const isAtomic of [false, true])
+    await new OverwriteTarget(members, empty, SETTINGS, printError).prune(isAtomic, begunMs, tally)
+  t.like(tally.counts, { removed: 2, spared: 4, newer: 4 })
+  for (const keys of [plain, atomic])
+    for (const key of ['old', 'new', 'rewritten']) t.is((await keys.get(key)).found, key !== 'old', key)
+})
 
 test.serial(
   'a value that is written between the read and the write of its key is kept, where values are to stay',
@@ -223,23 +218,6 @@ test.serial('--written-after restores a counter with an expiry that was incremen
   await counters.increment('late', 1)
   await restoreAfter(timeMs)
   t.deepEqual([await value('late'), await value('lasting')], [1, 2])
-})
-
-test('an overwrite of siblings names members that may not keep their order', async (t) => {
-  const object = joinObjects(objectOf('a', { value: 'open' }), objectOf('b', { value: 'closed' }))!
-  const rows = [{ rowKey: makeRowKey(Buffer.from('b'), Buffer.from('k')), object }]
-  async function differences(build: string) {
-    const members = {
-      ...{ nowMs: Date.now(), all: [{}], askAny: async () => {} },
-      json: () => ({ effects: ['changed'] }),
-      view: async () => ({ condition: { build } }),
-    }
-    const target = new OverwriteTarget(members as unknown as Members, BACKUP, SETTINGS, printError)
-    await target.restore(rows, new Tally(new Examples()))
-    return target.differences([])
-  }
-  t.regex(`${await differences('0.6.0')}`, /before 0\.7\.0, so another sibling of 1 key may be the newest/)
-  t.deepEqual(await differences('0.10.0'), [])
 })
 
 test('a value that has expired since the backup is lacking for a copy, but not for its own bucket', async (t) => {

@@ -36,8 +36,6 @@ interface FakeNode {
 
 interface Build {
   readonly q?: number
-  /** Nodes proxy requests with `?member=`. Otherwise they refuse it, like the first release. */
-  readonly isNamed?: boolean
   /** The address that a member advertises. */
   readonly addressOf?: (port: number, index: number) => string
   /** The command is given the address of a balancer. */
@@ -65,8 +63,7 @@ function pageOf(node: FakeNode, query: URLSearchParams, currentRing: string): Ui
 
 /** Three fake nodes that own everything. Tests change their responses by mutating them. */
 async function cluster(t: ExecutionContext, build: Build = {}) {
-  const { q = 256, isNamed = false, isBalanced = false, addressOf = (port) => `127.0.0.1:${port}` } = build
-  const speaks = isNamed ? { speaks: { wire: [1, 3] } } : {}
+  const { q = 256, isBalanced = false, addressOf = (port) => `127.0.0.1:${port}` } = build
   const world = { ring: '0'.repeat(16), owners: [0, 1, 2] }
   const log: string[] = []
   const fresh = (): FakeNode => ({
@@ -86,11 +83,13 @@ async function cluster(t: ExecutionContext, build: Build = {}) {
       name: `n${index + 1}`,
       address: addressOf((server.address() as AddressInfo).port, index),
       status: 'member',
-      ...speaks,
     }))
   const json = (path: string, index: number): unknown =>
     path === '/v1/cluster'
-      ? { clusterId: 'c'.repeat(32), self: ids[index], n: 3, q, ringDigest: world.ring, members: members() }
+      ? {
+          ...{ clusterId: 'c'.repeat(32), self: ids[index], versions: { wire: 19 } },
+          ...{ n: 3, q, ringDigest: world.ring, members: members() },
+        }
       : {
           q,
           ringDigest: world.ring,
@@ -109,17 +108,13 @@ async function cluster(t: ExecutionContext, build: Build = {}) {
           .writeHead(status, { 'Content-Type': 'application/json' })
           .end(JSON.stringify({ error: { code, message } }))
       const member = searchParams.get('member')
-      if (member !== null && !isNamed) {
-        refuse(400, 'BAD_PARAM', 'Unknown parameter "member"; this request takes of, from, to, timeout.')
-        return
-      }
       const index = member === null ? nodes.indexOf(reached) : ids.indexOf(member)
       const node = nodes[index]!
       if (node.away) {
         refuse(503, 'NOT_PASSED_ON', 'It cannot be reached.')
         return
       }
-      if (isNamed) response.setHeader('Rotunda-Member', ids[index]!)
+      response.setHeader('Rotunda-Member', ids[index]!)
       if (pathname !== '/v1/cluster/backup') {
         response
           .writeHead(200, { 'Content-Type': 'application/json' })
@@ -280,7 +275,7 @@ test('a request names its member, and goes to its own address or else through a 
     'a balancer before inner addresses': { isBalanced: true, addressOf: (_, index) => `127.0.0.1:${index}` },
   }
   for (const [what, build] of Object.entries(ways)) {
-    const { nodes, source, read } = await cluster(t, { ...build, isNamed: true })
+    const { nodes, source, read } = await cluster(t, build)
     differ(nodes)
     t.deepEqual(shown(await read()), plain, what)
     t.deepEqual([...source.absent], [], what)
@@ -289,18 +284,4 @@ test('a request names its member, and goes to its own address or else through a 
     t.deepEqual(shown(await read()), plain, what)
     t.deepEqual([...source.absent], ['n2'], what)
   }
-})
-
-test('members of an earlier build are asked at their own addresses, even if --url is a load balancer', async (t) => {
-  const { nodes, source, read } = await cluster(t, { isBalanced: true })
-  differ(nodes)
-  t.deepEqual(shown(await read()), plain)
-  t.deepEqual([...source.absent], [])
-})
-
-test('members of an earlier build that advertise the same address are not asked', async (t) => {
-  await t.throwsAsync(cluster(t, { addressOf: () => '127.0.0.1:1' }), {
-    message:
-      /^n\d and n\d tell clients the same address, 127\.0\.0\.1:1, .* give each its own with --advertise/,
-  })
 })

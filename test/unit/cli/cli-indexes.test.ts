@@ -1,16 +1,14 @@
 /** The commands for indexes against played nodes. test/real/cluster/commands/index-commands.test.ts has real ones. */
 import test from 'ava'
 import { rotunda } from '../../support/processes/run.js'
-import { errorBody, isOneLine, json, node } from './answering-server.js'
+import { isOneLine, json, node } from './answering-server.js'
 
-test('a query is refused without its quotes or its index, and is no plain listing at an older node', async (t) => {
-  const body = errorBody('BAD_PARAM', { message: 'Unknown parameter "index"' })
-  const { url, asked } = await node({ status: 400, headers: json, body })
+test('a query is refused without its quotes or its index', async (t) => {
+  const { url, asked } = await node({ status: 500 })
   const list = (flags: string) => rotunda(['list', 'b', '--url', url, ...flags.split(' ')])
   isOneLine(t, await list('--index f --equals paid'), 2, /write --equals '"paid"'/)
   isOneLine(t, await list('--from 1'), 2, /--from needs --index/)
-  isOneLine(t, await list('--index f --equals 1 --values'), 1, /upgraded to 0\.5\.0/)
-  t.is(asked.length, 1)
+  t.is(asked.length, 0)
 })
 
 test('index create --wait outlasts a build, a failed request and a node that has not heard of it', async (t) => {

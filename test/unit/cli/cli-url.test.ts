@@ -48,7 +48,7 @@ test("a member that is not there: the node's own words, and where to look", asyn
 })
 
 test('a node at the URL, but not at that path of it', async (t) => {
-  const body = JSON.stringify({ error: { code: 'NOT_FOUND', message: NO_SUCH_ROUTE.message } })
+  const body = JSON.stringify({ error: { code: 'NOT_FOUND', ...NO_SUCH_ROUTE } })
   const { url } = await node({ status: 404, headers: json, body })
   for (const words of [
     'get b k',
@@ -66,13 +66,10 @@ test('a node at the URL, but not at that path of it', async (t) => {
 
 test('a URL that goes on where the commands begin', async (t) => {
   const { url } = await node((path) => {
-    const code = path.startsWith('/v1/kv/') ? 'BAD_KEY' : 'NOT_FOUND'
-    const message = code === 'BAD_KEY' ? 'The key contains a slash; write it as %2F.' : NO_SUCH_ROUTE.message
-    return {
-      status: code === 'BAD_KEY' ? 400 : 404,
-      headers: json,
-      body: JSON.stringify({ error: { code, message } }),
-    }
+    const error = path.startsWith('/v1/kv/')
+      ? { code: 'BAD_KEY', message: 'The key contains a slash; write it as %2F.' }
+      : { code: 'NOT_FOUND', ...NO_SUCH_ROUTE }
+    return { status: error.code === 'BAD_KEY' ? 400 : 404, headers: json, body: JSON.stringify({ error }) }
   })
   for (const path of ['/v1', ...inFullRun('/v1/kv'), '/v1/kv/b/k'])
     for (const words of ['get b k', 'put b k v', 'status'])

@@ -126,12 +126,13 @@ test('delete asks for it, with and without context', async (t) => {
   )
 })
 
+const speaks = { wire: [19, 19], storage: [1, 1] }
 const cluster = {
   clusterId: 'c', self: 'b', n: 3, r: 2, w: 2, q: 4, ringDigest: 'd', pendingHints: 0, tombstones: 2, transfers: 0,
-  reapingStoppedBy: [{ id: 'a', name: 'n1', reason: 'away' }],
+  versions: { wire: 19, storage: 1 }, refused: [], reapingStoppedBy: [{ id: 'a', name: 'n1', reason: 'away' }],
   members: [
-    { id: 'a', name: 'n1', address: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500', zone: 'east', weight: 1, status: 'member', liveness: 'down', incomplete: false },
-    { id: 'b', name: 'longer-name', address: '127.0.0.1:7401', peerAddress: '127.0.0.1:7501', zone: 'west', weight: 2.5, status: 'member', liveness: 'self', incomplete: true },
+    { id: 'a', name: 'n1', address: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500', zone: 'east', weight: 1, status: 'member', liveness: 'down', incomplete: false, speaks },
+    { id: 'b', name: 'longer-name', address: '127.0.0.1:7401', peerAddress: '127.0.0.1:7501', zone: 'west', weight: 2.5, status: 'member', liveness: 'self', incomplete: true, speaks },
   ],
 } // biome-ignore format: one row a member
 const ring = { q: 4, n: 3, ringDigest: 'd', members: cluster.members, partitions: [[0, 1], [0, 1], [1], [1, 0]] } // biome-ignore format: one row
@@ -146,7 +147,7 @@ test('status and ring: aligned tables, or the JSON as it came', async (t) => {
   t.is(
     status.stdout.toString(),
     [
-      '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions',
+      '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions, wire 19, storage 1',
       'Copies of each key: 0 to 1 in east, 1 in west',
       '2 tombstones; tombstone GC waits for n1 (unreachable)',
       '',

@@ -2,6 +2,7 @@ import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../../src/common/status/cluster-json.js'
 import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
 import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
+import { SPEAKS } from '../../../src/wire/versions.js'
 import { rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 
@@ -202,7 +203,7 @@ test('the pending owners of a moving partition must keep a majority that takes w
 
 test('the command checks the yes of an earlier release', async (t) => {
   t.timeout(120_000)
-  const member = { status: 'member', liveness: 'up', address: '', speaks: { wire: [2, 17] } }
+  const member = { status: 'member', liveness: 'up', address: '', speaks: { wire: [2, SPEAKS.wire.max - 1] } }
   const members = [...'abc'].map((id) => ({ id, name: id, ...member }))
   const { url } = await node((path) => {
     const self = /member=(.)/.exec(path)?.[1] ?? 'a'
@@ -210,6 +211,7 @@ test('the command checks the yes of an earlier release', async (t) => {
       self,
       n: 3,
       members,
+      versions: { wire: SPEAKS.wire.max },
       partitions: [[0, 1, 2]],
       condition: { ...SETTLED, ...(self === 'c' && FULL.condition) },
     }
@@ -235,8 +237,9 @@ test('--wait asks again after a node or its proxy was unavailable', async (t) =>
     stopping,
     stopping,
     { status: 502 },
-    { status: 200, headers: json, body: verdict },
     { status: 200, headers: json, body: JSON.stringify({ self: 'a', members: [] }) },
+    stopping,
+    { status: 200, headers: json, body: verdict },
   ]
   const { url } = await node(() => replies.shift()!)
   isOneLine(t, await rotunda(['ok-to-stop', 'a', '--url', url]), 1, /NOT_READY/)

@@ -15,7 +15,7 @@ test('what has arrived, how fast, and how long the rest takes', (t) => {
   const arrivals = new TransferMeter()
   t.is(arrivals.arrived, undefined)
   arrivals.look(0, undefined)
-  t.is(arrivals.arrived, undefined, 'a node of an earlier build says nothing of bytes')
+  t.is(arrivals.arrived, undefined, 'the size of the move is unknown')
   arrivals.look(0, 10_000_000)
   t.deepEqual(arrivals.arrived, { bytes: 0, of: 10_000_000, perSecond: 0, leftSeconds: undefined })
   arrivals.look(500, 9_500_000)
@@ -68,7 +68,13 @@ async function serving(t: ExecutionContext, answer: (path: string) => unknown): 
 }
 
 test('--wait adds up what has arrived at the members that can be asked', async (t) => {
-  const n2 = await serving(t, () => ({ self: 'n2', members: [], move: { ...MOVE, bytesArrived: 700_000 } }))
+  const versions = { wire: 19 }
+  const n2 = await serving(t, () => ({
+    self: 'n2',
+    members: [],
+    versions,
+    move: { ...MOVE, bytesArrived: 700_000 },
+  }))
   const member = (id: string, liveness: string, address: string) => ({ id, name: id, liveness, address })
   let looks = 0
   const n1 = await serving(t, (path) => {
@@ -77,6 +83,7 @@ test('--wait adds up what has arrived at the members that can be asked', async (
     return {
       ...{
         self: 'n1',
+        versions,
         transfers: isMoving ? 100 : 0,
         move: isMoving ? { ...MOVE, bytesArrived: 100_000 } : null,
       },

@@ -12,19 +12,14 @@ export function overdueSecondsOf({ overdueAfter }: Settings): number | undefined
 }
 
 export async function recordBackup(members: Members, settings: Settings): Promise<void> {
-  if (members.isUpgraded)
-    await record(
-      members,
-      overdueSecondsOf(settings),
-      {},
-      'the backup is complete, but the cluster has not recorded it',
-    )
+  const failure = 'the backup is complete, but the cluster has not recorded it'
+  await record(members, overdueSecondsOf(settings), {}, failure)
 }
 
 /** A job that fails from its first run on must become overdue too. --overdue-after tells a job from a run by hand. */
 export async function recordFailure(members: Members, settings: Settings): Promise<void> {
   const overdueSeconds = overdueSecondsOf(settings)
-  if (overdueSeconds && members.supportsRecovery && members.lastBackup === undefined)
+  if (overdueSeconds && members.lastBackup === undefined)
     await record(members, overdueSeconds, { ended: '0' }, 'the cluster has not recorded that a backup is due')
 }
 
@@ -38,7 +33,6 @@ export async function recordRecovery(
   settings: Settings,
   isComplete: boolean,
 ): Promise<void> {
-  if (!members.supportsRecovery) return
   const inherited = members.lastBackup === undefined ? manifest.overdueSeconds : undefined
   const query = {
     ended: String(Date.parse(manifest.ended ?? manifest.begun)),

@@ -52,30 +52,20 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
     printError(`the properties of ${bucket} were not set: ${reason}`)
   for (const index of indexes.failed)
     printError(`the index on ${indexLabel(index)} was not created: ${index.reason}`)
-  const { held, unsupported, atomic, failed } = totals
+  const { held, atomic, failed } = totals
   if (failed > 0)
     printError(
       `${keysOf(failed)} could not be written: remove the cause that is named above, and run the same command again`,
     )
   if (held > 0) printError(heldText(held, canTell))
-  if (unsupported > 0)
-    printError(
-      `${atomicKeysWere(unsupported)} left out, because a member runs an older build: upgrade all members, and restore again`,
-    )
   if (atomic > 0)
     printError(
-      `${atomicKeysWere(atomic)} left out: --atomic writes them too, and spent tokens then come back`,
+      `${count(atomic)} atomic ${atomic === 1 ? 'key was' : 'keys were'} left out: --atomic writes them too, and spent tokens then come back`,
     )
   if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
   for (const warning of warnings) printError(warning)
   if (afterLoss.length > 0 && backup.manifest.series !== undefined && at === undefined) return 1
-  return held + failed + unsupported + damaged.length + properties.failed.length + indexes.failed.length > 0
-    ? 1
-    : 0
-}
-
-function atomicKeysWere(keys: number): string {
-  return `${count(keys)} atomic ${keys === 1 ? 'key was' : 'keys were'}`
+  return held + failed + damaged.length + properties.failed.length + indexes.failed.length > 0 ? 1 : 0
 }
 
 const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {

@@ -2,7 +2,6 @@
 
 import { RANGES } from '../../../backup/files/range-file.js'
 import { rowsOfBucket, StoredBackup } from '../../../backup/files/stored-backup.js'
-import type { Members } from '../../../backup/members.js'
 import { isRewrite, Restore, type RestoreOutcome } from '../../../backup/restore/restore.js'
 import { limits } from '../../../common/limits.js'
 import { Fault, UsageError } from '../../../config/errors.js'
@@ -30,7 +29,6 @@ export async function restore(invocation: Invocation): Promise<number> {
     const begunMs = members.nowMs
     checkTimes(backup, settings, begunMs)
     await checkBackup(backup, settings)
-    checkReleases(members, settings)
     mayContinue = !settings.dryRun
     const outcome = await new Restore(backup, members, settings, TERMINAL).run(begunMs)
     mayContinue = false
@@ -61,15 +59,6 @@ async function setupNotes({ backup, properties }: RestoreOutcome, settings: Sett
     `${into} keeps its own properties; to give it those in the backup, run: ${propertiesCommand(into, saved, url)}`,
     ...notes,
   ]
-}
-
-function checkReleases(members: Members, settings: Settings): void {
-  if (!members.isUpgraded && (isRewrite(settings) || settings.dryRun))
-    throw new Fault(
-      '--overwrite, --into and --dry-run need release 0.3.0 on every member: upgrade them first',
-    )
-  if (!members.supportsRecovery && settings.noRevive)
-    throw new Fault('--no-revive needs release 0.4.0 on every member: upgrade them first')
 }
 
 function checkFlags(settings: Settings): void {

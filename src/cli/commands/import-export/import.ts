@@ -59,7 +59,7 @@ export async function importEntries(invocation: Invocation): Promise<number> {
   // Only the lines of an export have siblings and expiry times, and properties do not apply to atomic keys.
   const isExport = source.hasLines && !settings.atomic
   const properties = isExport ? await propertiesOf(bucket, settings.url) : undefined
-  const writer = new Writer(client, bucket, settings.atomic, properties)
+  const writer = new Writer(client, bucket, settings.atomic)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(writer, source.share(), seconds()))
   const stopped = () => {
@@ -316,16 +316,12 @@ export class Writer {
   unordered = 0
   /** Stored keys with a version that leaves its expiry to the bucket. */
   withoutExpiry = 0
-  /** The `ttl` of a version that never expires. Nodes before 0.2.0 refuse the field. */
-  readonly #noTtl: 'none' | undefined
   #failedInARow = 0
   #fatalError: Error | undefined
   /** Aborts writes in flight after a fatal error, which they would also get. */
   readonly #ended = new AbortController()
 
-  /** `properties` are the bucket's, if they are known. */
-  constructor(client: Client, bucket: string, isAtomic = false, properties?: Properties) {
-    this.#noTtl = properties === undefined || properties.ttlSeconds !== undefined ? 'none' : undefined
+  constructor(client: Client, bucket: string, isAtomic = false) {
     this.#isAtomic = isAtomic
     this.#client = client
     this.#bucket = bucket
@@ -436,7 +432,7 @@ export class Writer {
   #put(key: Uint8Array, version: Version, how: Fields): Promise<Reply> {
     const operation = this.#client.operation()
     const fields = { op: 'put', bucket: this.#bucket, key, ...version, ...how, operation }
-    if (version.expiresAt === null) Object.assign(fields, { expiresAt: undefined, ttl: this.#noTtl })
+    if (version.expiresAt === null) Object.assign(fields, { expiresAt: undefined, ttl: 'none' })
     return this.#client.call(fields, true, this.#client.deadline({ signal: this.#ended.signal }))
   }
 

@@ -1,0 +1,39 @@
+/**
+ * The commands need nodes of 0.10.0 or later. A host gets the new command before its cluster is upgraded, and older
+ * nodes leave out what a backup or a verdict relies on. So commands read a node's status through this check.
+ */
+import { isCoreName } from '../../common/core-names.js'
+import type { ClusterJson, MemberJson } from '../../common/status/cluster-json.js'
+import { Fault } from '../../config/errors.js'
+import { currentMembers, isAway, joinNames } from '../../diagnostics/members.js'
+import { type HttpResponse, json } from './http.js'
+
+const OLDEST = { release: '0.10.0', wire: 19 }
+
+/** Parses the answer to `GET /v1/cluster`. Throws Fault if it is an error, or if a member is too old. */
+export function supportedCluster(answer: HttpResponse, url: URL): ClusterJson {
+  const cluster = json<ClusterJson>(answer, url, ['self', 'members'])
+  const problem = whyUnsupported(cluster)
+  if (problem !== undefined) throw new Fault(problem)
+  return cluster
+}
+
+/**
+ * Takes the status of any release, so fields may be missing. The wire version in use decides: a node that cannot link
+ * with an old member does not count it there.
+ */
+export function whyUnsupported({ versions, members = [], self, condition }: Partial<ClusterJson>) {
+  if (versions !== undefined && versions.wire >= OLDEST.wire) return undefined
+  const label = (member: MemberJson) => {
+    const note = member.id === self ? condition?.build : isAway(member) && 'down'
+    return note ? `${member.name} (${note})` : member.name
+  }
+  // A replacement that has not joined yet has no address and no versions.
+  const old = currentMembers(members)
+    .filter(({ name, address }) => address !== '' && !isCoreName(name))
+    .filter(({ speaks }: Partial<MemberJson>) => (speaks?.wire[1] ?? 0) < OLDEST.wire)
+    .map(label)
+  // A node that has not joined yet knows no members.
+  if (old.length === 0) return undefined
+  return `${joinNames(old)} ${old.length === 1 ? 'runs' : 'run'} a release before ${OLDEST.release}, which this command does not support. Use the command of that release, or upgrade every member to ${OLDEST.release} first`
+}
