@@ -3,7 +3,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Node } from 'typescript/unstable/ast'
-import { API, type Checker, type Symbol as Declared, SymbolFlags } from 'typescript/unstable/sync'
+import {
+  API,
+  type Checker,
+  type Symbol as Declared,
+  type InterfaceType,
+  SymbolFlags,
+} from 'typescript/unstable/sync'
 import { ROOT } from '../../house/repository.js'
 
 export interface Declaration {
@@ -99,7 +105,17 @@ function membersOf(checker: Checker, symbol: Declared): Member[] {
       pos: node.pos,
     }
   })
-  // The checker moves an inherited member ahead if its position in its own file falls within the heir's.
-  const owners = members.map(({ owner }) => owner)
+  // The checker's own order depends on the files that the types are in.
+  const owners = [...lineageOf(checker, symbol), ...members.map(({ owner }) => owner)]
   return members.sort((a, b) => owners.indexOf(a.owner) - owners.indexOf(b.owner) || a.pos - b.pos)
+}
+
+/** The names of a type and of those that it extends, depth first. */
+function lineageOf(checker: Checker, symbol: Declared): string[] {
+  if (kindOf(symbol) !== 'object') return []
+  const bases = checker.getBaseTypes(checker.getDeclaredTypeOfSymbol(symbol) as InterfaceType)
+  return [
+    symbol.name,
+    ...bases.flatMap((base) => base.getSymbol() ?? []).flatMap((base) => lineageOf(checker, base)),
+  ]
 }
