@@ -1,7 +1,7 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
 import { decoder } from '../common/encoding/msgpack.js'
 import { isPromise } from '../common/values/realms.js'
-import type { Caller, CallOptions } from './client.js'
+import type { Caller } from './caller.js'
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
 import { NormalizingUpdate } from './documents/normalizing-update.js'
@@ -45,9 +45,20 @@ import {
   refuseForeign,
   WATCH_OPTIONS,
 } from './options/arguments.js'
+import type {
+  PutOptions,
+  Quorum,
+  ReadOptions,
+  RepeatOptions,
+  RerunOptions,
+  SetOptions,
+  TouchOptions,
+  WriteOptions,
+} from './options/call-options.js'
 import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './options/foreign-options.js'
 import type { KeyQueue } from './queue/key-queue.js'
 import type { Base, DocumentChange, Draft, Get, SetValue, Work } from './queue/key-work.js'
+import type { Read, Updated, Versions } from './results.js'
 import type { Writable } from './schemas/types.js'
 import type { Skip, Skipped, Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
@@ -66,8 +77,6 @@ import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } fro
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
-export type Quorum = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
-
 export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input> {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
@@ -77,87 +86,7 @@ export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Valu
   readonly w?: Quorum | undefined
 }
 
-export interface ReadOptions extends CallOptions {
-  /** Nodes that must answer. Default: as set for the bucket, else a quorum. */
-  readonly r?: Quorum | undefined
-}
-
 export interface EntriesOptions extends ListOptions, ReadOptions {}
-
-export interface WriteOptions extends CallOptions {
-  /** Nodes that must have it on their disks. Default: as set for the bucket, else a quorum. */
-  readonly w?: Quorum | undefined
-}
-
-export interface SetOptions extends WriteOptions {
-  /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: the bucket's `ttlSeconds`, else never. */
-  readonly ttlMs?: number | undefined
-}
-
-export interface RepeatOptions {
-  /**
-   * An idempotency key of 1 to 64 visible ASCII characters, such as the id of a webhook's event, or the `operation` of an
-   * error. Calls of one key with the same name count once.
-   */
-  readonly operation?: string | undefined
-}
-
-export interface RerunOptions {
-  /**
-   * For documents: an `update` is written only if the document is still what it has read. Otherwise its function runs again,
-   * so that must have no side effects. Give it to `connect` or `db.documents` in every client that writes the bucket.
-   */
-  readonly rerun?: boolean | undefined
-}
-
-export interface TouchOptions extends WriteOptions {
-  /** The value lives at least this long from now: from 1 ms to ten years. */
-  readonly ttlMs: number
-}
-
-export interface PutOptions extends SetOptions, RepeatOptions {
-  /** The context of the read that this value replaces. With `null` it replaces nothing, and becomes a sibling. */
-  readonly context: string | null
-}
-
-export interface Present<Value> extends Marked {
-  readonly found: true
-  readonly value: Value
-  /** Pass this to a write to replace the versions that were read. */
-  readonly context: string
-  /** Unlike the context, this is equal in all reads of the same versions. */
-  readonly etag?: string
-  /** When the value expires; absent if it never does. A merged value expires with the last of its versions. */
-  readonly expiresAt?: Date
-}
-
-export interface Absent extends Marked {
-  readonly found: false
-  readonly etag?: undefined
-  readonly expiresAt?: undefined
-  readonly value?: undefined
-  /** Covers the tombstone. Null if the key is unknown. */
-  readonly context: string | null
-}
-
-export type Read<Value> = Present<Value> | Absent
-
-export interface Versions<Value> extends Marked {
-  readonly versions: readonly Version<Value>[]
-  /** As in the result of `get`. */
-  readonly etag?: string
-  /** Covers all versions. Null if the key is unknown. */
-  readonly context: string | null
-  /** The deletes that were concurrent with these versions, and so left them. Absent without versions. */
-  readonly tombstones?: number
-}
-
-export type { Written }
-
-export interface Updated<Value> extends Written {
-  readonly value: Value
-  readonly skipped?: undefined
-}
 
 type Key = string | Uint8Array
 

@@ -14,21 +14,15 @@
 import { backoffMs, jittered } from '../common/backoff.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
-import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
+import type { Attempt, ClientErrorCode } from './errors.js'
 import type { Platform, Timer } from './platform.js'
-import { type Failure, isBlind, isRepeatable, meaningOf, RETRYABLE } from './reply-meaning.js'
+import { type Failure, isBlind, isRepeatable, meaningOf, type Outcome, RETRYABLE } from './reply-meaning.js'
 import { MAX_SILENT_MS } from './transport/connection.js'
 import type { HedgeBudget } from './transport/hedge-budget.js'
 import { FAIR_TIMEOUT_MS } from './transport/node-health.js'
 import { SHORT_ATTEMPT_MS, type ShortAttempts } from './transport/short-attempts.js'
 import type { ErrorReply, Fields, Lost, Reply, Target, Targets } from './transport/target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './transport/token-source.js'
-
-export type Outcome =
-  | { readonly reply: Reply }
-  | { readonly failure: ErrorFacts }
-  /** The reason of the signal, or whatever was thrown within the call. */
-  | { readonly aborted: unknown }
 
 interface CallRequest {
   readonly fields: Fields

@@ -4,20 +4,23 @@
 
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { type AtomicBucket, AtomicKeys } from './atomic/atomic.js'
-import { type Bucket, type BucketOptions, PlainBucket, type Quorum } from './bucket.js'
-import { Call, CallWindow, type Outcome } from './call.js'
+import { type Bucket, type BucketOptions, PlainBucket } from './bucket.js'
+import { Call, CallWindow } from './call.js'
+import type { Caller } from './caller.js'
 import { Closing } from './closing.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
 import { UnsettledChanges } from './documents/unsettled-changes.js'
 import { RotundaError } from './errors.js'
+import type { ClientEvent } from './events.js'
 import { type BucketsOptions, bucketNames } from './many-keys/bulk.js'
 import { checkFields, checkOptions } from './options/arguments.js'
+import type { CallOptions, Quorum } from './options/call-options.js'
 import { Warnings } from './options/option-places.js'
 import type { Platform } from './platform.js'
 import { KeyQueue } from './queue/key-queue.js'
-import { isBlind } from './reply-meaning.js'
+import { isBlind, type Outcome } from './reply-meaning.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
@@ -26,23 +29,6 @@ import type { CallReply, Fields, Targets } from './transport/target.js'
 import { TokenSource } from './transport/token-source.js'
 import type { ValueOptions } from './value-coder.js'
 import { type ChangeOf, EndlessWatch, type Watch, type WatchHost, type WatchMark } from './watch/watch.js'
-
-/** The events that `onEvent` receives. */
-export type ClientEvent =
-  | { readonly type: 'connected'; readonly address: string; readonly node: string }
-  | { readonly type: 'disconnected'; readonly address: string; readonly reason: string }
-  /** Members whose nodes own keys now. */
-  | { readonly type: 'topology'; readonly members: readonly string[] }
-  /** A watch stays with a node that is cut off from the others, because it has found no other. It may miss changes meanwhile. */
-  | { readonly type: 'stale'; readonly address: string; readonly reason: string }
-  /** A listener of a mirror has thrown or rejected. The mirror and its other listeners go on. */
-  | { readonly type: 'listener-failed'; readonly error: unknown }
-  /** A call was tried more than once, or a watch is about to reconnect. */
-  | {
-      readonly type: 'retried'
-      readonly op: string
-      readonly attempts: readonly { readonly address: string; readonly reason: string; readonly ms: number }[]
-    }
 
 export interface ClientOptions {
   /** The time limit of each call, including queueing, connecting and retries. Default 5,000. */
@@ -69,11 +55,6 @@ export interface ClientOptions {
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
-export interface CallOptions {
-  readonly timeoutMs?: number | undefined
-  readonly signal?: AbortSignal | undefined
-}
-
 export interface NarrowTokenOptions extends CallOptions {
   /** The user. Each gets a fair share under overload. */
   readonly subject?: string | undefined
@@ -94,31 +75,6 @@ export type Database = Pick<Client, 'bucket' | 'documents' | 'atomic'>
  * on the type would also refuse generic callers.
  */
 type NameIfNotJson<Document> = [Document] extends [Json<Document>] ? never : string | Uint8Array
-
-/** What buckets need of a client. */
-export interface Caller {
-  readonly platform: Platform
-  readonly maxPending: number
-  readonly unsettled: UnsettledChanges
-  readonly warnings: Warnings
-  readonly closing: Closing
-  /** Starts the timeout of a call. */
-  deadline(options: CallOptions): Deadline
-  /** Returns a unique operation id, which makes retries of a write idempotent. */
-  operation(): string
-  /** The errors CONDITION_FAILED and LOCK_HELD are answers. The others throw. */
-  call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
-  /** Watches with the fields of the op `watch`. */
-  watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
-  /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
-  admit(deadline: Deadline, bytes?: number, requests?: number): void
-  /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
-  charge(deadline: Deadline, bytes: number): void
-  /** Must follow an `admit` that did not throw. */
-  release(deadline: Deadline): void
-  /** The queue of a key's calls. A job or a read must be added at once. */
-  queueOf(id: string): KeyQueue
-}
 
 /** How a client reaches its nodes: by WebSocket, by HTTP, or within the process. */
 export interface Transport extends Targets {

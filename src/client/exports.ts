@@ -16,33 +16,8 @@ export type {
   Versioned,
 } from './atomic/atomic.js'
 export type { Lock, LockHolder, LockOptions } from './atomic/lock.js'
-export type {
-  Absent,
-  Bucket,
-  BucketOptions,
-  EntriesOptions,
-  Present,
-  PutOptions,
-  Quorum,
-  Read,
-  ReadOptions,
-  RepeatOptions,
-  RerunOptions,
-  SetOptions,
-  TouchOptions,
-  Updated,
-  Versions,
-  WriteOptions,
-  Written,
-} from './bucket.js'
-export type {
-  CallOptions,
-  Client,
-  ClientEvent,
-  ClientOptions,
-  Database,
-  NarrowTokenOptions,
-} from './client.js'
+export type { Bucket, BucketOptions, EntriesOptions } from './bucket.js'
+export type { Client, ClientOptions, Database, NarrowTokenOptions } from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
 export type { Change, Increments, Members, MergePatch } from './documents/document-change.js'
 export type { Changed, ChangeOptions, Documents, DocumentsOptions } from './documents/documents.js'
@@ -54,6 +29,7 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
+export type { ClientEvent } from './events.js'
 export type { BucketsOptions, ClearOptions, GetManyOptions } from './many-keys/bulk.js'
 export type { Condition, FieldPath, Index, IndexOptions, Term, TermAt } from './many-keys/indexes.js'
 export type {
@@ -65,9 +41,22 @@ export type {
   RangeOptions,
 } from './many-keys/listing.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
+export type {
+  CallOptions,
+  PutOptions,
+  Quorum,
+  ReadOptions,
+  RepeatOptions,
+  RerunOptions,
+  SetOptions,
+  TouchOptions,
+  WriteOptions,
+} from './options/call-options.js'
 export type { TracedCall } from './platform.js'
+export type { Absent, Present, Read, Updated, Versions } from './results.js'
 export type { Writable } from './schemas/types.js'
 export { SKIP, type Skip, type Skipped } from './skip.js'
+export type { Written } from './transport/target.js'
 export type { NormalizeOptions, ValueOptions } from './value-coder.js'
 export type { Mirror, MirrorOptions } from './watch/mirror.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch/watch.js'

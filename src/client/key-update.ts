@@ -1,7 +1,9 @@
 /** One `update` of a plain key or a document: its read, its drafts, its write and its result. queue/update-turn.ts runs it. */
-import type { Quorum, Read, Updated } from './bucket.js'
+
 import type { Deadline } from './deadline.js'
+import type { Quorum } from './options/call-options.js'
 import type { Base, Draft, RunCallback, Update } from './queue/key-work.js'
+import type { Read, Updated } from './results.js'
 import { unmarkElements } from './schemas/elements.js'
 import { overlaid } from './schemas/trees.js'
 import { SKIP, type Skipped, type Updater } from './skip.js'

@@ -1,8 +1,9 @@
 /** Creates a client on any platform: checks URLs and options, and picks the transport. */
 import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { bound } from './async-context.js'
-import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
+import { Client, type ClientOptions, type Transport } from './client.js'
 import { DEFAULT_TIMEOUT_MS } from './deadline.js'
+import type { ClientEvent } from './events.js'
 import { badArgument, checkOption, checkOptions, refuseForeign } from './options/arguments.js'
 import { FOREIGN_SCOPES } from './options/foreign-options.js'
 import type { Platform } from './platform.js'

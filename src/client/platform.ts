@@ -1,5 +1,5 @@
 /** The client's interface to its runtime. Browsers and Node differ in their sockets, and in what keeps a process alive. */
-import type { Outcome } from './call.js'
+import type { Outcome } from './reply-meaning.js'
 import type { Fields } from './transport/target.js'
 
 /** One WebSocket, open or opening. Handlers are set before anything can happen. */

@@ -1,5 +1,5 @@
 /** What the end of one attempt means for its call. call.ts acts on it. */
-import type { ClientErrorCode } from './errors.js'
+import type { ClientErrorCode, ErrorFacts } from './errors.js'
 import type { ErrorReply, Fields, Lost, Reply } from './transport/target.js'
 
 /** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
@@ -27,6 +27,13 @@ export interface CallState {
   /** After UNAUTHENTICATED, this node may be asked once more. */
   readonly mayResendToken: boolean
 }
+
+/** How a call has ended. */
+export type Outcome =
+  | { readonly reply: Reply }
+  | { readonly failure: ErrorFacts }
+  /** The reason of the signal, or whatever was thrown within the call. */
+  | { readonly aborted: unknown }
 
 export type Meaning =
   /** The call's result. */

@@ -1,7 +1,7 @@
 /** The codec and the schema of one bucket. Each failure is a CodecError that names the key. */
 
 import { keepsValue } from '../common/values/same-value.js'
-import type { Caller } from './client.js'
+import type { Caller } from './caller.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'

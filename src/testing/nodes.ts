@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { sleep } from '../common/real-timers.js'
 import { FaultyNode } from './faulty-node.js'
-import type { NodeName, TestClusterSettings } from './test-cluster.js'
+import type { NodeName, TestClusterSettings } from './settings.js'
 
 const MOST_NODES = 9
 const SETTINGS: readonly (keyof TestClusterSettings)[] = ['log', 'allowOrigin', 'valueBytes', 'sites', 'n']

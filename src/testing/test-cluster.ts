@@ -8,18 +8,8 @@ import type { Client } from '../client/client.js'
 import { open } from '../client/node.js'
 import type { Declared } from '../client/schemas/types.js'
 import type { ValueOptions } from '../client/value-coder.js'
-import type { NodeSettings } from '../embedded/settings.js'
 import type { Nodes } from './nodes.js'
-
-/** n1, n2 and n3, and more in a cluster with sites. */
-export type NodeName = `n${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9}`
-
-export interface TestClusterSettings extends Pick<NodeSettings, 'log' | 'allowOrigin' | 'valueBytes'> {
-  /** The number of nodes in each zone, such as `{ east: 2, west: 2 }`; nine at most. They are named in this order. */
-  readonly sites?: Readonly<Record<string, number>> | undefined
-  /** The copies of each key. Default: two for each site if there are two, else three. */
-  readonly n?: number | undefined
-}
+import type { NodeName } from './settings.js'
 
 export interface TestSite extends Omit<TestNode, 'name' | 'url'> {
   readonly zone: string

@@ -6,8 +6,9 @@
  * The calls still run for the whole timeout. So a delete arrives if the cluster is back by then.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: Keyv also runs in browsers and workers, which have no node:timers
-import type { CallOptions } from '../../client/client.js'
+
 import { RotundaError } from '../../client/errors.js'
+import type { CallOptions } from '../../client/options/call-options.js'
 
 const WAIT_MS = 50
 const PROBED_KEYS = 8

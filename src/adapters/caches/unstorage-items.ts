@@ -4,10 +4,11 @@
  * A large item is stored in parts. A write deletes the parts of the heads that it has replaced, and so begins with a read.
  */
 import type { Bucket } from '../../client/bucket.js'
-import type { CallOptions, Client } from '../../client/client.js'
+import type { Client } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
 import { checkSize, type RotundaError, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
+import type { CallOptions } from '../../client/options/call-options.js'
 import { limits } from '../../common/limits.js'
 import { type Perform, Turns } from '../turns.js'
 import { beginningOf, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'

@@ -14,10 +14,11 @@
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
  * say `checkedMs`.
  */
-import type { Bucket, Quorum } from '../../client/bucket.js'
+import type { Bucket } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { Version } from '../../client/errors.js'
 import { type Merge, newest } from '../../client/merges.js'
+import type { Quorum } from '../../client/options/call-options.js'
 import { limits } from '../../common/limits.js'
 import { canExpire, type Expiring, pagesOf, purge, setExpiring } from '../expiring.js'
 import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'

@@ -10,10 +10,11 @@
  * that is listed in the plain bucket for unlisted, which moves it over. Stores with and without the option read both buckets,
  * because they run side by side while it is rolled out.
  */
-import type { Bucket, Quorum } from '../../client/bucket.js'
+import type { Bucket } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
+import type { Quorum } from '../../client/options/call-options.js'
 import { GROUPED_SUFFIX } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 import { type Expiring, pagesOf, purge, setExpiring } from '../expiring.js'

@@ -1,10 +1,10 @@
 /** What the session stores share: it orders the loads, saves and logouts of a process, and knows which stored session each save is based on. */
 
 import { boundOnce } from '../../client/async-context.js'
-import type { Quorum } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
 import type { Merge } from '../../client/merges.js'
+import type { Quorum } from '../../client/options/call-options.js'
 import { canExpire, type Expiring } from '../expiring.js'
 import { StoreCalls } from '../store-calls.js'
 import { SessionClaims } from './session-claims.js'

@@ -1,6 +1,6 @@
 /** `rotunda watch BUCKET [PREFIX]`: the keys that are there, then their changes, until it is stopped. */
 import { isUtf8 } from 'node:buffer'
-import type { ClientEvent } from '../../client/client.js'
+import type { ClientEvent } from '../../client/events.js'
 import { type Fields, type RawVersion, type Reply, versionsOf } from '../../client/transport/target.js'
 import type { WatchMark } from '../../client/watch/watch.js'
 import { limits } from '../../common/limits.js'

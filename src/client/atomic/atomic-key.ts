@@ -3,7 +3,7 @@
 import { backoffMs } from '../../common/backoff.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
-import type { Caller } from '../client.js'
+import type { Caller } from '../caller.js'
 import type { Deadline } from '../deadline.js'
 import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'

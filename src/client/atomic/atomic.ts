@@ -2,7 +2,7 @@
 import { lockIn } from '../../common/values/lock-value.js'
 import { isPromise } from '../../common/values/realms.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
-import type { Caller, CallOptions } from '../client.js'
+import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
@@ -40,6 +40,7 @@ import {
   LOCK_OPTIONS,
   refuseForeign,
 } from '../options/arguments.js'
+import type { CallOptions } from '../options/call-options.js'
 import { FOREIGN_SCOPES } from '../options/foreign-options.js'
 import { asCheck } from '../queue/running-callbacks.js'
 import { unmarkElements } from '../schemas/elements.js'

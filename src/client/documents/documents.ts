@@ -3,24 +3,15 @@
 import { md5Hex } from '../../common/encoding/md5.js'
 import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { isRemoval } from '../../common/values/removals.js'
-import {
-  type BucketOptions,
-  type OfClient,
-  PlainBucket,
-  type Present,
-  type Quorum,
-  queueIdOf,
-  type RepeatOptions,
-  type RerunOptions,
-  type SetOptions,
-  ttlField,
-} from '../bucket.js'
-import type { Caller } from '../client.js'
+import { type BucketOptions, type OfClient, PlainBucket, queueIdOf, ttlField } from '../bucket.js'
+import type { Caller } from '../caller.js'
 import { concatBytes, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { amended, asIndeterminate, CodecError, checkSize, RotundaError, repeatableAs } from '../errors.js'
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
+import type { Quorum, RepeatOptions, RerunOptions, SetOptions } from '../options/call-options.js'
 import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
+import type { Present } from '../results.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
 import { OF_CHANGE, usesOf, WRITES } from '../schemas/surprises.js'

@@ -1,10 +1,10 @@
 /** Calls for many keys, and the listing of buckets. Except in `getMany`, the timeout applies to each key or step. */
 
-import type { WriteOptions } from '../bucket.js'
-import type { Caller, CallOptions } from '../client.js'
+import type { Caller } from '../caller.js'
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from '../options/arguments.js'
+import type { CallOptions, WriteOptions } from '../options/call-options.js'
 import { traced } from '../tracing.js'
 
 export interface ClearOptions extends WriteOptions {

@@ -6,7 +6,7 @@
  */
 import { decoder } from '../../common/encoding/msgpack.js'
 import { isDate } from '../../common/values/realms.js'
-import type { Caller } from '../client.js'
+import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'

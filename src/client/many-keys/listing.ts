@@ -1,11 +1,12 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
 import { encoder } from '../../common/encoding/msgpack.js'
-import type { Caller, CallOptions } from '../client.js'
+import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { CodecError } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
+import type { CallOptions } from '../options/call-options.js'
 import { isFields } from '../schemas/trees.js'
 import { traced } from '../tracing.js'
 import { type CallReply, type Fields, type RawVersion, valueBytesIn } from '../transport/target.js'

@@ -6,7 +6,7 @@
 
 import { backoffMs, jittered } from '../../common/backoff.js'
 import { isAtomicRequest } from '../../common/operations.js'
-import type { ClientEvent } from '../client.js'
+import type { ClientEvent } from '../events.js'
 import type { Platform, Timer } from '../platform.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import { type Home, NodeChoice } from './node-choice.js'

@@ -1,7 +1,7 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
 
 import type { ErrorCode, ErrorReason } from '../../common/errors.js'
-import type { NodeStanding } from './node-health.js'
+import type { Standing } from '../../common/health-judge.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
@@ -145,7 +145,7 @@ export interface Target {
   /** True while a probe is unanswered. */
   readonly isSuspected?: boolean
   /** The client's judgement of its node. */
-  readonly standing?: Pick<NodeStanding, 'isDoubted' | 'doubt'>
+  readonly standing?: Pick<Standing, 'isDoubted' | 'doubt'>
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
   /**

@@ -7,10 +7,10 @@
  */
 import { isPromise } from '../../common/values/realms.js'
 import { bound } from '../async-context.js'
-import type { CallOptions } from '../client.js'
 import { closedError } from '../closing.js'
 import { answerTimer } from '../deadline.js'
 import { RotundaError } from '../errors.js'
+import type { CallOptions } from '../options/call-options.js'
 import type { Platform, Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
 import { ExpiryQueue } from './expiry-queue.js'

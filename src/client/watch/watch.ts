@@ -6,12 +6,13 @@
  * queue of the last one is empty: a watch holds one window of changes, however slow its reader is.
  */
 import { backoffMs, jittered } from '../../common/backoff.js'
-import type { Read } from '../bucket.js'
-import type { CallOptions, ClientEvent } from '../client.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { type Attempt, RotundaError, type Version } from '../errors.js'
+import type { ClientEvent } from '../events.js'
+import type { CallOptions } from '../options/call-options.js'
 import type { Platform, Timer } from '../platform.js'
 import { RETRYABLE } from '../reply-meaning.js'
+import type { Read } from '../results.js'
 import {
   type ChangeReply,
   type CursorReply,

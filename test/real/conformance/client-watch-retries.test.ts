@@ -1,7 +1,7 @@
 /** What a watch makes of a node's answers. The tests play the node. */
 import { getEventListeners } from 'node:events'
 import test from 'ava'
-import type { ClientEvent } from '../../../src/client/client.js'
+import type { ClientEvent } from '../../../src/client/events.js'
 import { MIN_WINDOW_BYTES, WatchWindow } from '../../../src/client/watch/watch-window.js'
 import { rejection, until } from './client-world.js'
 import { change, error, mark, played } from './played-node.js'

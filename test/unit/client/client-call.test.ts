@@ -1,7 +1,8 @@
 /** The attempts of one call, on targets that the test answers in virtual time. */
 import test from 'ava'
-import { Call, type Outcome } from '../../../src/client/call.js'
+import { Call } from '../../../src/client/call.js'
 import { Client } from '../../../src/client/client.js'
+import type { Outcome } from '../../../src/client/reply-meaning.js'
 import { HedgeBudget } from '../../../src/client/transport/hedge-budget.js'
 import { NodeStanding } from '../../../src/client/transport/node-health.js'
 import { ShortAttempts } from '../../../src/client/transport/short-attempts.js'

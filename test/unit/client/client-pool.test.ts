@@ -1,6 +1,6 @@
 /** Which addresses the pool of connections dials, when, and which connection a call gets. */
 import test from 'ava'
-import type { ClientEvent } from '../../../src/client/client.js'
+import type { ClientEvent } from '../../../src/client/events.js'
 import type { Connection } from '../../../src/client/transport/connection.js'
 import { ConnectionPool, type PoolOptions } from '../../../src/client/transport/connection-pool.js'
 import type { Fields, Target } from '../../../src/client/transport/target.js'

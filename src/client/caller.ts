@@ -1,0 +1,35 @@
+/** The interface between buckets and their client. client.ts implements it. */
+import type { Closing } from './closing.js'
+import type { Deadline } from './deadline.js'
+import type { UnsettledChanges } from './documents/unsettled-changes.js'
+import type { CallOptions } from './options/call-options.js'
+import type { Warnings } from './options/option-places.js'
+import type { Platform } from './platform.js'
+import type { KeyQueue } from './queue/key-queue.js'
+import type { CallReply, Fields } from './transport/target.js'
+import type { ChangeOf, Watch, WatchMark } from './watch/watch.js'
+
+/** What buckets need of a client. */
+export interface Caller {
+  readonly platform: Platform
+  readonly maxPending: number
+  readonly unsettled: UnsettledChanges
+  readonly warnings: Warnings
+  readonly closing: Closing
+  /** Starts the timeout of a call. */
+  deadline(options: CallOptions): Deadline
+  /** Returns a unique operation id, which makes retries of a write idempotent. */
+  operation(): string
+  /** The errors CONDITION_FAILED and LOCK_HELD are answers. The others throw. */
+  call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
+  /** Watches with the fields of the op `watch`. */
+  watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
+  /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
+  admit(deadline: Deadline, bytes?: number, requests?: number): void
+  /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
+  charge(deadline: Deadline, bytes: number): void
+  /** Must follow an `admit` that did not throw. */
+  release(deadline: Deadline): void
+  /** The queue of a key's calls. A job or a read must be added at once. */
+  queueOf(id: string): KeyQueue
+}
