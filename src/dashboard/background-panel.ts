@@ -17,7 +17,7 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
       condition.storage.freeBytes == null ? [] : [{ name, bytes: condition.storage.freeBytes }],
     )
     .sort((one, other) => one.bytes - other.bytes)[0]
-  const unknown = new Set(reports.flatMap(({ condition }) => condition.unknownBacklogs ?? []))
+  const unknown = new Set(reports.flatMap(({ condition }) => condition.unknownBacklogs))
   return html(
     'dl',
     { class: 'upkeep' },

@@ -21,11 +21,7 @@ export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
   if (hosts.length === cluster.members.length) return { cluster, ring }
   const firstOf = new Map(hosts.flatMap((all) => all.map(({ id }) => [id, all[0].id] as const)))
   const idOf = (id: string) => firstOf.get(id) ?? id
-  const owners = ring.members.map(({ id, name, address }) => ({
-    id: idOf(id),
-    name: hostName(name),
-    address,
-  }))
+  const owners = ring.members.map((owner) => ({ ...owner, id: idOf(owner.id), name: hostName(owner.name) }))
   const members = owners.filter(({ id }, at) => owners.findIndex((owner) => owner.id === id) === at)
   const indices = owners.map(({ id }) => members.findIndex((member) => member.id === id))
   return {

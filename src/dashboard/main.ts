@@ -146,7 +146,7 @@ function currentView(seen: Snapshot): Child[] {
   if (seen.cluster.members.length === 0) return healthPanel(seen)
   if (dataPanel === undefined) {
     const isInTrouble = seen.findings.some(({ urgency }) => urgency === 'now')
-    dataPanel = new DataPanel(redraw, seen.cluster, isInTrouble, lockedPanel)
+    dataPanel = new DataPanel(redraw, isInTrouble, lockedPanel)
     lockedPanel = undefined
     void loadScopes().then(redraw)
   }

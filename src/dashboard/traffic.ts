@@ -21,13 +21,13 @@ export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyReques
     reads: sum(({ reads }) => reads),
     writes: sum(({ writes }) => writes),
     failures: sum(({ failures }) => failures),
-    versions: NO_READS.map((_, index) => sum(({ versions = NO_READS }) => versions[index]!)),
+    versions: NO_READS.map((_, index) => sum(({ versions }) => versions[index]!)),
     limitsSeconds,
     counts: all[0]!.counts.map((_, index) => sum(({ counts }) => counts[index]!)),
   }
 }
 
-export interface Traffic extends Required<Pick<KeyRequestsJson, 'limitsSeconds' | 'counts' | 'versions'>> {
+export interface Traffic extends Pick<KeyRequestsJson, 'limitsSeconds' | 'counts' | 'versions'> {
   readonly atMs: number
   readonly readsPerSecond: number
   readonly writesPerSecond: number
@@ -47,12 +47,12 @@ export function trafficBetween(one: Reading, other: Reading): Traffic | undefine
   const [reads, writes] = [other.reads - one.reads, other.writes - one.writes]
   if (seconds <= 0 || reads < 0 || writes < 0) return undefined
   const counts = other.counts.map((count, index) => count - one.counts[index]!)
-  const { limitsSeconds, versions = NO_READS } = other
+  const { limitsSeconds, versions } = other
   return {
     atMs: other.atMs,
     limitsSeconds,
     counts,
-    versions: versions.map((count, index) => count - (one.versions?.[index] ?? 0)),
+    versions: versions.map((count, index) => count - one.versions[index]!),
     readsPerSecond: reads / seconds,
     writesPerSecond: writes / seconds,
     failuresPerSecond: Math.max(0, other.failures - one.failures) / seconds,

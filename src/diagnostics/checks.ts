@@ -107,7 +107,7 @@ const BACKLOG_TOPICS: Readonly<Record<string, string>> = {
 /** The jobs whose backlogs some members have not measured. That is no finding, since every start begins so. */
 export function unknownTopics({ members }: Survey): { topic: string; members: string[] }[] {
   return BACKLOGS.flatMap((job) => {
-    const unaware = members.filter(({ report }) => report?.condition.unknownBacklogs?.includes(job))
+    const unaware = members.filter(({ report }) => report?.condition.unknownBacklogs.includes(job))
     const names = [...new Set(unaware.map(({ name }) => hostName(name)))]
     return names.length === 0 ? [] : { topic: BACKLOG_TOPICS[job] ?? job, members: names }
   })

@@ -25,7 +25,7 @@ export function currentMembers<Member extends MemberJson>(members: readonly Memb
 }
 
 export function urlOf({ tls, address }: MemberJson): string {
-  return `${tls === true ? 'https' : 'http'}://${address}`
+  return `${tls ? 'https' : 'http'}://${address}`
 }
 
 interface Process {

@@ -11,7 +11,6 @@ import type {
   StallJson,
   ViewJson,
 } from '../common/status/cluster-json.js'
-import { WIRE_OF } from '../wire/versions.js'
 import { currentMembers, isAway } from './members.js'
 
 /** A member's report on itself. */
@@ -43,7 +42,7 @@ export interface Survey {
   readonly asked: string
   /** Current members, sorted by name. */
   readonly members: readonly SurveyedMember[]
-  readonly stalls?: readonly StallJson[] | undefined
+  readonly stalls: readonly StallJson[]
   /** With the subjects and keys that the members' reports leave out. Only an admin gets them. */
   readonly hotSpots?: readonly HotSpotJson[] | undefined
 }
@@ -79,7 +78,7 @@ export async function surveyMembers(own: View, ask: Ask): Promise<Survey | strin
 }
 
 function reportOf({ cluster, askedMs, answeredMs }: View): Report | undefined {
-  const { members, pendingHints, tombstones, reapingStoppedBy, refused = [], condition } = cluster
+  const { members, pendingHints, tombstones, reapingStoppedBy, refused, condition } = cluster
   if (condition == null) return undefined
   return {
     misses: members.filter(isAway),
@@ -92,10 +91,6 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report | undefined {
       uncertainMs: (answeredMs - askedMs) / 2,
     },
   }
-}
-
-export function supportsMemberProxy({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
-  return (speaks?.wire[1] ?? 1) >= WIRE_OF.memberProxy
 }
 
 /** Adds the age of a cached view to the silence times in it, and to its clock, by which the last backup is judged. */

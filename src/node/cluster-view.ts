@@ -1,43 +1,24 @@
 /** Types for a node's view of itself, its cluster and its health. */
 
-import type {
-  ClusterJson,
-  ConditionJson,
-  GcHistoryJson,
-  GroupsJson,
-  HotSpotJson,
-  MemberJson,
-  MoveJson,
-} from '../common/status/cluster-json.js'
-import type { RefillEstimate } from '../wire/standing.js'
+import type { ClusterJson, ConditionJson, MemberJson, MoveJson } from '../common/status/cluster-json.js'
 import type { SupportedVersions } from '../wire/versions.js'
 
-/** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */
-type ViewOf<Json> = Json extends null
-  ? undefined
-  : { readonly [Name in keyof Json]-?: Name extends 'hotSpot' ? HotSpotJson | undefined : ViewOf<Json[Name]> }
+/** A JSON type as the node produces it: undefined takes the place of null. */
+type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]: ViewOf<Json[Name]> }
 
-export interface MemberView
-  extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refill' | 'speaks' | 'hasLeft' | 'absence'>>,
-    Pick<MemberJson, 'hasLeft' | 'absence'> {
-  readonly refill?: RefillEstimate | undefined
-  readonly replacedBy: string | undefined
+export interface MemberView extends ViewOf<Omit<MemberJson, 'speaks'>> {
   readonly speaks: SupportedVersions
 }
 
 /** Members send this to each other as JSON, so its field names are part of the wire format. */
-export interface ClusterView
-  extends ViewOf<Omit<ClusterJson, 'q' | 'members' | 'reapHistory' | 'features' | 'requests' | 'condition'>> {
-  readonly condition: Condition | undefined
+export interface ClusterView extends ViewOf<Omit<ClusterJson, 'q' | 'members' | 'features' | 'requests'>> {
   readonly partitions: number
   readonly members: readonly MemberView[]
-  readonly reapHistory: GcHistoryJson | undefined
   /** The node has not read its directory, which may well have a cluster. The other fields mean nothing. */
   readonly isUnknown?: boolean
 }
 
-export type Condition = ViewOf<Omit<ConditionJson, 'groups' | 'placement'>> &
-  Pick<Required<ConditionJson>, 'placement'> & { readonly groups?: GroupsJson | undefined }
+export type Condition = ViewOf<ConditionJson>
 
 export type MoveView = ViewOf<MoveJson>
 

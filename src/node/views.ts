@@ -197,7 +197,7 @@ function conditionOf(running: NodeParts): Condition {
     unsettled: running.settling.reasons,
     knownElsewhere: running.foreignCluster.warning,
     exposure,
-    requiresAuth: options.requiresAuth,
+    requiresAuth: options.requiresAuth ?? false,
     unmerged: options.unmerged?.('second-cluster') ?? [],
     unmergedSnapshots: options.unmerged?.('snapshot') ?? [],
     unmergedCopies: options.unmerged?.('old-copy') ?? [],

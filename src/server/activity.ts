@@ -197,7 +197,7 @@ export class ActivityRecorder implements ActivitySource {
     this.#tally.addSlow({ at, ms, operation, ...target, ...this.#nameOf(request), member, error })
   }
 
-  #rowOf(holder: Holder, requests: number, rows: number, bytes: number): CallerJson {
+  #rowOf(holder: Holder, requests: number, rows: number, bytes: number): CallerJson & { refused: number } {
     const { token, tokenId, subject, certificate, address } = this.#nameOf(holder)
     return {
       token,

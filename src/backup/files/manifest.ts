@@ -6,7 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { IndexDefinitionJson, LossJson } from '../../common/status/cluster-json.js'
+import type { IndexDefinitionJson, RecordedLoss } from '../../common/status/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import { writeDurably } from '../../io/durable-file.js'
 import { isFile } from '../../io/files.js'
@@ -50,7 +50,7 @@ export interface Manifest {
   /** Unreachable members. Rows and hints that only they held are missing from the backup. */
   readonly absent: readonly string[]
   /** Losses of data that were not acknowledged when it ended. It may lack their keys. Absent if there were none. */
-  readonly losses?: readonly LossJson[]
+  readonly losses?: readonly RecordedLoss[]
   /**
    * The age at which the cluster counts a backup as overdue. A cluster that is restored from this backup inherits it.
    */

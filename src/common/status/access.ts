@@ -11,8 +11,8 @@ export type Access = 'open' | 'closed' | undefined
 
 /** Takes a member's condition, or a node's own options. */
 export function accessOf(member: {
-  readonly exposure?: readonly string[] | null | undefined
-  readonly requiresAuth?: boolean | null | undefined
+  readonly exposure?: readonly string[] | undefined
+  readonly requiresAuth?: boolean | undefined
 }): Access {
   if (member.exposure?.includes(EXPOSURES.open)) return 'open'
   return member.requiresAuth ? 'closed' : undefined

@@ -1,30 +1,48 @@
 /** The answer of `GET /v1/cluster/activity`: who uses the cluster, and on which keys. */
-import type { CallerNameJson, HotSpotJson, KeyNameJson } from './cluster-json.js'
-import type { CALLER_FIGURES, KEY_FIGURES } from './terms.js'
+import { COUNT, described, listOf, NamedSchema, object, TEXT, TIME, type ValueOf } from '../json-schema.js'
+import { limits } from '../limits.js'
+import { CALLER, EXACT_KEY, HOT_SPOT, KEY } from './cluster-json.js'
+import type { CALLER_FIGURES } from './terms.js'
 
 export type CallerFigure = (typeof CALLER_FIGURES)[number]
-export type CallerJson = CallerNameJson & Record<CallerFigure, number>
 
-export type HotKeyJson = KeyNameJson & Record<(typeof KEY_FIGURES)[number], number>
+const CALLER_LOAD = object(
+  {
+    requests: COUNT,
+    rows: described(COUNT, 'Keys that were read, written, listed or sent to its watches.'),
+    bytes: COUNT,
+    refused: described(COUNT, 'Those of its requests that were refused for overload or lack of access.'),
+    connections: described(COUNT, 'Open now.'),
+    watches: described(COUNT, 'Open now.'),
+  },
+  CALLER,
+)
+export type CallerJson = ValueOf<typeof CALLER_LOAD>
 
-export interface SlowRequestJson extends CallerNameJson, Partial<KeyNameJson> {
-  /** When it began. */
-  readonly at: string
-  readonly ms: number
-  readonly operation: string
-  readonly member: string
-  readonly error?: string | undefined
-}
+const HOT_KEY = object({ ...KEY, requests: COUNT, bytes: COUNT }, EXACT_KEY)
+export type HotKeyJson = ValueOf<typeof HOT_KEY>
 
-export interface ActivityJson {
-  /** The row of a token leaves out those of its subjects that have a row of their own. */
-  readonly callers: readonly CallerJson[]
-  readonly keys: readonly HotKeyJson[]
-  readonly slow: readonly SlowRequestJson[]
-  readonly hotSpots: readonly HotSpotJson[]
-  /** A sentence for each process whose clients are left out. */
-  readonly problems: readonly string[]
-}
+const SLOW_REQUEST = object(
+  { at: described(TIME, 'When it began.'), ms: COUNT, operation: TEXT, member: TEXT },
+  { ...KEY, ...EXACT_KEY, ...CALLER, error: TEXT },
+)
+export type SlowRequestJson = ValueOf<typeof SLOW_REQUEST>
+
+const ACTIVITY_FIELDS = object({
+  callers: listOf(
+    CALLER_LOAD,
+    'The row of a token leaves out those of its subjects that have a row of their own.',
+  ),
+  keys: listOf(HOT_KEY),
+  slow: listOf(SLOW_REQUEST, `The slowest requests of ${limits.slowRequestMs} ms or more.`),
+  hotSpots: listOf(
+    HOT_SPOT,
+    'The busy processes at which one caller or one key makes most of the load. With neither, it is slow for lack of CPU.',
+  ),
+  problems: listOf(TEXT, 'A sentence for each process whose clients are left out.'),
+})
+export const ACTIVITY = new NamedSchema('Activity', ACTIVITY_FIELDS)
+export type ActivityJson = ValueOf<typeof ACTIVITY>
 
 /** What members send each other. Each list has the heaviest first. */
 export interface ActivitySummary {

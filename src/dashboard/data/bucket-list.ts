@@ -5,20 +5,19 @@ import { shownName } from './key-table.js'
 import { type Bucket, bucketNamed, callNode } from './keys.js'
 
 const SHORTCUTS = 8
+const KINDS = [{}, { atomic: true }]
 
 export class BucketList {
   /** Undefined until the node has answered. */
   all: readonly Bucket[] | undefined
   readonly #changed: () => void
-  readonly #kinds: readonly { readonly atomic?: true }[]
   #prefix: string | undefined
   /** Why the list is incomplete. */
   #note: Child
   #loads = 0
 
-  constructor(changed: () => void, hasAtomicKeys: boolean) {
+  constructor(changed: () => void) {
     this.#changed = changed
-    this.#kinds = hasAtomicKeys ? [{}, { atomic: true }] : [{}]
   }
 
   has({ bucket, atomic }: Bucket): boolean {
@@ -39,7 +38,7 @@ export class BucketList {
   async load(): Promise<void> {
     const [load, prefix] = [++this.#loads, this.#prefix]
     try {
-      const pages = await Promise.all(this.#kinds.map((kind) => callNode({ op: 'buckets', prefix, ...kind })))
+      const pages = await Promise.all(KINDS.map((kind) => callNode({ op: 'buckets', prefix, ...kind })))
       if (load !== this.#loads) return
       const names = pages.map(({ buckets }) => buckets as unknown[])
       this.all = names

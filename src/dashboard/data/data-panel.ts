@@ -31,14 +31,14 @@ export class DataPanel {
   #cluster: string | undefined
 
   /** Of the view that an `earlier` token had, only the unsaved text is taken over. */
-  constructor(changed: () => void, cluster: ClusterJson, isInTrouble: boolean, earlier?: DataPanel) {
+  constructor(changed: () => void, isInTrouble: boolean, earlier?: DataPanel) {
     this.#changed = changed
     if (earlier !== undefined) {
       this.#newKey = earlier.#newKey
       for (const [address, panel] of earlier.#panels)
         if (panel.hasUnsavedText) this.#panels.set(address, panel)
     }
-    this.buckets = new BucketList(() => this.#listed(), cluster.features?.includes('atomic') === true)
+    this.buckets = new BucketList(() => this.#listed())
     this.conflicts = new ConflictsPanel(changed, isInTrouble)
     // Deferred, because the caller has no reference to this view yet.
     queueMicrotask(() => this.navigate())
@@ -76,7 +76,7 @@ export class DataPanel {
   /** Called whenever the page is drawn. Undefined while the node does not answer. */
   consider(cluster: ClusterJson | undefined): void {
     const members = cluster?.members.map(({ id, liveness }) => `${id} ${liveness}`)
-    const now = cluster && `${cluster.ringDigest} ${cluster.transfers > 0} ${cluster.features} ${members}`
+    const now = cluster && `${cluster.ringDigest} ${cluster.transfers > 0} ${members}`
     if (now !== this.#cluster && now !== undefined) this.resume()
     this.#cluster = now
     const found = this.#key?.follower.found

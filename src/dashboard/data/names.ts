@@ -26,7 +26,9 @@ export function nameOf(name: string | Uint8Array): string {
 }
 
 /** For the tables that the dashboard shares with the commands. */
-export function withVisibleNames<Named extends { bucket?: string; key?: string }>(named: Named): Named {
+export function withVisibleNames<Named extends { bucket?: string | undefined; key?: string | undefined }>(
+  named: Named,
+): Named {
   const { bucket, key } = named
   return { ...named, ...(bucket && { bucket: visible(bucket) }), ...(key && { key: visible(key) }) }
 }

@@ -14,11 +14,11 @@ const RUN_NTP = 'Run NTP on both machines: timedatectl set-ntp true'
 /** Compares with the median clock, so that only the outliers are reported. */
 const wrongClocks: Check = ({ members }) => {
   const known = processesByHost(members).flatMap((host) => {
-    const clocks = host.flatMap(({ report }) => report?.clock ?? [])
-    const [surest] = clocks.toSorted((one, other) => one.uncertainMs - other.uncertainMs)
+    const reports = host.flatMap(({ report }) => report ?? [])
+    const [surest] = reports.toSorted((one, other) => one.clock.uncertainMs - other.clock.uncertainMs)
     return surest === undefined
       ? []
-      : [{ name: host[0].name, time: host.find(({ report }) => report)?.report?.condition.time, ...surest }]
+      : [{ name: host[0].name, time: reports[0]!.condition.time, ...surest.clock }]
   })
   const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
   // Of two medians, take the one closer to the local clock.
@@ -31,8 +31,8 @@ const wrongClocks: Check = ({ members }) => {
     const unsureMs = uncertainMs + middle.uncertainMs
     if (Math.abs(apartMs) - unsureMs <= limits.clockSkewMs) return []
     const way = apartMs > 0 ? 'ahead of' : 'behind'
-    const follows = time == null || time.basis === 'unknown'
-    const isOutvoted = !follows && time.basis === 'agreed'
+    const follows = time.basis === 'unknown'
+    const isOutvoted = time.basis === 'agreed'
     const effect = follows
       ? `values with a TTL expire ${apartMs > 0 ? 'early' : 'late'} there`
       : isOutvoted
@@ -51,7 +51,7 @@ const wrongClocks: Check = ({ members }) => {
 const unknownTime = perHost(
   ({ name }, { time, reasons }) =>
     reasons.length === 0 &&
-    time?.basis === 'unknown' &&
+    time.basis === 'unknown' &&
     time.isInDoubt && {
       urgency: 'now',
       problem: `${name} cannot tell the time, since no other clock confirms its own: locks and atomic values expire late there, or not at all`,

@@ -42,7 +42,7 @@ export const clones: Check = (survey) =>
   })
 
 export const unmergedWrites = perMember(({ name }, { unmerged, unmergedSnapshots, unmergedCopies }) => {
-  const [snapshot, directory, copy] = [unmergedSnapshots?.[0], unmerged?.[0], unmergedCopies?.[0]]
+  const [snapshot, directory, copy] = [unmergedSnapshots[0], unmerged[0], unmergedCopies[0]]
   if (snapshot !== undefined)
     return {
       urgency: 'now',

@@ -12,10 +12,9 @@ function reported<Entry>(
   entriesOf: (tokens: TokensJson) => readonly Entry[],
   keyOf: (entry: Entry) => string,
 ) {
-  const all = members.flatMap(({ name, report }) => {
-    const tokens = report?.condition.tokens
-    return tokens == null ? [] : entriesOf(tokens).map((entry) => ({ ...entry, member: name }))
-  })
+  const all = members.flatMap(({ name, report }) =>
+    report ? entriesOf(report.condition.tokens).map((entry) => ({ ...entry, member: name })) : [],
+  )
   return [...new Set(all.map(keyOf))].map((key) => all.filter((entry) => keyOf(entry) === key))
 }
 

@@ -20,8 +20,7 @@ const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
 /** One finding for each job. It goes on by itself once the cause is gone. */
 export const stalledJobs: Check = (survey) => {
   const byJob = new Map<string, StallJson[]>()
-  for (const stall of survey.stalls ?? [])
-    byJob.set(titleOf(stall), [...(byJob.get(titleOf(stall)) ?? []), stall])
+  for (const stall of survey.stalls) byJob.set(titleOf(stall), [...(byJob.get(titleOf(stall)) ?? []), stall])
   return [...byJob].map(([title, stalls]) => ({
     urgency: 'soon',
     members: [...new Set(stalls.map(({ waitsFor }) => waitsFor))],

@@ -1,8 +1,8 @@
 /** Who uses the cluster: the tables that `rotunda top` and the dashboard share, and the doctor's check. */
 
 import { hostName } from '../../common/core-names.js'
-import type { ActivityJson } from '../../common/status/activity-json.js'
-import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../../common/status/cluster-json.js'
+import type { ActivityJson, SlowRequestJson } from '../../common/status/activity-json.js'
+import type { CallerNameJson, HotSpotJson } from '../../common/status/cluster-json.js'
 import { CALLER_FIGURES, KEY_FIGURES } from '../../common/status/terms.js'
 import { bytesText } from '../amounts.js'
 import type { Check } from '../finding.js'
@@ -47,7 +47,7 @@ export function activityTables({ callers, keys, slow }: ActivityJson): ActivityT
           one.at.slice(11, 19),
           one.member,
           one.error === undefined ? one.operation : `${one.operation} (${one.error})`,
-          bucketLabel({ bucket: '', atomic: false, ...one }),
+          bucketLabel({ ...one, bucket: one.bucket ?? '', atomic: one.atomic ?? false }),
           callerLabel(one),
           keyLabel(one),
         ]),
@@ -85,7 +85,7 @@ function callerLabel({ token, subject, certificate, address }: CallerNameJson): 
   return address === undefined ? 'the program that runs the node' : `address ${address}`
 }
 
-function keyLabel({ key = '', key64 }: Partial<KeyNameJson>): string {
+function keyLabel({ key = '', key64 }: Pick<SlowRequestJson, 'key' | 'key64'>): string {
   return key64 === undefined ? key : `base64url:${key64}`
 }
 

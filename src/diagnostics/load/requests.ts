@@ -160,7 +160,7 @@ const SHORTAGES = {
 export const shortages: Check = (survey) =>
   Object.entries(SHORTAGES).flatMap(([kind, { words, remedy }]) =>
     perHost(({ name }, condition) => {
-      const shortage = condition.shortages?.find(({ of }) => of === kind)
+      const shortage = condition.shortages.find(({ of }) => of === kind)
       if (shortage === undefined) return false
       const { refused, closed, lastSeconds, heaviest } = shortage
       const isOver = lastSeconds >= OVER_SECONDS

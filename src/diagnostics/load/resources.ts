@@ -157,7 +157,7 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   )
 })
 
-function isFull({ freeBytes, floorBytes, isFull = false }: ConditionJson['storage']): boolean {
+function isFull({ freeBytes, floorBytes, isFull }: ConditionJson['storage']): boolean {
   return isFull || (freeBytes !== null && freeBytes < floorBytes)
 }
 

@@ -32,7 +32,7 @@ export function impairmentsOf(
   const { misses = [], condition } = coordinator.report ?? {}
   const isIt = (one: { readonly id: string }) => one.id === id
   const disk = storage && diskTrouble(storage)
-  const link = condition?.poorLinks?.find(isIt)
+  const link = condition?.poorLinks.find(isIt)
   const neverVotes = atomic?.blockers.some((one) => one.name === name && one.reason === 'os')
   const isDamaged = Boolean(unsettled?.length && (storage?.tablesDamaged || storage?.rowsDamaged))
   const texts: [Impairment['kind'], string | false | undefined][] = [
@@ -45,7 +45,7 @@ export function impairmentsOf(
     ['unknown', report === undefined && liveness !== 'up' && !misses.some(isIt) && `${name} cannot be asked`],
     ['no-link', misses.some(isIt) && `${coordinator.name} does not reach ${name}`],
     ['poor-link', link && `the link from ${coordinator.name} to ${name} ${LINK_TROUBLES[link.trouble]}`],
-    ['poor-link', condition?.unanswered?.some(isIt) && `${name} answers few requests of ${coordinator.name}`],
+    ['poor-link', condition?.unanswered.some(isIt) && `${name} answers few requests of ${coordinator.name}`],
   ]
   return texts.flatMap(([kind, text]) => (text ? { id, kind, text } : []))
 }

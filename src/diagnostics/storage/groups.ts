@@ -16,7 +16,7 @@ function bucketText({ bucket, atomic }: BucketNameJson): string {
 export const largeGroups: Check = ({ members }) => {
   const all = members
     .flatMap(
-      ({ name: member, report }) => report?.condition.groups?.large.map((one) => ({ ...one, member })) ?? [],
+      ({ name: member, report }) => report?.condition.groups.large.map((one) => ({ ...one, member })) ?? [],
     )
     .sort((one, other) => other.bytes - one.bytes)
   const ids = [...new Set(all.map(({ id }) => id))]
@@ -39,7 +39,7 @@ export const largeGroups: Check = ({ members }) => {
 
 export const ungroupedBuckets: Check = ({ members }) => {
   const names = members.flatMap(
-    ({ report }) => report?.condition.groups?.ungrouped.map(({ name }) => name) ?? [],
+    ({ report }) => report?.condition.groups.ungrouped.map(({ name }) => name) ?? [],
   )
   if (names.length === 0) return []
   const texts = [...new Set(names.map((name) => (name ? `the ${bucketText(name)}` : `a bucket${UNNAMED}`)))]

@@ -5,6 +5,7 @@ import type {
   LossJson,
   MajorityLossJson,
   PartitionShareJson,
+  RecordedLoss,
 } from '../../common/status/cluster-json.js'
 import { count } from '../amounts.js'
 import type { Check } from '../finding.js'
@@ -39,9 +40,14 @@ export function majorityLossForecast(name: string, { partitions, of, joining }: 
   return `Without ${name}, the atomic keys of ${share(partitions, of)} lose the majority of their owners: their latest writes may be lost, and a lock may be granted twice. This needs --force.`
 }
 
-type Loss = Omit<LossJson, 'id' | 'atMs'>
-
-export function lossText({ name, cause = 'removal', members = [name], partitions, of }: Loss): string {
+/** The answer to a removal has neither a cause nor members. */
+export function lossText({
+  name,
+  cause = 'removal',
+  members = [name],
+  partitions,
+  of,
+}: Omit<RecordedLoss, 'id' | 'atMs'>): string {
   const which = share(partitions, of)
   if (cause === 'damage')
     return `Data may be lost: every copy of ${which} on ${joinNames(members)} had lost rows, and some of these keys may be missing or outdated`
@@ -60,7 +66,7 @@ export function wayBackText(name: string, atMs?: number): string {
 }
 
 /** Equal for the reports of one loss. */
-export function lossKey({ id, cause = 'removal' }: LossJson): string {
+export function lossKey({ id, cause = 'removal' }: RecordedLoss): string {
   return cause === 'removal' ? id : cause
 }
 
@@ -78,7 +84,7 @@ export function openLosses(reported: readonly LossJson[]): LossJson[] {
 export const lostData: Check = ({ members }) =>
   openLosses(members.flatMap(({ report }) => report?.condition.losses ?? [])).map((loss) => ({
     urgency: 'now',
-    members: loss.members ?? [loss.name],
+    members: loss.members,
     problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
     remedy: wayBackText(loss.name, loss.atMs),
   }))

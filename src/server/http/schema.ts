@@ -1,67 +1,20 @@
-/** JSON schemas, used both in the OpenAPI document and to validate requests. */
+/** The JSON schemas of routes make the OpenAPI document, select the fields of answers, and validate requests. */
 
-export type Json = Readonly<Record<string, unknown>>
+import { type Json, NamedSchema, type ObjectSchema, type Schema } from '../../common/json-schema.js'
 
-/** A schema that the document defines once and refers to by name. */
-export class NamedSchema<Content extends Json = Json> {
-  readonly name: string
-  readonly schema: Content
-
-  constructor(name: string, schema: Content) {
-    this.name = name
-    this.schema = schema
-  }
-}
-
-export type Schema = Json | NamedSchema
-export type Schemas = Readonly<Record<string, Schema>>
-
-export interface ObjectSchema<Always extends string> extends Json {
-  readonly required: readonly Always[]
-  readonly properties: Schemas
-}
-
-export const TEXT = { type: 'string' } as const
-export const FLAG = { type: 'boolean' } as const
-export const COUNT = { type: 'integer', minimum: 0 } as const
-/** null: not known. */
-export const AMOUNT = { type: ['number', 'null'], minimum: 0 } as const
-export const BASE64URL = { type: 'string', pattern: '^[A-Za-z0-9_-]+$' } as const
-export const BYTES = { type: 'string', format: 'binary' } as const
-export const TIME = { type: 'string', format: 'date-time' } as const
-
-/** An object with required and optional properties. */
-export function object<Always extends string = never>(
-  always: Readonly<Record<Always, Schema>>,
-  sometimes: Schemas = {},
-): ObjectSchema<Always> {
-  const required = Object.keys(always) as Always[]
-  return { type: 'object', required, properties: { ...always, ...sometimes } }
-}
-
-/** Like `object`, without additional properties. */
-export function closedObject<Always extends string = never>(
-  always: Readonly<Record<Always, Schema>>,
-  sometimes?: Schemas,
-): ObjectSchema<Always> {
-  return { ...object(always, sometimes), additionalProperties: false }
-}
-
-export function listOf(items: Schema, description?: string): Json {
-  return { type: 'array', ...(description === undefined ? {} : { description }), items }
-}
+export * from '../../common/json-schema.js'
 
 /** Keeps only the properties that the schema names. Required ones that are undefined become null. */
-export function project<Always extends string>(
-  { schema }: NamedSchema<ObjectSchema<Always>>,
-  value: Readonly<Record<Always, unknown>>,
-): unknown {
-  return selected(schema, value)
+export function project<Value>(
+  { schema }: NamedSchema<ObjectSchema<Value>>,
+  value: NoInfer<{ readonly [Name in keyof Value]: unknown }>,
+): Value {
+  return selected(schema, value) as Value
 }
 
 function selected(schema: Schema, value: unknown): unknown {
   if (schema instanceof NamedSchema) return selected(schema.schema, value)
-  const { properties, required, items } = schema as Partial<ObjectSchema<string>>
+  const { properties, required, items } = schema as Partial<ObjectSchema<unknown>>
   if (Array.isArray(value) && hasProperties(items)) return value.map((item) => selected(items, item))
   if (properties === undefined || value === undefined) return value
   const entries = Object.entries(properties).map(([name, of]) => {

@@ -414,7 +414,7 @@ export class MemoryDatabase implements Database {
       stalls: [],
       toHandOver: 0,
       move: undefined,
-      reapHistory: { history: '00112233aabbccdd', rounds: 3, fromFoundation: true },
+      reapHistory: { history: '00112233aabbccdd', rounds: 3, fromFoundation: true, run: 'run' },
       waitsFor: undefined,
       condition: undefined,
     }

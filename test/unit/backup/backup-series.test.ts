@@ -215,7 +215,7 @@ test.serial(
 
 test.serial('--keep leaves the last point before each loss until it is acknowledged', async (t) => {
   const { directory, cluster, run } = calendar(t)
-  const loss = { id: 'n1', name: 'n1', cause: 'disks', of: 256 } as const
+  const loss = { id: 'n1', name: 'n1', cause: 'disks', members: ['n1'], of: 256 } as const
   await run(0)
   await run(0)
   // The clock of the backup's host is an hour behind.

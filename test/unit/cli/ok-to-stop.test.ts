@@ -3,6 +3,7 @@ import type { ClusterJson, MemberJson } from '../../../src/common/status/cluster
 import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
 import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
 import { SPEAKS } from '../../../src/wire/versions.js'
+import { HEALTHY } from '../../support/model/healthy-condition.js'
 import { rotunda } from '../../support/processes/run.js'
 import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 
@@ -19,8 +20,7 @@ interface Told {
 }
 
 const FIVE: OwnerLists = [[['a', 'b', 'c']], [['b', 'c', 'd']], [['c', 'd', 'e']]]
-const STORAGE = { state: 'open', tablesDamaged: 0, freeBytes: null }
-const SETTLED = { reasons: [], unsettled: [], storage: STORAGE }
+const STORAGE = HEALTHY.storage
 
 function judge(
   names: readonly string[],
@@ -37,7 +37,7 @@ function judge(
       self,
       n,
       members,
-      condition: { ...SETTLED, ...own[self]?.condition },
+      condition: { ...HEALTHY, ...own[self]?.condition },
     }
     return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
   }
@@ -213,7 +213,7 @@ test('the command checks the yes of an earlier release', async (t) => {
       members,
       versions: { wire: SPEAKS.wire.max },
       partitions: [[0, 1, 2]],
-      condition: { ...SETTLED, ...(self === 'c' && FULL.condition) },
+      condition: { ...HEALTHY, ...(self === 'c' && FULL.condition) },
     }
     return {
       status: 200,

@@ -8,7 +8,7 @@ import { rotunda } from '../../support/processes/run.js'
 
 const MOVE: MoveJson = {
   ...{ partitions: 144, left: 100, perSecond: null, leftSeconds: null, rowsSent: 5, bytesSent: 999 },
-  ...{ bytesMoving: 2_000_000, bytesArrived: 0, waitsFor: [] },
+  ...{ bytesMoving: 2_000_000, bytesArrived: 0, stalled: null, waitsFor: [] },
 }
 
 test('what has arrived, how fast, and how long the rest takes', (t) => {

@@ -7,6 +7,7 @@ const process = (name: string, liveness = 'up') => ({
   id: `id of ${name}`,
   name,
   address: '',
+  tls: false,
   liveness,
   status: 'member',
 })
@@ -14,7 +15,7 @@ const process = (name: string, liveness = 'up') => ({
 function seen(members: readonly ReturnType<typeof process>[]): readonly [ClusterJson, RingJson] {
   const cluster = { self: members[0]!.id, members, n: 2 } as unknown as ClusterJson
   const owners = members.map((_, index) => [index, (index + 2) % members.length])
-  return [cluster, { members, partitions: owners, q: members.length, n: 2, ringDigest: '' }]
+  return [cluster, { members, partitions: owners, q: members.length, n: 2, ringDigest: '', hashRule: {} }]
 }
 
 test('a member owns what its processes own, and goes by its own name', (t) => {

@@ -8,7 +8,17 @@ function reading(
   counts: readonly [number, number, number],
   more: Partial<Reading> = {},
 ): Reading {
-  return { atMs, of: 'n1', reads: 0, writes: 0, failures: 0, limitsSeconds: [0.001, 0.01], counts, ...more }
+  return {
+    atMs,
+    of: 'n1',
+    reads: 0,
+    writes: 0,
+    failures: 0,
+    versions: [0, 0, 0],
+    limitsSeconds: [0.001, 0.01],
+    counts,
+    ...more,
+  }
 }
 
 test('reads, writes and failures a second', (t) => {

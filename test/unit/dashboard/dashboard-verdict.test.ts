@@ -5,6 +5,7 @@ import { verdictOf } from '../../../src/dashboard/verdict.js'
 import type { Finding } from '../../../src/diagnostics/finding.js'
 import { lastBackupIn } from '../../../src/diagnostics/storage/backups.js'
 import { aged, type Survey, surveyMembers } from '../../../src/diagnostics/survey.js'
+import { HEALTHY } from '../../support/model/healthy-condition.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */
 function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
@@ -12,6 +13,7 @@ function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
     id: `${index}`,
     name: `n${index}`,
     address: '',
+    tls: false,
     liveness: isUp ? 'up' : 'down',
   }))
   const partitions = up.map((_, first) =>
@@ -24,7 +26,7 @@ function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
     w: Math.floor(n / 2) + 1,
     q: up.length,
   } as unknown as ClusterJson
-  return [cluster, { members, partitions, q: up.length, n, ringDigest: '' }]
+  return [cluster, { members, partitions, q: up.length, n, ringDigest: '', hashRule: {} }]
 }
 
 const found = (urgency: Finding['urgency'], problem: string): Finding => ({
@@ -93,13 +95,13 @@ test('a member that is being refilled is no copy', (t) => {
 })
 
 test('it has no good news for clients while their requests fail, or would', (t) => {
-  const storage = { state: 'open', stalledSeconds: 0, freeBytes: 9, floorBytes: 1 }
+  const storage = { ...HEALTHY.storage, freeBytes: 9, floorBytes: 1 }
   /** n2 is away, n0 is well, and n1 has this condition. */
   const meaning = (condition: object | undefined) => {
     const [cluster, ring] = seen([true, true, false], 3)
     const misses = cluster.members.slice(2)
     const reports = [{}, condition].map(
-      (own) => own && { misses, condition: { reasons: [], storage, ...own } },
+      (own) => own && { misses, condition: { ...HEALTHY, storage, ...own } },
     )
     const members = cluster.members.map((member, index) => ({ ...member, report: reports[index] }))
     return verdictOf(cluster, ring, [], { asked: 'n0', members } as unknown as Survey).meaning

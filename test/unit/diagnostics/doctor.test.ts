@@ -41,23 +41,14 @@ import { expiry } from '../../../src/diagnostics/storage/expiry.js'
 import { unsyncedWrites } from '../../../src/diagnostics/storage/losses.js'
 import { scrubAgeSeconds } from '../../../src/diagnostics/storage/tables.js'
 import type { Report, Survey, SurveyedMember } from '../../../src/diagnostics/survey.js'
+import { HEALTHY } from '../../support/model/healthy-condition.js'
 
 const MB = 1_000_000
 const GB = 1_000 * MB
 
-const STORAGE: ConditionJson['storage'] = {
-  ...{ state: 'open', stalledSeconds: 0, tablesDamaged: 0, rowsDamaged: 0, fences: 0 },
-  ...{ freeBytes: 100 * GB, floorBytes: 100 * MB, shrinking: { bytes: 0, seconds: 2_400 } },
-}
-const MEANS = {
-  ...{ openFilesLimit: 16_384, memoryBytes: 100 * MB, memoryLimitBytes: GB, swappedBytes: 0 },
-  cores: 2,
-}
-const WELL: ConditionJson = {
-  ...{ build: '1.0.0', wallMs: 0, reasons: [], knownElsewhere: null, storage: STORAGE, means: MEANS },
-  hints: { bytes: 0, limitBytes: 4 * GB, stillSeconds: 0 },
-  ...{ reapingStillSeconds: 0, comparedSeconds: 10, certificateEndsMs: null },
-}
+const STORAGE: ConditionJson['storage'] = HEALTHY.storage
+const MEANS = HEALTHY.means
+const OWN_TIME = { time: { ...HEALTHY.time, basis: 'unknown' } } as const
 
 function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
   const speaks = { wire: [2, 19], storage: [1, 1] } as const
@@ -65,6 +56,7 @@ function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
     id: `id-${name}`,
     name,
     address: `${name}:7400`,
+    tls: false,
     peerAddress: '',
     zone: '',
     weight: 1,
@@ -76,7 +68,7 @@ function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
 function report(more: Partial<Report> = {}, condition: Partial<ConditionJson> = {}): Report {
   return {
     ...{ misses: [], pendingHints: 0, tombstones: 0, reapingStoppedBy: [], refused: [] },
-    ...{ condition: { ...WELL, ...condition }, clock: { aheadMs: 0, uncertainMs: 1 }, ...more },
+    ...{ condition: { ...HEALTHY, ...condition }, clock: { aheadMs: 0, uncertainMs: 1 }, ...more },
   }
 }
 
@@ -89,7 +81,7 @@ function well(
 }
 
 function survey(asked: SurveyedMember, ...others: readonly SurveyedMember[]): Survey {
-  return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others] }
+  return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others], stalls: [] }
 }
 
 const stored = (storage: Partial<ConditionJson['storage']>) =>
@@ -151,7 +143,7 @@ test('a member that is down comes before the members that cannot serve without i
 })
 
 test('each unbuilt index is reported once, with its members and why they wait', (t) => {
-  const build = { id: '1', field: 'status', done: 0.5, secondsLeft: 20, problem: null }
+  const build = { id: '1', field: 'status', grouped: false, done: 0.5, secondsLeft: 20, problem: null }
   const slower = { ...build, done: 0.25, secondsLeft: 300 }
   const waiting = { ...build, id: '2', problem: 'waits for free disk space' }
   const found = findingsOf(
@@ -268,7 +260,7 @@ test('a crowd of browsers is not called a leak', (t) => {
 
 test('a caller that floods is named once, with its members', (t) => {
   const flood = (caller: string, refused: number, lastRefusedSeconds: number) => {
-    return { caller, refused, underWay: refused / 10, lastRefusedSeconds }
+    return { caller, refused, underWay: refused / 10, lastRefusedSeconds, isAlone: false }
   }
   const n1 = well('n1', { floods: [flood('address 10.0.0.7', 400, 30), flood('token noisy', 3_000, 0)] })
   const found = findingsOf(survey(n1, well('n2', { floods: [flood('token noisy', 5_000, 20)] }), well('n3')))
@@ -307,7 +299,9 @@ test('a member that keeps starting is named, and three rolling restarts are no a
 })
 
 test('a loss of data is reported once, if any member knows it', (t) => {
-  const losses = [{ id: 'id-n5', name: 'n5', partitions: 26, of: 256, atMs: 0 }]
+  const losses = [
+    { id: 'id-n5', name: 'n5', cause: 'removal', members: ['n5'], partitions: 26, of: 256, atMs: 0 } as const,
+  ]
   const found = findingsOf(survey(well('n1'), well('n2', { losses }), well('n3', { losses })))
   t.deepEqual(problems(found), [
     'Data is lost: the removal of n5 left 26 of 256 partitions (about 10 % of the keys) without any copy, and these keys read as missing since 1970-01-01 00:00:00 UTC',
@@ -320,8 +314,11 @@ test('a backup is overdue by the newest record, and only in a cluster that has h
   const at = (hours: number, overdueSeconds = 7_200) =>
     findingsOf(
       survey(
-        well('n1', { wallMs: hours * HOUR, lastBackup: { endedMs: 0, overdueSeconds } }),
-        well('n2', { wallMs: hours * HOUR, lastBackup: { endedMs: HOUR, overdueSeconds } }),
+        well('n1', { wallMs: hours * HOUR, lastBackup: { endedMs: 0, overdueSeconds, restoredFrom: null } }),
+        well('n2', {
+          wallMs: hours * HOUR,
+          lastBackup: { endedMs: HOUR, overdueSeconds, restoredFrom: null },
+        }),
       ),
     )
   t.deepEqual(at(3), [])
@@ -458,7 +455,7 @@ test('who cannot serve for want of others says so; what its storage lacks is tol
   t.deepEqual(problems(unableToServe(survey(well('n1', { reasons })))), [
     `n1 cannot serve requests: ${reasons}`,
   ])
-  const fenced = { ...STORAGE, state: 'fenced' }
+  const fenced = { ...STORAGE, state: 'fenced' } as const
   t.deepEqual(unableToServe(survey(well('n1', { reasons, storage: fenced }))), [])
 })
 
@@ -489,11 +486,11 @@ test('disk: the worst that is seen, alone', (t) => {
   const bad = {
     state: 'fenced',
     stalledSeconds: 4,
-    stalledIn: 'write' as const,
+    stalledIn: 'write',
     tablesDamaged: 1,
     rowsDamaged: 2,
     fences: 3,
-  }
+  } as const
   t.deepEqual(problems(disk(stored(bad))), ['n1 writes nothing: its storage is fenced'])
   t.deepEqual(problems(disk(stored({ ...bad, state: 'open' }))), [
     "n1's disk has not finished a write for 4 s",
@@ -530,8 +527,8 @@ test('memory: a process that has too little is reported before any load', (t) =>
 })
 
 test('clocks: urgent if one is far off, or if its node follows it', (t) => {
-  const rated = (aheadMs: number, basis?: 'agreed' | 'carried' | 'unknown', isInDoubt = false) => {
-    const time = basis ? { basis, isInDoubt, hostAheadMs: aheadMs } : null
+  const rated = (aheadMs: number, basis: 'agreed' | 'carried' | 'unknown', isInDoubt = false) => {
+    const time = { basis, isInDoubt, hostAheadMs: aheadMs }
     const wrong = well('n2', { time }, { clock: { aheadMs, uncertainMs: 1 } })
     const found = clocks(survey(well('n1'), wrong, well('n3')))
     return found.map(({ urgency, problem }) => `${urgency} ${problem}`).join('\n')
@@ -539,14 +536,14 @@ test('clocks: urgent if one is far off, or if its node follows it', (t) => {
   t.regex(rated(5_000, 'agreed'), /^soon .*: it uses the other clocks/)
   t.regex(rated(-300_000, 'agreed'), /^now .*: it uses the other clocks/)
   t.regex(rated(5_000, 'carried', true), /^soon .*: no majority of the clocks agrees/)
-  t.regex(rated(5_000), /^now .* expire early there$/)
+  t.regex(rated(5_000, 'unknown'), /^now .* expire early there$/)
   t.regex(rated(0, 'unknown', true), /^now n2 cannot tell the time/)
   t.is(rated(0, 'unknown') + rated(0, 'carried'), '')
 })
 
 test('clocks: told when they are apart for more than a second and what the way may take', (t) => {
   const at = (name: string, aheadMs: number, uncertainMs: number) =>
-    well(name, {}, { clock: { aheadMs, uncertainMs } })
+    well(name, OWN_TIME, { clock: { aheadMs, uncertainMs } })
   t.deepEqual(clocks(survey(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
   t.deepEqual(problems(clocks(survey(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
     "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL expire early there",
@@ -760,8 +757,8 @@ test('what the processes of a member share is told once, of the member', (t) => 
   )
   const ahead = (aheadMs: number, uncertainMs: number) => ({ clock: { aheadMs, uncertainMs } })
   const hurried = survey(
-    well('n1', {}, ahead(5_000, 90)),
-    well('n1/2', {}, ahead(5_000, 1)),
+    well('n1', OWN_TIME, ahead(5_000, 90)),
+    well('n1/2', OWN_TIME, ahead(5_000, 1)),
     well('n2'),
     well('n3'),
   )

@@ -7,6 +7,7 @@
 import { LAST_TIME_MS } from '../../../common/encoding/iso-time.js'
 import { ERRORS, RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
+import { HISTORY, INDEX_DEFINITION } from '../../../common/status/cluster-json.js'
 import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
 import type { CopiedRange, Recorded, Restored } from '../../../node/administration.js'
 import { HIGHEST_RESTORED } from '../../../protocol/atomic/floor.js'
@@ -36,10 +37,7 @@ import {
   TIMEOUT,
   word,
 } from '../url.js'
-import { HISTORY } from './cluster.js'
-import { GROUPED_FIELD } from './indexes.js'
 import { prefixIn } from './keys.js'
-import { ofBucket } from './space.js'
 
 const OK = 200
 const NO_CONTENT = 204
@@ -124,7 +122,7 @@ export const listBucketProperties = defineRoute({
         object(
           { buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) },
           {
-            indexes: listOf(ofBucket({ field: TEXT }, GROUPED_FIELD), 'Absent until the node has read them.'),
+            indexes: listOf(INDEX_DEFINITION, 'Absent until the node has read them.'),
           },
         ),
       ),

@@ -1,7 +1,7 @@
 /** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies, repair and acknowledge-loss, and GET /v1/cluster/plan. */
 
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
-import type { LossForecastJson, PartitionShareJson } from '../../../common/status/cluster-json.js'
+import { LOSS_FORECAST, PLAN, type PlanJson } from '../../../common/status/cluster-json.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
 import type {
   Changed,
@@ -28,7 +28,7 @@ import {
   WARNING_HEADER,
   warningHeader,
 } from '../route.js'
-import { COUNT, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
+import { COUNT, type Json, NamedSchema, object, project } from '../schema.js'
 import {
   badParameter,
   decoded,
@@ -93,38 +93,6 @@ const COPIES: Field<number> = {
   },
 }
 
-const LOSS = {
-  ...object<keyof LossForecastJson>({
-    partitions: { ...COUNT, description: 'Partitions of which the member has the last copy. They are lost.' },
-    of: { ...COUNT, description: 'The number of all partitions.' },
-    atRisk: {
-      ...COUNT,
-      description: 'Partitions whose other copies all cannot be reached, or are being refilled.',
-    },
-    atRiskOn: listOf(TEXT, 'The members that have those copies.'),
-  }),
-  description: 'Only for a removal or replacement that leaves partitions without a copy within reach.',
-}
-
-const MAJORITY_LOSS = {
-  ...object<keyof PartitionShareJson>(
-    {
-      partitions: {
-        ...COUNT,
-        description: 'Partitions whose atomic keys lose the majority of their owners.',
-      },
-      of: { ...COUNT, description: 'The number of all partitions.' },
-    },
-    {
-      joining: {
-        type: 'boolean',
-        description: 'True if the members own nothing yet, so that no write is lost.',
-      },
-    },
-  ),
-  description: 'Only for a removal or replacement that needs `force` because of atomic keys.',
-}
-
 const CHANGED = new NamedSchema(
   'Changed',
   object(
@@ -138,7 +106,7 @@ const CHANGED = new NamedSchema(
           'The replication factor from now on. With fewer members than that each of them holds every key.',
       },
     },
-    { loss: LOSS, warning: { type: 'string', description: 'As the header `Rotunda-Warning`.' } },
+    { loss: LOSS_FORECAST, warning: { type: 'string', description: 'As the header `Rotunda-Warning`.' } },
   ),
 )
 
@@ -334,7 +302,7 @@ const PLAN_PARAMETERS = {
   split: { must: [], may: ['partitions'] },
   copies: { must: ['copies'], may: [] },
 } as const
-type Kind = keyof typeof PLAN_PARAMETERS
+type Kind = PlanJson['change']
 const KINDS = Object.keys(PLAN_PARAMETERS) as Kind[]
 
 const KIND = word('What is planned.', KINDS)
@@ -382,81 +350,7 @@ function nameIn(name: string, parameter: string): string {
   throw badParameter(`${parameter} is the name of a machine`)
 }
 
-const BEFORE_AND_AFTER = object({ before: COUNT, after: COUNT })
-const SHARE: Json = {
-  ...object({ partitions: COUNT, due: { type: 'number', minimum: 0 } }),
-  type: ['object', 'null'],
-  description:
-    'The partition copies that the member owns, and its target by weight. null: it is not a member then.',
-}
-const BYTES: Json = {
-  type: ['integer', 'null'],
-  minimum: 0,
-  description: 'An estimate, of objects without keys and overhead; null: this node cannot tell.',
-}
-
-const ZONES = listOf(
-  object({ zone: TEXT, least: COUNT, most: COUNT }),
-  'The fewest and the most copies of a key in each zone.',
-)
-
-const PLAN = new NamedSchema(
-  'Plan',
-  object(
-    {
-      change: { enum: KINDS },
-      q: BEFORE_AND_AFTER,
-      n: BEFORE_AND_AFTER,
-      moving: {
-        ...COUNT,
-        description: 'Partitions that are already moving; the plan starts from their new owners.',
-      },
-      moves: listOf(
-        object({
-          from: { type: ['string', 'null'], description: 'null: there are more copies than before.' },
-          to: { type: ['string', 'null'], description: 'null: there are fewer, and nothing is sent.' },
-          partitions: COUNT,
-          bytes: BYTES,
-        }),
-      ),
-      movedPartitions: { ...COUNT, description: 'Partition copies that get a new owner.' },
-      movedBytes: BYTES,
-      bytesKnownOf: {
-        ...COUNT,
-        description:
-          'Partitions that the asked node holds, so that it knows their bytes; for others it takes the mean.',
-      },
-      members: listOf(
-        object({
-          name: TEXT,
-          before: SHARE,
-          after: SHARE,
-          receivesBytes: {
-            ...BYTES,
-            description:
-              'An estimate of what it would receive, on its disk; null: unknown, or it is no member then.',
-          },
-          roomBytes: {
-            ...BYTES,
-            description:
-              'What moves may still copy to its disk; null: unknown, as for a member that is down.',
-          },
-        }),
-      ),
-    },
-    {
-      loss: LOSS,
-      majorityLoss: MAJORITY_LOSS,
-      zones: object({ before: ZONES, after: ZONES }),
-      warnings: listOf(
-        object({ problem: TEXT, remedy: TEXT }),
-        'Members that would lack room, and zones that would have too few members for their share.',
-      ),
-    },
-  ),
-)
-
-function planJson(change: Kind, planned: Planned): unknown {
+function planJson(change: Kind, planned: Planned): PlanJson {
   const { partitions: q, copies: n, moves, known: bytesKnownOf } = planned
   const sent = moves.filter(({ to }) => to !== undefined)
   const movedPartitions = sent.reduce((sum, move) => sum + move.partitions, 0)

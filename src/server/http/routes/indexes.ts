@@ -1,5 +1,6 @@
 /** The routes that create, drop and list the indexes of a bucket. A query is a listing (keys.ts). */
 import { limits } from '../../../common/limits.js'
+import { INDEX } from '../../../common/status/cluster-json.js'
 import { fieldOf } from '../../indexes.js'
 import {
   defineRoute,
@@ -10,7 +11,7 @@ import {
   WARNING_HEADER,
   warningHeader,
 } from '../route.js'
-import { closedObject, listOf, NamedSchema, TEXT } from '../schema.js'
+import { closedObject, listOf, NamedSchema } from '../schema.js'
 import { decodePercent, flag, storedBucketOf, TIMEOUT } from '../url.js'
 
 const NO_CONTENT = 204
@@ -22,10 +23,6 @@ const PARAMETERS = {
 
 const GROUPED = flag('The index that sorts by the groups of the keys first.', false)
 
-export const GROUPED_FIELD = {
-  grouped: { type: 'boolean', description: 'True for a grouped index.' },
-}
-
 const FIELD = {
   name: 'field',
   minBytes: 1,
@@ -33,29 +30,6 @@ const FIELD = {
   code: 'BAD_PARAM',
   form: false,
 } as const
-
-export const BUILD_FIELDS = {
-  done: { type: 'number', description: 'From 0 to 1.' },
-  secondsLeft: { type: ['integer', 'null'] },
-  problem: { type: ['string', 'null'], description: 'Why the member does not go on.' },
-}
-
-const BUILD = closedObject({ member: TEXT, ...BUILD_FIELDS })
-
-const INDEX = new NamedSchema(
-  'Index',
-  closedObject(
-    { field: TEXT, ready: { type: 'boolean', description: 'All members that are up have built it.' } },
-    {
-      ...GROUPED_FIELD,
-      queriesWork: {
-        type: 'boolean',
-        description: "Unless ready: a majority of every key's owners has built it.",
-      },
-      building: listOf(BUILD, 'Unless ready: the members that have not finished.'),
-    },
-  ),
-)
 
 export const listIndexes = defineRoute({
   summary: 'List the indexes of a bucket',

@@ -1,28 +1,14 @@
 /** GET /v1/cluster/ok-to-stop. The verdict is that of src/diagnostics/quorums/ok-to-stop.ts. */
 
 import type { Failure } from '../../../common/errors.js'
-import type { StopVerdictJson } from '../../../common/status/cluster-json.js'
+import { STOP_VERDICT } from '../../../common/status/cluster-json.js'
 import { judgeStop } from '../../../diagnostics/quorums/ok-to-stop.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
 import { knownCluster } from '../../known-cluster.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
-import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
 import { badParameter, flag, names, TIMEOUT } from '../url.js'
 import { clusterJson } from './cluster.js'
-
-const VERDICT = new NamedSchema(
-  'StopVerdict',
-  object<Exclude<keyof StopVerdictJson, 'warnings'>>(
-    {
-      okToStop: FLAG,
-      members: listOf(TEXT, 'The names of the members that were asked about.'),
-      reasons: listOf(TEXT, 'Why they may not stop.'),
-      waitingHelps: { ...FLAG, description: 'False: they could not stop even if all others were settled.' },
-    },
-    { warnings: listOf(TEXT, 'Why a yes is less certain than usual.') },
-  ),
-)
 
 export const showOkToStop = defineRoute({
   method: 'GET',
@@ -37,9 +23,9 @@ export const showOkToStop = defineRoute({
     majorityOnly: flag('Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`.'),
     timeout: TIMEOUT,
   },
-  answers: { 200: { content: inJson(VERDICT) } },
+  answers: { 200: { content: inJson(STOP_VERDICT) } },
   errors: ['NOT_OK_TO_STOP', 'NOT_FOUND'],
-  besideErrors: { 409: { schema: VERDICT } },
+  besideErrors: { 409: { schema: STOP_VERDICT } },
   work({ exchange, query: { member: members, zone: zones, majorityOnly, timeout } }) {
     if (members.length + zones.length === 0) throw badParameter('Name a member or a zone: ?member=n1')
     const { database, clock } = exchange.server

@@ -1,7 +1,7 @@
 /** POST /v1/cluster/pace: how fast data may move. `GET /v1/cluster` shows the pace in the member's condition. */
 
 import { limits } from '../../../common/limits.js'
-import type { Pace, PaceJson, PaceSetJson } from '../../../common/status/cluster-json.js'
+import { PACE, PACE_SET, type Pace } from '../../../common/status/cluster-json.js'
 import { PACES } from '../../../common/status/terms.js'
 import type { PaceSet } from '../../../node/administration.js'
 import {
@@ -14,45 +14,8 @@ import {
   WARNING_HEADER,
   warningHeader,
 } from '../route.js'
-import { AMOUNT, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
+import { project } from '../schema.js'
 import { TIMEOUT } from '../url.js'
-
-const PACE = {
-  enum: PACES,
-  description:
-    "How refills, moves of partitions and hinted handoff share a node with its clients. `gentle`: they slow down whenever clients do. `normal`: they keep a share of the node's time. `urgent`: they do not yield.",
-}
-
-const IN_EFFECT = {
-  pace: PACE,
-  untilMs: { ...AMOUNT, description: 'When this pace ends, in milliseconds since 1970; null: it lasts.' },
-  afterwards: { enum: [...PACES, null], description: 'The pace that follows then.' },
-}
-
-/** For the condition of a member. */
-export const PACE_SHOWN = {
-  ...object<keyof PaceJson>({
-    ...IN_EFFECT,
-    share: {
-      type: 'number',
-      minimum: 0,
-      maximum: 1,
-      description: 'The share of its time that they may take now.',
-    },
-    limitedBy: { enum: ['nothing', 'clients', 'pace'], description: 'Why that share is below 1.' },
-    transferRate: { ...AMOUNT, description: 'The most bytes that it sends per second; null: no limit.' },
-  }),
-  type: ['object', 'null'],
-  description: 'How fast it may move data.',
-}
-
-const PACE_SET = new NamedSchema(
-  'PaceSet',
-  object<keyof PaceSetJson>({
-    ...IN_EFFECT,
-    notFollowing: listOf(TEXT, 'Always empty.'),
-  }),
-)
 
 export const setPace = defineRoute({
   method: 'POST',

@@ -1,67 +1,21 @@
 /** The routes for disk space. */
 
-import { limits } from '../../../common/limits.js'
-import type { BucketUsageJson, CompactionJson, UsageJson } from '../../../common/status/cluster-json.js'
+import {
+  type BucketUsageJson,
+  MEMBER_USAGE,
+  USAGE,
+  type UsageJson,
+} from '../../../common/status/cluster-json.js'
 import type { Compacting, CompactRequest, Usage } from '../../../node/administration.js'
 import { bucketNameJson } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../../../wire/space.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, type Route, sendJson } from '../route.js'
-import { AMOUNT, BASE64URL, COUNT, FLAG, type Json, listOf, NamedSchema, object, TEXT } from '../schema.js'
+import { listOf, NamedSchema, object } from '../schema.js'
 import { names, TIMEOUT } from '../url.js'
-import { GROUPED_FIELD } from './indexes.js'
 
-const SHARE = { type: 'number', minimum: 0, maximum: 1 }
-
-const COMPACTION = object<keyof CompactionJson>({
-  state: { enum: ['running', 'ended'] },
-  done: { ...SHARE, description: 'The share of its database that is rewritten.' },
-  waitsFor: { type: ['string', 'null'] },
-  problems: listOf(TEXT, 'Why old values may be left. If it has ended without any, none are.'),
-})
-
-const MEMBERS = listOf(
-  object(
-    {
-      name: TEXT,
-      bytes: { ...AMOUNT, description: 'The size of its database on the disk.' },
-      freeBytes: { ...AMOUNT, description: 'Its free space, less what is set aside for compaction.' },
-    },
-    { problem: { ...TEXT, description: 'Why it has no figures.' }, compaction: COMPACTION },
-  ),
-)
-
-const COMPACTING = new NamedSchema('Compacting', object({ members: MEMBERS }))
-
-/** The schema of a `BucketNameJson` with further fields. */
-export function ofBucket(fields: Readonly<Record<string, Json>>, optional = {}): Json {
-  return object(
-    { bucket: TEXT, atomic: FLAG, ...fields },
-    { bucket64: { ...BASE64URL, description: 'The exact name, if it is not UTF-8.' }, ...optional },
-  )
-}
-
-const USAGE = new NamedSchema(
-  'Usage',
-  object<keyof UsageJson>({
-    buckets: listOf(
-      ofBucket({ keys: COUNT, bytes: COUNT }),
-      `One copy of the live values of up to ${limits.usageBuckets} buckets, the largest first.`,
-    ),
-    indexes: listOf(
-      ofBucket({ field: TEXT, bytes: COUNT, ready: FLAG }, GROUPED_FIELD),
-      'The size of their entries at all members that have answered, before compression.',
-    ),
-    members: MEMBERS,
-    hasMore: { ...FLAG, description: 'True if small buckets are left out.' },
-    coverage: {
-      ...SHARE,
-      description:
-        'The share of the partitions that were counted. The figures of buckets are scaled up from it.',
-    },
-  }),
-)
+const COMPACTING = new NamedSchema('Compacting', object({ members: listOf(MEMBER_USAGE) }))
 
 export const showUsage = defineRoute({
   method: 'GET',

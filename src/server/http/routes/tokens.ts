@@ -6,8 +6,6 @@
 import { beginsWithDay } from '../../../common/encoding/iso-time.js'
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import type { TokensJson } from '../../../common/status/cluster-json.js'
-import { TOKEN_MISTAKES } from '../../../common/status/terms.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,
@@ -114,21 +112,6 @@ const LAST_USED_AT = {
 }
 
 const UNHEARD = listOf(TEXT, 'Members that are unreachable. Their clients may have used a token later.')
-
-/** A part of a node's condition. */
-export const TOKEN_TROUBLES = {
-  ...object<keyof TokensJson>({
-    expiring: listOf(
-      object({ id: TEXT, name: TEXT, leftSeconds: { type: 'integer' }, isRefused: FLAG }),
-      'Up to ten tokens in use that expire soon or have expired, and whether one was refused for that in the last minute.',
-    ),
-    mistakes: listOf(
-      object({ mistake: { enum: Object.keys(TOKEN_MISTAKES) }, from: TEXT }),
-      'Malformed tokens of the last minute that --require-auth would refuse, each with the address of its latest sender.',
-    ),
-  }),
-  type: ['object', 'null'],
-}
 
 const MADE = new NamedSchema(
   'TokenMade',
