@@ -4,10 +4,11 @@
  */
 
 import { randomBytes } from 'node:crypto'
+import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { SessionData } from 'express-session'
 import { RotundaStore } from '../../src/adapters/sessions/express-session.js'
-import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import { recordUs } from '../../src/cli/commands/bench/histogram.js'
 import { connect } from '../../src/client/node.js'
 import { freePorts } from '../../test/support/processes/free-ports.js'
 import { DelayProxy } from '../faults/tails/delay-proxy.js'
@@ -76,7 +77,7 @@ const CALLS: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
   },
 }
 
-const latencies = Object.keys(CALLS).map(() => [new Histogram(), new Histogram()] as const)
+const latencies = Object.keys(CALLS).map(() => [createHistogram(), createHistogram()] as const)
 // The first round only warms up.
 for (let round = -1; round < 2 * given.rounds; round++) {
   const isFar = round % 2 === 1
@@ -86,14 +87,14 @@ for (let round = -1; round < 2 * given.rounds; round++) {
     for (let index = 0; index < given.calls * (round < 0 ? 5 : 1); index++) {
       const startMs = performance.now()
       await call(`k${round}-${index}`)
-      if (round >= 0) latencies[at]![isFar ? 1 : 0].record((performance.now() - startMs) * 1_000)
+      if (round >= 0) recordUs(latencies[at]![isFar ? 1 : 0], (performance.now() - startMs) * 1_000)
     }
   }
   await sleep(DRAIN_MS)
 }
 printTable('In ms, p50', ['', 'no delay', `${given.roundTripMs} ms apart`, 'ratio'])
 for (const [at, name] of Object.keys(CALLS).entries()) {
-  const [near, far] = latencies[at]!.map((histogram) => histogram.quantile(0.5) / 1_000) as [number, number]
+  const [near, far] = latencies[at]!.map((histogram) => histogram.percentile(50) / 1_000) as [number, number]
   printRow([name, near.toFixed(2), far.toFixed(2), (far / near).toFixed(2)])
 }
 

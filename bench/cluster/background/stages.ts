@@ -1,9 +1,9 @@
 /** The stages of the background benchmark, and the measurement of client latency and node work in each. */
 
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
 import { SLICE_KINDS } from '../../../src/node/slices.js'
 import { type Metrics, metricsOf, most, sum } from '../../limits/overload/metrics.js'
 import type { Cluster } from '../../support/harness/cluster.js'
@@ -68,7 +68,7 @@ interface ClusterView {
 }
 
 interface ClientImpact {
-  readonly latency: Histogram
+  readonly latency: RecordableHistogram
   readonly seconds: number
   /** What each node did meanwhile. */
   readonly work: string
@@ -124,9 +124,9 @@ export class Stages {
     await this.#untilCleanedUp()
     const after = await this.#quietUs()
     const quietUs = (before + after) / 2
-    const p99 = felt.latency.quantile(0.99)
+    const p99 = felt.latency.percentile(99)
     const ratio = p99 / quietUs
-    const perSecond = (felt.latency.total / felt.seconds).toFixed(0)
+    const perSecond = (felt.latency.count / felt.seconds).toFixed(0)
     this.#options.say(
       `${name}: ${felt.seconds.toFixed(0)} s, ${perSecond} /s, p99 ${ms(p99)} beside ${ms(quietUs)} quiet: ${ratio.toFixed(2)} × (before it ${ms(before)}, after it ${ms(after)})`,
     )
@@ -169,8 +169,8 @@ export class Stages {
       await this.#isStable(THIRD + 2)
       return ++windows === QUIET_WINDOWS
     })
-    say(`  quiet: ${(latency.total / seconds).toFixed(0)} /s, p99 ${ms(latency.quantile(0.99))}; ${work}`)
-    return latency.quantile(0.99)
+    say(`  quiet: ${(latency.count / seconds).toFixed(0)} /s, p99 ${ms(latency.percentile(99))}; ${work}`)
+    return latency.percentile(99)
   }
 
   async #restart(): Promise<ClientImpact> {
@@ -297,7 +297,7 @@ export class Stages {
     const cpus: string[] = []
     let over = false
     const felt = await this.#watch(async (nodes, latency, shares) => {
-      p99s.push((latency.quantile(0.99) / 1_000).toFixed(0))
+      p99s.push((latency.percentile(99) / 1_000).toFixed(0))
       rateLimits.push(
         Math.min(...nodes.map((node) => node.get(RATE_LIMIT) ?? Number.POSITIVE_INFINITY)).toFixed(0),
       )
@@ -316,11 +316,15 @@ export class Stages {
 
   /** Measures windows until the last one. `shares`: each node's CPU use in a window, in percent of a core. */
   async #watch(
-    isLast: (nodes: readonly Metrics[], latency: Histogram, shares: readonly number[]) => Promise<boolean>,
+    isLast: (
+      nodes: readonly Metrics[],
+      latency: RecordableHistogram,
+      shares: readonly number[],
+    ) => Promise<boolean>,
     begin: () => Promise<void> = async () => {},
   ): Promise<ClientImpact> {
     const { clients, failed } = this.#options
-    const latency = new Histogram()
+    const latency = createHistogram()
     const atStart = await this.#workDone()
     const startMs = performance.now()
     let begun: Promise<void> | undefined

@@ -1,7 +1,9 @@
 /** Requests beside a transfer, through the client library: half are gets of filled keys, and half are puts. */
+
 import { randomBytes } from 'node:crypto'
+import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { connect } from '../../../src/client/node.js'
 import { FILLED_BUCKET, filledKey } from '../../storage/full-node/fill.js'
 import { XorShift } from '../../support/load/xorshift.js'
@@ -33,7 +35,7 @@ export class Clients {
   readonly #request: () => Promise<void>
   readonly #underWay = new Set<Promise<void>>()
   readonly #running: Promise<unknown>
-  readonly #latency = new Histogram()
+  readonly #latency = createHistogram()
   #sinceMs = performance.now()
   #failed = 0
   #firstFailure: string | undefined
@@ -54,16 +56,16 @@ export class Clients {
 
   /** Begins a new window. Failures are never forgotten. */
   mark(): void {
-    this.#latency.clear()
+    this.#latency.reset()
     this.#sinceMs = performance.now()
   }
 
   /** The requests that have ended since the mark, and all failures. */
   get served(): Served {
     return {
-      perSecond: (this.#latency.total * 1_000) / (performance.now() - this.#sinceMs),
-      p50Ms: this.#latency.quantile(0.5) / 1_000,
-      p99Ms: this.#latency.quantile(0.99) / 1_000,
+      perSecond: (this.#latency.count * 1_000) / (performance.now() - this.#sinceMs),
+      p50Ms: this.#latency.percentile(50) / 1_000,
+      p99Ms: this.#latency.percentile(99) / 1_000,
       failed: this.#failed,
       firstFailure: this.#firstFailure,
     }
@@ -95,7 +97,7 @@ export class Clients {
     const beganMs = performance.now()
     try {
       await this.#request()
-      this.#latency.record((performance.now() - beganMs) * 1_000)
+      recordUs(this.#latency, (performance.now() - beganMs) * 1_000)
     } catch (error) {
       this.#failed++
       this.#firstFailure ??= String(error)

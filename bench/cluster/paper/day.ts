@@ -2,7 +2,8 @@
  * A shop's day in compressed time. Each visit reads a cart and writes it back with that context, so overlapping visits
  * create siblings. Visits arrive on schedule (open loop): most in the afternoon, and an eighth of that rate at 4:00.
  */
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram } from 'node:perf_hooks'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { Pace } from '../../../src/cli/commands/bench/load.js'
 import type { Client } from '../../../src/client/client.js'
 import { XorShift } from '../../support/load/xorshift.js'
@@ -20,11 +21,11 @@ const ROBOT_SHARE = 0.02
 
 /** Latencies of one kind, with their mean. */
 export class Latencies {
-  readonly #histogram = new Histogram()
+  readonly #histogram = createHistogram()
   #sumMs = 0
 
   took(ms: number): void {
-    this.#histogram.record(ms * 1_000)
+    recordUs(this.#histogram, ms * 1_000)
     this.#sumMs += ms
   }
 
@@ -34,7 +35,7 @@ export class Latencies {
   }
 
   get count(): number {
-    return this.#histogram.total
+    return this.#histogram.count
   }
 
   get meanMs(): number {
@@ -42,7 +43,7 @@ export class Latencies {
   }
 
   get tailMs(): number {
-    return this.#histogram.quantile(0.999) / 1_000
+    return this.#histogram.percentile(99.9) / 1_000
   }
 }
 

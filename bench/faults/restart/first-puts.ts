@@ -1,5 +1,5 @@
 /** The first puts after all nodes of a cluster have started, beside as many puts when it is warm. */
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram } from 'node:perf_hooks'
 import type { Subject, Window } from '../../requests/peers/subject.js'
 import type { Cluster } from '../../support/harness/cluster.js'
 import { printTable, ratio } from '../../support/harness/report.js'
@@ -61,11 +61,11 @@ async function putInTurns(subjects: readonly Subject[], { puts, rate }: Plan): P
 }
 
 function sumOf(windows: readonly Window[]): Puts {
-  const latencies = new Histogram()
+  const latencies = createHistogram()
   for (const window of windows) latencies.add(window.latencies)
   return {
-    'CPU µs': windows.reduce((sum, { serverUs }) => sum + serverUs, 0) / latencies.total,
-    'p50 ms': latencies.quantile(0.5) / 1_000,
-    'p99 ms': latencies.quantile(0.99) / 1_000,
+    'CPU µs': windows.reduce((sum, { serverUs }) => sum + serverUs, 0) / latencies.count,
+    'p50 ms': latencies.percentile(50) / 1_000,
+    'p99 ms': latencies.percentile(99) / 1_000,
   }
 }

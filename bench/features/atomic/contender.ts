@@ -1,5 +1,6 @@
 /** One system under the loads of conditional writes. A wrong answer throws. */
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram } from 'node:perf_hooks'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { CONNECTIONS, type Window } from '../../requests/peers/subject.js'
 import type { Peer, PeerClient, Registers } from '../../requests/peers/system.js'
 import { cpuTime } from '../../support/measure/cpu.js'
@@ -51,7 +52,7 @@ export class Contender {
 
   async run(row: Row, ms: number): Promise<Measured> {
     const { inFlight, keys, counters } = this.#load
-    const latencies = new Histogram()
+    const latencies = createHistogram()
     const counts: number[] = []
     const [beforeUs, startMs] = [cpuTime(this.peer.pids).totalUs, performance.now()]
     const [workers, connections] = row === 'increment' ? [counters, counters] : [inFlight, CONNECTIONS]
@@ -61,7 +62,7 @@ export class Contender {
       for (let sinceMs = performance.now(); sinceMs < startMs + ms; sinceMs = performance.now()) {
         if (row === 'increment') counts.push(await registers.increment('counter'))
         else await this.#once(row, registers, number + inFlight * Math.floor(Math.random() * own))
-        latencies.record((performance.now() - sinceMs) * 1_000)
+        recordUs(latencies, (performance.now() - sinceMs) * 1_000)
       }
     })
     const seconds = (performance.now() - startMs) / 1_000
@@ -69,7 +70,7 @@ export class Contender {
     for (const count of counts.sort((a, b) => a - b))
       if (count !== ++this.#counted)
         throw new Error(`${this.peer.name} counted ${count}, not ${this.#counted}`)
-    return { operations: latencies.total, seconds, serverUs, latencies }
+    return { operations: latencies.count, seconds, serverUs, latencies }
   }
 
   async stop(): Promise<void> {

@@ -2,13 +2,20 @@
  * Atomic keys beside Rotunda's plain puts and gets, the conditional writes of NATS KV, and etcd's transactions. All
  * rows take turns within one run. docs/internals/benchmarks.md says how to read it.
  */
+import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
 import { CONNECTIONS, Subject } from '../../requests/peers/subject.js'
 import { startSystem } from '../../requests/peers/systems.js'
 import * as option from '../../support/harness/options.js'
 import { UsageError } from '../../support/harness/options.js'
-import { figure, printRow, printTable, quantilesMs, ratio, writeJson } from '../../support/harness/report.js'
+import {
+  figure,
+  percentilesMs,
+  printRow,
+  printTable,
+  ratio,
+  writeJson,
+} from '../../support/harness/report.js'
 import { options } from '../../support/harness/run.js'
 import { inTurns } from '../../support/measure/statistics.js'
 import { Contender, type Measured, ROWS } from './contender.js'
@@ -102,7 +109,7 @@ function printLoads(
     measured.find((one) => one.system === 'rotunda' && one.row === row)?.windows
   for (const name of [...PLAIN, ...ROWS])
     for (const { system, row, windows } of measured.filter(({ row }) => row === name)) {
-      const latencies = new Histogram()
+      const latencies = createHistogram()
       for (const window of windows) latencies.add(window.latencies)
       const plain = ofRotunda(['get', 'read', 'refused'].includes(row) ? 'get' : 'put')
       const own = ofRotunda(row)
@@ -111,7 +118,7 @@ function printLoads(
           row,
           system,
           figure(rates(windows)),
-          ...quantilesMs(latencies, [0.5, 0.99]),
+          ...percentilesMs(latencies, [50, 99]),
           figure(costs(windows)),
         ],
         plain === undefined || plain === windows ? '' : ratio(costs(windows), costs(plain)),

@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { type Client, connect } from '../../../src/client/node.js'
 import { metricsOf, sum } from '../../limits/overload/metrics.js'
 import { Subject } from '../../requests/peers/subject.js'
@@ -102,7 +102,7 @@ function storedMegabytes(): string {
 }
 
 interface Window {
-  readonly latencies: Histogram
+  readonly latencies: RecordableHistogram
   readonly ms: number
   /** CPU time of the nodes, and of their main threads. */
   readonly totalUs: number
@@ -116,9 +116,9 @@ function total(windows: readonly Window[], field: Exclude<keyof Window, 'latenci
 }
 
 function p99Ms(windows: readonly Window[]): number {
-  const all = new Histogram()
+  const all = createHistogram()
   for (const { latencies } of windows) all.add(latencies)
-  return all.quantile(0.99) / 1_000
+  return all.percentile(99) / 1_000
 }
 
 const cluster = await startCluster()

@@ -40,7 +40,7 @@ function pin(pids: readonly number[], core: number): boolean {
 }
 
 function perSecond({ latency, seconds }: Tally): number {
-  return latency.total / seconds
+  return latency.count / seconds
 }
 
 function milliseconds(us: number): string {
@@ -49,8 +49,8 @@ function milliseconds(us: number): string {
 
 function line(clients: number, tally: Tally): string {
   const { latency, shedLatency, seconds } = tally
-  const shares = [latency.quantile(0.5), latency.quantile(0.99)].map(milliseconds)
-  return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shedLatency.total / seconds).toFixed(0)} /s`
+  const shares = [latency.percentile(50), latency.percentile(99)].map(milliseconds)
+  return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shedLatency.count / seconds).toFixed(0)} /s`
 }
 
 /** Doubles the clients until throughput stops rising. Returns the peak, and the fewest clients that come near it. */
@@ -79,7 +79,7 @@ function report(before: readonly Metrics[], after: readonly Metrics[], tally: Ta
   const shed = sum(after, 'rotunda_requests_shed_total') - sum(before, 'rotunda_requests_shed_total')
   console.log(`goodput ${(share * 100).toFixed(0)} % of the peak of ${peak.toFixed(0)} /s`)
   console.log(
-    `shed by the nodes in all ${shed}; a refusal took p99 ${milliseconds(tally.shedLatency.quantile(0.99))} ms`,
+    `shed by the nodes in all ${shed}; a refusal took p99 ${milliseconds(tally.shedLatency.percentile(99))} ms`,
   )
   console.log(`suspicions ${suspicions}`)
   if (share < LEAST_GOODPUT || suspicions > 0) process.exitCode = 1

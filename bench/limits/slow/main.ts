@@ -53,10 +53,10 @@ async function measure(cluster: Cluster): Promise<void> {
       const { latency, failures } = await others.work(ms)
       const memory = (residentBytes(cluster.pids) / 2 ** 20).toFixed(0)
       if (slowClients !== undefined) await stop(slowClients)
-      const p99 = latency.quantile(0.99) / 1000
+      const p99 = latency.percentile(99) / 1000
       p99s[kind].push(p99)
       console.log(
-        `round ${round} ${kind.padEnd(7)} p99 ${p99.toFixed(1)} ms, ${latency.total} requests, ${failures.length} failed, node ${memory} MiB`,
+        `round ${round} ${kind.padEnd(7)} p99 ${p99.toFixed(1)} ms, ${latency.count} requests, ${failures.length} failed, node ${memory} MiB`,
       )
       if (failures.length > 0) fail(`  ${failures[0]}`)
     }

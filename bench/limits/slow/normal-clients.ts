@@ -1,7 +1,9 @@
 /** Ordinary clients: each writes and reads small values in turn, and now and then a large one, with a short pause between requests. */
+
 import { Agent, request } from 'node:http'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 
 const CLIENTS = 8
 const PAUSE_MS = 4
@@ -11,7 +13,7 @@ const LARGE = Buffer.alloc(256 * 1024, 'l')
 const LARGE_EVERY = 25
 
 export interface Seen {
-  readonly latency: Histogram
+  readonly latency: RecordableHistogram
   readonly failures: readonly string[]
 }
 
@@ -28,7 +30,7 @@ export class NormalClients {
   }
 
   async work(ms: number): Promise<Seen> {
-    const seen = { latency: new Histogram(), failures: [] as string[] }
+    const seen = { latency: createHistogram(), failures: [] as string[] }
     const untilMs = performance.now() + ms
     await Promise.all(
       Array.from({ length: CLIENTS }, async (_, client) => {
@@ -44,7 +46,7 @@ export class NormalClients {
   async #one(
     client: number,
     turn: number,
-    { latency, failures }: { latency: Histogram; failures: string[] },
+    { latency, failures }: { latency: RecordableHistogram; failures: string[] },
   ): Promise<void> {
     const isLarge = turn % LARGE_EVERY < 2
     const path = `/v1/kv/others/${isLarge ? 'large' : 'small'}-${client}`
@@ -53,7 +55,7 @@ export class NormalClients {
     const answer = isWrite
       ? await this.ask('PUT', `${path}?replace=true`, isLarge ? LARGE : SMALL)
       : await this.ask('GET', path)
-    if (!isLarge) latency.record((performance.now() - startMs) * 1000)
+    if (!isLarge) recordUs(latency, (performance.now() - startMs) * 1000)
     if (answer !== (isWrite ? '204' : '200')) failures.push(`${isWrite ? 'PUT' : 'GET'} ${path}: ${answer}`)
   }
 

@@ -1,7 +1,7 @@
 /** Reports the rounds as a table and as JSON. */
 
 import { cpus } from 'node:os'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram } from 'node:perf_hooks'
 import type { SystemName } from '../../support/harness/cluster.js'
 import { printTable } from '../../support/harness/report.js'
 import { fail } from '../../support/harness/run.js'
@@ -45,9 +45,9 @@ export function linesOf(rounds: readonly Round[], { only: rows, systems }: Optio
 }
 
 function lineOf(row: RowName, system: SystemName, own: readonly Round[], baseline: readonly Round[]): Line {
-  const latency = new Histogram()
+  const latency = createHistogram()
   for (const round of own) latency.add(round.latency)
-  const [p50, p99, p999] = [0.5, 0.99, 0.999].map((fraction) => latency.quantile(fraction)) as [
+  const [p50, p99, p999] = [50, 99, 99.9].map((percent) => latency.percentile(percent)) as [
     number,
     number,
     number,
@@ -55,14 +55,14 @@ function lineOf(row: RowName, system: SystemName, own: readonly Round[], baselin
   return {
     row,
     system,
-    operations: latency.total,
+    operations: latency.count,
     operationsPerSecond: median(own.map((round) => round.operations / round.seconds)),
     cpuUs: median(own.map(cpuUs)),
     cpuSpread: spread(own.map(cpuUs)),
     mainThreadCpuUs: median(own.map((round) => round.serverCpu.mainUs / round.operations)),
     generatorCpuUs: median(own.map((round) => round.generatorCpuUs / round.operations)),
     generatorShare: median(own.map((round) => round.generatorCpuUs / 1e6 / round.seconds)),
-    latencyUs: { p50, p99, p999, max: latency.largestUs },
+    latencyUs: { p50, p99, p999, max: latency.max },
     ratio: ratioOfMedians(own.map(cpuUs), baseline.map(cpuUs)),
     faults: own.reduce((sum, round) => sum + round.faults, 0),
     firstFault: own.find((round) => round.firstFault !== undefined)?.firstFault,
@@ -129,8 +129,8 @@ export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options
   }
   const plain = rounds.map(({ latency, ...round }) => ({
     ...round,
-    p50Us: latency.quantile(0.5),
-    p99Us: latency.quantile(0.99),
+    p50Us: latency.percentile(50),
+    p99Us: latency.percentile(99),
   }))
   return { at: new Date().toISOString(), machine, options, lines, rounds: plain }
 }

@@ -82,7 +82,7 @@ export class Subject {
     const round = {
       ...tally,
       ...faults,
-      operations: tally.latency.total,
+      operations: tally.latency.count,
       row,
       system: this.system,
       serverCpu,

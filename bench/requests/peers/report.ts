@@ -1,7 +1,7 @@
 /** The results as a table, as JSON with every window, and as a bar chart of the cost of an operation. */
 
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
-import { quantilesMs, ratio } from '../../support/harness/report.js'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
+import { percentilesMs, ratio } from '../../support/harness/report.js'
 import { median, spread } from '../../support/measure/statistics.js'
 import type { Row, Window } from './subject.js'
 
@@ -32,7 +32,7 @@ export function cellsOf(measured: Measured, own: Measured): string[] {
   return [
     ...[keys.toLocaleString('en-US'), row, system],
     Math.round(median(windows.map(perSecond))).toLocaleString('en-US'),
-    ...quantilesMs(allOf(windows)),
+    ...percentilesMs(allOf(windows)),
     costOf(measured).toFixed(0),
     `± ${(100 * spread(costsOf(windows))).toFixed(0)} %`,
     measured === own ? '' : ratio(costsOf(own.windows), costsOf(windows)),
@@ -40,8 +40,8 @@ export function cellsOf(measured: Measured, own: Measured): string[] {
   ]
 }
 
-function allOf(windows: readonly Window[]): Histogram {
-  const all = new Histogram()
+function allOf(windows: readonly Window[]): RecordableHistogram {
+  const all = createHistogram()
   for (const { latencies } of windows) all.add(latencies)
   return all
 }
@@ -57,9 +57,9 @@ export function jsonOf(options: object, rows: readonly Measured[]): object {
     windows: windows.map((window) => ({
       perSecond: perSecond(window),
       cpuUs: window.serverUs / window.operations,
-      p50Us: window.latencies.quantile(0.5),
-      p99Us: window.latencies.quantile(0.99),
-      p999Us: window.latencies.quantile(0.999),
+      p50Us: window.latencies.percentile(50),
+      p99Us: window.latencies.percentile(99),
+      p999Us: window.latencies.percentile(99.9),
     })),
   }))
   const circumstances = { node: process.version, platform: `${process.platform}-${process.arch}` }

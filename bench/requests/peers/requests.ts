@@ -2,9 +2,9 @@
  * The cost of a request at full load and when there are few, beside NATS and another build. The systems take turns in
  * many short windows, so that a change of the machine's speed hits all alike.
  */
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { createHistogram } from 'node:perf_hooks'
 import * as option from '../../support/harness/options.js'
-import { figure, printRow, printTable, quantilesMs, ratio } from '../../support/harness/report.js'
+import { figure, percentilesMs, printRow, printTable, ratio } from '../../support/harness/report.js'
 import { options } from '../../support/harness/run.js'
 import { counted } from '../../support/measure/counts.js'
 import { inTurns, median } from '../../support/measure/statistics.js'
@@ -49,7 +49,7 @@ await onAll((subject) => subject.fill(KEYS))
 
 const costOf = ({ serverUs, operations }: Window) => serverUs / operations
 const rateOf = ({ operations, seconds }: Window) => operations / seconds
-const p50Of = ({ latencies }: Window) => latencies.quantile(0.5)
+const p50Of = ({ latencies }: Window) => latencies.percentile(50)
 
 async function measure(name: (typeof ROWS)[number]): Promise<void> {
   const row = name.replace(/-few$/, '') as Row
@@ -67,7 +67,7 @@ async function measure(name: (typeof ROWS)[number]): Promise<void> {
   )
   for (const [place, subject] of subjects.entries()) {
     const windows = all[place]!
-    const latencies = new Histogram()
+    const latencies = createHistogram()
     for (const one of windows) latencies.add(one.latencies)
     const { result, ...counts } = await counted(subject.peer.pids, () =>
       subject.run(row, 2_000 * seconds, rate),
@@ -76,7 +76,7 @@ async function measure(name: (typeof ROWS)[number]): Promise<void> {
       name,
       subject.peer.name,
       figure([median(windows.map(rateOf))]),
-      ...quantilesMs(latencies, [0.5, 0.99]),
+      ...percentilesMs(latencies, [50, 99]),
       figure([median(windows.map(costOf))]),
       ...[counts.contextSwitches, counts.systemCalls, counts.instructions].map((count) =>
         figure([count / result.operations]),

@@ -1,6 +1,7 @@
 /** One system under load, with its connections and the versions that it was given last. */
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { Pace } from '../../../src/cli/commands/bench/load.js'
 import { Values } from '../../support/load/workload.js'
 import { cpuTime } from '../../support/measure/cpu.js'
@@ -15,9 +16,9 @@ export interface Window {
   /** Processor time of all its processes. */
   readonly serverUs: number
   /** With a rate, a latency counts from when its request was due. */
-  readonly latencies: Histogram
-  readonly puts: Histogram
-  readonly gets: Histogram
+  readonly latencies: RecordableHistogram
+  readonly puts: RecordableHistogram
+  readonly gets: RecordableHistogram
   /** Attempts that failed, and gets that showed an old value. Without `insists`, either throws. */
   readonly failed: number
   readonly stale: number
@@ -89,7 +90,7 @@ export class Subject {
     answered?: (sinceMs: number, untilMs: number) => void,
   ): Promise<Window> {
     const { inFlight, insists } = this.#options
-    const seen = { puts: new Histogram(), gets: new Histogram(), failed: 0, stale: 0 }
+    const seen = { puts: createHistogram(), gets: createHistogram(), failed: 0, stale: 0 }
     const before = cpuTime(this.peer.pids).totalUs
     const pace = new Pace(rate, ms)
     await this.#workers(this.#clients, async (number, client) => {
@@ -108,16 +109,16 @@ export class Subject {
             seen.failed++
             await sleep(AGAIN_MS)
           }
-        seen[isPut ? 'puts' : 'gets'].record((performance.now() - sinceMs) * 1_000)
+        recordUs(seen[isPut ? 'puts' : 'gets'], (performance.now() - sinceMs) * 1_000)
         answered?.(sinceMs, performance.now())
       }
     })
     const seconds = (performance.now() - pace.startMs) / 1_000
     const serverUs = cpuTime(this.peer.pids).totalUs - before
-    const latencies = new Histogram()
+    const latencies = createHistogram()
     latencies.add(seen.puts)
     latencies.add(seen.gets)
-    return { ...seen, operations: latencies.total, seconds, serverUs, latencies }
+    return { ...seen, operations: latencies.count, seconds, serverUs, latencies }
   }
 
   /** One request at a time, without pauses. V8 compiles the code for light load sooner than at a low rate. */

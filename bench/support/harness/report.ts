@@ -1,6 +1,7 @@
 /** Figures and tables, as Markdown. */
+
 import { writeFileSync } from 'node:fs'
-import type { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import type { RecordableHistogram } from 'node:perf_hooks'
 import { median, pairedRatio, spread } from '../measure/statistics.js'
 
 /** Exact, and with a sign, which a histogram has not. NaN without samples. */
@@ -32,9 +33,12 @@ export function ratio(values: readonly number[], reference: readonly number[]): 
     : `${numberText(mean)} (${numberText(low)} to ${numberText(high)})`
 }
 
-/** Quantiles of latencies, in ms. */
-export function quantilesMs(latencies: Histogram, shares: readonly number[] = [0.5, 0.99, 0.999]): string[] {
-  return shares.map((share) => numberText(latencies.quantile(share) / 1_000))
+/** Percentiles of latencies, in ms. */
+export function percentilesMs(
+  latencies: RecordableHistogram,
+  percents: readonly number[] = [50, 99, 99.9],
+): string[] {
+  return percents.map((percent) => numberText(latencies.percentile(percent) / 1_000))
 }
 
 export function printRow(cells: readonly string[]): void {

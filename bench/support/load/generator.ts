@@ -2,8 +2,9 @@
  * A closed-loop load over HTTP: each client has a connection, and sends its next request as soon as the last is
  * answered. Latency is therefore measured at a given concurrency, not at a given rate.
  */
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { type Answer, Connection, HEAD_BUFFER_BYTES } from './connection.js'
 import { FillWorkload, type KeySet, type Turn, type Values, type Workload } from './workload.js'
 import { XorShift } from './xorshift.js'
@@ -27,8 +28,8 @@ export interface Faults {
 export interface Tally extends Faults {
   readonly seconds: number
   /** Of the requests that were served, and of those that were told to come back later. */
-  readonly latency: Histogram
-  readonly shedLatency: Histogram
+  readonly latency: RecordableHistogram
+  readonly shedLatency: RecordableHistogram
   /** The generator's own processor time. */
   readonly generatorCpuUs: number
 }
@@ -50,8 +51,8 @@ export class Generator {
   #onBroken: (error: Error) => void = () => {}
   #workload: Workload | undefined
   #active = 0
-  #latency = new Histogram()
-  #shedLatency = new Histogram()
+  #latency = createHistogram()
+  #shedLatency = createHistogram()
   #faults = 0
   #firstFault: string | undefined
 
@@ -68,16 +69,16 @@ export class Generator {
   /** The clients work on after the window, until `rest`. Another workload needs a rest first. Rejects when a connection breaks. */
   async run(workload: Workload, clients: number, window: Window): Promise<Tally> {
     await this.#begin(workload, clients)
-    this.#latency = new Histogram()
+    this.#latency = createHistogram()
     await this.#wait(window.warmupMs ?? 0)
-    while (this.#latency.total < (window.warmupOperations ?? 0)) await this.#wait(POLL_MS)
-    const [latency, shedLatency] = [new Histogram(), new Histogram()]
+    while (this.#latency.count < (window.warmupOperations ?? 0)) await this.#wait(POLL_MS)
+    const [latency, shedLatency] = [createHistogram(), createHistogram()]
     ;[this.#latency, this.#shedLatency] = [latency, shedLatency]
     window.onStart?.()
     const [cpu, startMs] = [process.cpuUsage(), performance.now()]
     await this.#wait(window.measureMs)
     const [{ user, system }, seconds] = [process.cpuUsage(cpu), (performance.now() - startMs) / 1000]
-    ;[this.#latency, this.#shedLatency] = [new Histogram(), new Histogram()]
+    ;[this.#latency, this.#shedLatency] = [createHistogram(), createHistogram()]
     return { seconds, latency, shedLatency, generatorCpuUs: user + system, ...this.#takeFaults() }
   }
 
@@ -140,11 +141,11 @@ export class Generator {
   #answered(client: Client, answer: Answer): void {
     const tookUs = (performance.now() - client.sentMs) * 1000
     if (answer.status === 503 && answer.retryAfterSeconds > 0 && this.#workload!.takeBack?.(client.turn)) {
-      this.#shedLatency.record(tookUs)
+      recordUs(this.#shedLatency, tookUs)
       setTimeout(() => this.#next(client), answer.retryAfterSeconds * 1000)
       return
     }
-    this.#latency.record(tookUs)
+    recordUs(this.#latency, tookUs)
     const wrong = this.#workload!.check(client.turn, answer)
     if (wrong !== undefined) {
       this.#faults++

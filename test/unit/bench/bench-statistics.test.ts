@@ -1,5 +1,5 @@
+import { createHistogram } from 'node:perf_hooks'
 import test from 'ava'
-import fc from 'fast-check'
 import { isSteady } from '../../../bench/requests/databases/steady.js'
 import { countInReport } from '../../../bench/support/measure/counts.js'
 import { ticksOfStat } from '../../../bench/support/measure/cpu.js'
@@ -10,47 +10,12 @@ import {
   ownerTimes,
 } from '../../../bench/support/measure/profile.js'
 import { median, ratioOfMedians, spread } from '../../../bench/support/measure/statistics.js'
-import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
-import { cases } from '../../support/full-run.js'
+import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 
-const latencies = fc.array(fc.oneof(fc.nat(300), fc.nat(100_000), fc.nat(0x7fffffff)), { minLength: 1 })
-
-function histogramOf(values: readonly number[]): Histogram {
-  const histogram = new Histogram()
-  for (const value of values) histogram.record(value)
-  return histogram
-}
-
-test('a quantile is never below the exact one and less than 1 % above it', (t) => {
-  const law = fc.property(latencies, fc.double({ min: 0, max: 1, noNaN: true }), (values, fraction) => {
-    const sorted = values.toSorted((a, b) => a - b)
-    const exact = sorted[Math.max(1, Math.ceil(fraction * values.length)) - 1]!
-    const found = histogramOf(values).quantile(fraction)
-    return found >= exact && found <= exact * (1 + 1 / 128)
-  })
-  t.notThrows(() => fc.assert(law, { numRuns: cases(2000) }))
-})
-
-test('histograms added together are the histogram of all samples', (t) => {
-  const law = fc.property(latencies, latencies, (left, right) => {
-    const sum = histogramOf(left)
-    sum.add(histogramOf(right))
-    const both = histogramOf([...left, ...right])
-    return (
-      sum.total === both.total &&
-      sum.largestUs === both.largestUs &&
-      [0, 0.5, 0.99, 1].every((fraction) => sum.quantile(fraction) === both.quantile(fraction))
-    )
-  })
-  t.notThrows(() => fc.assert(law, { numRuns: cases(500) }))
-})
-
-test('a histogram takes what is out of range as the nearest that it can keep, and forgets when cleared', (t) => {
-  const histogram = histogramOf([-5, 1e12])
-  t.is(histogram.quantile(0), 0)
-  t.is(histogram.quantile(1), 0x7fffffff)
-  histogram.clear()
-  t.deepEqual([histogram.total, histogram.largestUs, histogram.quantile(0.5)], [0, 0, 0])
+test('recordUs takes fractions, and latencies below a microsecond', (t) => {
+  const histogram = createHistogram()
+  for (const latencyUs of [-5, 0, 0.4, 70.9]) recordUs(histogram, latencyUs)
+  t.deepEqual([histogram.count, histogram.percentile(75), histogram.max], [4, 1, 70])
 })
 
 test('median, spread and ratio of rounds', (t) => {

@@ -27,9 +27,9 @@ test('what was due while the cluster stood still has waited since then', async (
     { ...WISH, reads: 1, rate: 200, seconds: 3 },
   )
   await load.run()
-  t.true(load.reads.total > 50 && load.reads.total <= 600, `${load.reads.total}`)
+  t.true(load.reads.count > 50 && load.reads.count <= 600, `${load.reads.count}`)
   // Fifty were due in that quarter of a second.
-  t.true(load.reads.quantile(0.96) > 50_000, `${load.reads.quantile(0.96)}`)
+  t.true(load.reads.percentile(96) > 50_000, `${load.reads.percentile(96)}`)
 })
 
 test('what is due and never sent is counted', async (t) => {
@@ -54,10 +54,10 @@ test('failures are counted by their codes, and no latencies', async (t) => {
   })
   const load: Load = new Load(client, { ...WISH, seconds: NEVER_MS / 1000 })
   await load.run()
-  t.true(load.reads.total + load.failures <= 100, 'no call begins after the stop')
+  t.true(load.reads.count + load.failures <= 100, 'no call begins after the stop')
   t.deepEqual([...load.failed.keys()], ['OVERLOADED'])
-  t.is(load.writes.total, 0)
-  t.true(load.reads.total > 0)
+  t.is(load.writes.count, 0)
+  t.true(load.reads.count > 0)
   t.regex(resultText(load, WISH, ELSEWHERE), /\n\d+ failed: OVERLOADED \d+$/)
   t.like(resultJson(load, WISH, ELSEWHERE), { failed: { OVERLOADED: load.failures }, unsent: 0, remarks: [] })
 })

@@ -1,5 +1,7 @@
 /** `rotunda bench`: loads a running cluster, and shows how fast it answers. */
+
 import { randomBytes } from 'node:crypto'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { Client } from '../../../client/client.js'
 import { forEachConcurrently } from '../../../common/concurrency.js'
 import { isLoopback } from '../../../config/parsers.js'
@@ -8,7 +10,6 @@ import { count } from '../../../diagnostics/amounts.js'
 import { connectClient, faultOf, listKeys } from '../../remote/client.js'
 import { onStopSignals } from '../../stop-signal.js'
 import { LiveLine, printError, printJson, printLine, table } from '../../terminal.js'
-import { Histogram } from './histogram.js'
 import { Load, type Workload } from './load.js'
 
 const BUCKET = 'rotunda-bench'
@@ -112,7 +113,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
   }
 }
 
-const SHOWN = { p50: 0.5, p90: 0.9, p99: 0.99, 'p99.9': 0.999 }
+const SHOWN = { p50: 50, p90: 90, p99: 99, 'p99.9': 99.9 }
 /** Above this share of a core, the benchmark client is the bottleneck. */
 const BUSY = 0.85
 const WINDOW_MS = 1_000
@@ -132,15 +133,15 @@ function liveText(load: Load, seconds: number): () => string {
     const passedMs = performance.now() - sinceMs
     if (passedMs >= WINDOW_MS) {
       const rate = (1_000 * (load.answered - answered)) / passedMs
-      shown = `${number(rate)} requests/s, p99 so far ${ms(both(load).quantile(SHOWN.p99))}, ${load.failures} failed`
+      shown = `${number(rate)} requests/s, p99 so far ${ms(both(load).percentile(SHOWN.p99))}, ${load.failures} failed`
       ;[sinceMs, answered] = [performance.now(), load.answered]
     }
     return `${Math.floor(load.seconds)} of ${seconds} s  ${shown}`
   }
 }
 
-function both({ reads, writes }: Load): Histogram {
-  const all = new Histogram()
+function both({ reads, writes }: Load): RecordableHistogram {
+  const all = createHistogram()
   all.add(reads)
   all.add(writes)
   return all
@@ -155,15 +156,15 @@ function ms(valueUs: number): string {
 }
 
 export function resultText(load: Load, workload: Workload, circumstances: Circumstances): string {
-  const kinds: [string, Histogram][] = [
+  const kinds: [string, RecordableHistogram][] = [
     ['reads', load.reads],
     ['writes', load.writes],
   ]
   const rows = kinds
-    .filter(([, histogram]) => histogram.total > 0)
+    .filter(([, histogram]) => histogram.count > 0)
     .map(([name, histogram]) => [
-      ...[name, number(histogram.total / load.seconds)],
-      ...[...Object.values(SHOWN).map((share) => histogram.quantile(share)), histogram.largestUs].map(ms),
+      ...[name, number(histogram.count / load.seconds)],
+      ...[...Object.values(SHOWN).map((percent) => histogram.percentile(percent)), histogram.max].map(ms),
     ])
   const codes = [...load.failed].map(([code, times]) => `${code} ${number(times)}`).join(', ')
   const failed = load.failures === 0 ? [] : [`${number(load.failures)} failed: ${codes}`]
@@ -198,12 +199,12 @@ function remarks(load: Load, { rate, inFlight }: Workload, { busy, isLocal }: Ci
 }
 
 export function resultJson(load: Load, workload: Workload, circumstances: Circumstances): object {
-  const of = (histogram: Histogram) => ({
-    count: histogram.total,
-    perSecond: rounded(histogram.total / load.seconds),
+  const of = (histogram: RecordableHistogram) => ({
+    count: histogram.count,
+    perSecond: rounded(histogram.count / load.seconds),
     ms: Object.fromEntries([
-      ...Object.entries(SHOWN).map(([name, share]) => [name, histogram.quantile(share) / 1_000]),
-      ['max', histogram.largestUs / 1_000],
+      ...Object.entries(SHOWN).map(([name, percent]) => [name, histogram.percentile(percent) / 1_000]),
+      ['max', histogram.max / 1_000],
     ]),
   })
   const { keys, valueBytes, inFlight, rate = null } = workload

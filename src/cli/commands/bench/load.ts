@@ -5,10 +5,11 @@
  */
 
 import { randomFillSync } from 'node:crypto'
+import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../../client/client.js'
 import { RotundaError } from '../../../client/errors.js'
-import { Histogram } from './histogram.js'
+import { recordUs } from './histogram.js'
 
 export interface Workload {
   readonly bucket: string
@@ -24,8 +25,8 @@ export interface Workload {
 }
 
 export class Load {
-  readonly reads = new Histogram()
-  readonly writes = new Histogram()
+  readonly reads = createHistogram()
+  readonly writes = createHistogram()
   /** Failure counts by error code. */
   readonly failed = new Map<string, number>()
   readonly #client: Client
@@ -57,7 +58,7 @@ export class Load {
   }
 
   get answered(): number {
-    return this.reads.total + this.writes.total
+    return this.reads.count + this.writes.count
   }
 
   get failures(): number {
@@ -86,7 +87,7 @@ export class Load {
       if (isRead) await this.#client.call({ op: 'get', bucket, key }, false, this.#client.deadline({}))
       else await this.write(key)
       const histogram = isRead ? this.reads : this.writes
-      histogram.record((performance.now() - sinceMs) * 1_000)
+      recordUs(histogram, (performance.now() - sinceMs) * 1_000)
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       this.failed.set(error.code, (this.failed.get(error.code) ?? 0) + 1)
