@@ -3,7 +3,6 @@
  * shells save it. Code pages have no mark and are not guessed.
  */
 
-import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { asBuffer } from '../common/encoding/bytes.js'
 
@@ -50,30 +49,16 @@ const SAVE = 'save it as UTF-8'
 export function decodeText(bytes: Buffer): string {
   const begins = (...mark: number[]) => mark.every((byte, index) => bytes[index] === byte)
   if (begins(0xff, 0xfe, 0, 0) || begins(0, 0, 0xfe, 0xff)) throw new TextFileError(`is in UTF-32: ${SAVE}`)
-  if (begins(0xff, 0xfe)) return fromUtf16(bytes.subarray(2))
-  if (begins(0xfe, 0xff)) return fromUtf16(swapped(bytes.subarray(2)))
-  return fromUtf8(begins(0xef, 0xbb, 0xbf) ? bytes.subarray(3) : bytes)
-}
-
-function fromUtf16(littleEndian: Buffer): string {
-  const text = littleEndian.toString('utf16le')
-  const hasHalf = littleEndian.length % 2 === 1 || /\p{Surrogate}/u.test(text)
-  if (!hasHalf) return text
-  throw new TextFileError(`has a UTF-16 byte-order mark, but is not valid UTF-16: ${SAVE}`)
-}
-
-/** A copy, each two bytes in the other order. */
-function swapped(bytes: Buffer): Buffer {
-  return bytes.length % 2 === 0 ? Buffer.from(bytes).swap16() : bytes
-}
-
-function fromUtf8(bytes: Buffer): string {
-  if (looksLikeUtf16(bytes)) throw new TextFileError(`is in UTF-16 without a byte-order mark: ${SAVE}`)
-  if (!isUtf8(bytes)) {
-    const place = placeText(bytes.toString('utf8', 0, validBytes(bytes)))
+  const utf16 = begins(0xff, 0xfe) ? 'utf-16le' : begins(0xfe, 0xff) ? 'utf-16be' : undefined
+  if (utf16 === undefined && looksLikeUtf16(begins(0xef, 0xbb, 0xbf) ? bytes.subarray(3) : bytes))
+    throw new TextFileError(`is in UTF-16 without a byte-order mark: ${SAVE}`)
+  try {
+    return new TextDecoder(utf16 ?? 'utf-8', { fatal: true }).decode(bytes)
+  } catch {
+    if (utf16) throw new TextFileError(`has a UTF-16 byte-order mark, but is not valid UTF-16: ${SAVE}`)
+    const place = placeText(validStart(bytes))
     throw new TextFileError(`is not in UTF-8 (${place}), but in a code page or no text at all: ${SAVE}`)
   }
-  return bytes.toString('utf8')
 }
 
 /** Most text is ASCII, where every other byte of UTF-16 is 0. */
@@ -83,14 +68,11 @@ function looksLikeUtf16(bytes: Buffer): boolean {
   return zeros > bytes.length / 4
 }
 
-/** How many bytes at the beginning are whole characters of UTF-8. */
-function validBytes(bytes: Buffer): number {
-  let at = 0
-  for (;;) {
-    const length = [1, 2, 3, 4].find((each) => isUtf8(bytes.subarray(at, at + each)))
-    if (length === undefined || at >= bytes.length) return at
-    at += length
-  }
+/** The text before the first invalid UTF-8: there, decoding and encoding again gives other bytes. */
+function validStart(bytes: Buffer): string {
+  const end = Buffer.from(bytes.toString()).findIndex((byte, at) => byte !== bytes[at])
+  // `stream` leaves out a character that is cut off.
+  return new TextDecoder().decode(bytes.subarray(0, end), { stream: true })
 }
 
 /** The position after `before`, as editors count: from 1, in characters. */

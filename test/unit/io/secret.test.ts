@@ -178,6 +178,43 @@ test('random bytes that begin like UTF-16 are not read as that, and text in any 
     t.deepEqual(readSecret(secretFile(Buffer.from(`\ufeff${key}`, 'utf16le'))).keys, [key])
 })
 
+const utf16 = (text: string) => Buffer.from(text, 'utf16le')
+
+/** What release 0.10.0 reads from these files. Another key would split a cluster during its upgrade. */
+const KEPT_KEYS: Record<string, readonly [file: Buffer, keys: readonly string[]]> = {
+  'two marks of UTF-8': [Buffer.from(`\ufeff\ufeff${first}`), [first]],
+  'a mark within a key': [utf16(`\ufeff${first}\ufeffx`), [`${first}\ufeffx`]],
+  'a surrogate pair in big-endian UTF-16': [utf16(`\ufeff${first}😀`).swap16(), [`${first}😀`]],
+  'a decomposed letter': [Buffer.from(`${first}a\u0308`), [`${first}a\u0308`]],
+  'noncharacters and a zero': [utf16(`\ufeff${first}\0\ufffe\uffff`), [`${first}\0\ufffe\uffff`]],
+  'a lone CR in UTF-16': [utf16(`\ufeff${first}\r${second}`), [first, second]],
+  'a lone CR beside U+FFFD': [Buffer.from(`${first}\ufffd\r${second}`), [`${first}\ufffd`, second]],
+  'a lone CR in a converted file': [Buffer.from(`\n${first}\ufffd\rx`), [`${first}\ufffd\rx`]],
+  'a mark before a converted file': [Buffer.from(`\ufeff\r\n${first}\ufffd\rx`), [`${first}\ufffd\rx`]],
+  'two marks before an empty line': [
+    utf16(`\ufeff\ufeff\n${first}\ufffd\r${second}`),
+    [`${first}\ufffd`, second],
+  ],
+}
+
+for (const [name, [file, keys]] of Object.entries(KEPT_KEYS))
+  test(`a secret file keeps its keys: ${name}`, (t) => t.deepEqual(readSecret(secretFile(file)).keys, keys))
+
+test('a secret file with invalid Unicode is refused, not read with replacement characters', (t) => {
+  const endingIn = (...bytes: number[]) => Buffer.concat([Buffer.from(first), Buffer.from(bytes)])
+  for (const [file, message] of [
+    [endingIn(0xc3), /node -p/],
+    [endingIn(0xc0, 0xaf), /node -p/],
+    [endingIn(0xed, 0xa0, 0x80), /node -p/],
+    [utf16(`\ufeff${first}\ud83d`), /not valid UTF-16/],
+    [utf16(`\ufeff${first}\ude00x`).swap16(), /not valid UTF-16/],
+    [utf16(`\ufeff${first}`).subarray(0, -1), /not valid UTF-16/],
+    [utf16(first), /without a byte-order mark/],
+    [utf16(`\ufeff\0${[...first].join('\0')}\0`), /UTF-32/],
+  ] as const)
+    t.throws(() => readSecret(secretFile(file)), { instanceOf: SecretError, message })
+})
+
 onPosix('the command that is named for random bytes keeps the key that the first release read', (t) => {
   const bytes = Buffer.concat([Buffer.of(0xff, 0xfe), randomLooking(1), Buffer.from('\rend')])
   const path = join(root, "Ann's secret")

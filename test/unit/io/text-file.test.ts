@@ -39,6 +39,7 @@ test(
   /^is not in UTF-8 \(line 2, column 14\)/,
 )
 test('a character that is cut off', refused, Buffer.from('Größe').subarray(0, 3), /line 1, column 3/)
+test('a cut-off replacement character', refused, Buffer.from(`${mark}a\uFFFD`).subarray(0, -1), /column 2/)
 test('UTF-16 without a mark', refused, Buffer.from(text, 'utf16le'), /UTF-16 without a byte-order mark/)
 test('the same in the other order', refused, bigEndian(text), /UTF-16 without a byte-order mark/)
 test('UTF-16 that ends within a character', refused, Buffer.from([0xff, 0xfe, 0x41]), /is not valid UTF-16/)
