@@ -1,7 +1,12 @@
 /**
- * A parser for hand-written JSON objects (RFC 8259). It accepts what JSON.parse accepts, but also reports positions,
- * duplicate members and readable errors, on every Node version.
+ * Reads hand-written JSON objects (RFC 8259). It accepts what JSON.parse accepts, but also reports positions, duplicate
+ * members and readable errors, on every Node version.
  */
+import { createRequire } from 'node:module'
+import type * as Jsonc from 'jsonc-parser'
+
+/** Loaded on first use: it takes some milliseconds, and most commands read no such file. */
+const jsonc = (): typeof Jsonc => createRequire(import.meta.url)('jsonc-parser')
 
 export interface JsonMember {
   readonly name: string
@@ -21,23 +26,68 @@ export class JsonSyntaxError extends Error {
 
 /** The members in their order. Throws JsonSyntaxError. */
 export function parseJsonObject(text: string): readonly JsonMember[] {
-  const reader = new Reader(text)
-  const members = reader.members()
-  reader.end()
-  return members
+  checkSyntax(text)
+  const root = jsonc().parseTree(text)!
+  if (root.type !== 'object') throw unexpected(text, root.offset, '{')
+  return root.children!.map(({ children, offset: at }) => {
+    const [name, { offset, length }] = children as [Jsonc.Node, Jsonc.Node]
+    return { name: name.value, value: JSON.parse(text.slice(offset, offset + length)), at }
+  })
 }
 
-/** Bounds the recursion. Real configurations are far shallower. */
+/** The parser recurses, and would end in a RangeError. Real configurations are far shallower. */
 const DEEPEST = 32
 
-const SPACE = /[ \t\r\n]*/y
-/** Up to the closing quote. */
-const STRING = String.raw`"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*`
-const SCALAR = new RegExp(
-  String.raw`${STRING}"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null`,
-  'y',
-)
-const STRING_START = new RegExp(STRING, 'y')
+function checkSyntax(text: string): void {
+  let depth = 0
+  const enter = (at: number) => {
+    if (++depth > DEEPEST) throw new JsonSyntaxError(at, 'this is nested too deeply')
+  }
+  const leave = () => void depth--
+  const onError = (code: Jsonc.ParseErrorCode, at: number) => {
+    throw explained(text, at, jsonc().printParseErrorCode(code))
+  }
+  const visitor = {
+    onObjectBegin: enter,
+    onArrayBegin: enter,
+    onObjectEnd: leave,
+    onArrayEnd: leave,
+    onError,
+  }
+  jsonc().visit(text, visitor, { disallowComments: true })
+}
+
+/** `at` is the start of the token that the parser refuses. */
+function explained(text: string, at: number, code: string): JsonSyntaxError {
+  if (/EndOfString|Character|Unicode/.test(code)) return faultInString(text, at)
+  if (code === 'UnexpectedEndOfNumber') return new JsonSyntaxError(at, 'this number lacks its last digits')
+  const [before, found] = [text.slice(0, at).trimEnd(), text[at]]
+  if (before.endsWith(',') && (found === '}' || found === ']'))
+    return new JsonSyntaxError(at, `the comma before this ${found} must go`)
+  const wanted = wantedAfter(before)
+  // The parser takes `true;` for one unknown word.
+  const literal = wanted === VALUE && /^(true|false|null)/.exec(text.slice(at))
+  return literal ? explained(text, at + literal[0].length, code) : unexpected(text, at, wanted)
+}
+
+const NAME = 'a name in double quotes'
+const VALUE = 'a value'
+const WANTED: Readonly<Record<string, string>> = {
+  PropertyNameExpected: NAME,
+  ColonExpected: 'a colon',
+  ValueExpected: VALUE,
+  CloseBraceExpected: 'a comma or a closing brace }',
+  CloseBracketExpected: 'a comma or a closing bracket ]',
+}
+
+/** Of an unknown word the parser says only that it is invalid. Of a text that ends early, it says what is missing. */
+function wantedAfter(before: string): string {
+  if (before.endsWith('{')) return NAME
+  if (before.endsWith('[')) return VALUE
+  const errors: Jsonc.ParseError[] = []
+  jsonc().parseTree(before, errors)
+  return errors[0] ? WANTED[jsonc().printParseErrorCode(errors[0].error)]! : 'nothing more'
+}
 
 /** Hints for common syntax that is not JSON, by its first character. */
 const FOREIGN: ReadonlyMap<string, string> = new Map([
@@ -45,91 +95,21 @@ const FOREIGN: ReadonlyMap<string, string> = new Map([
   ...['/', '#'].map((start) => [start, 'JSON has no comments: remove this one'] as const),
 ])
 
-class Reader {
-  readonly #text: string
-  #at = 0
-  #depth = 0
+function unexpected(text: string, at: number, wanted: string): JsonSyntaxError {
+  const [found = ''] = text.slice(at)
+  const instead = found === '' ? 'and the file ends' : `not ${JSON.stringify(found)}`
+  return new JsonSyntaxError(at, FOREIGN.get(found) ?? `${wanted} is expected here, ${instead}`)
+}
 
-  constructor(text: string) {
-    this.#text = text
-  }
+/** A string up to its closing quote, or to its first fault. */
+const VALID_START = /^"(?:[ !#-[\]-\uffff]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*/
 
-  members(): JsonMember[] {
-    const members: JsonMember[] = []
-    this.#list('{', '}', 'a closing brace }', () => {
-      const isName = this.#next() === '"'
-      if (!isName) this.#fail('a name in double quotes')
-      const at = this.#at
-      const name = this.#scalar() as string
-      if (!this.#takes(':')) this.#fail('a colon')
-      members.push({ name, value: this.#value(), at })
-    })
-    return members
-  }
-
-  end(): void {
-    if (this.#next() !== undefined) this.#fail('nothing more')
-  }
-
-  #list(opens: string, closes: string, closing: string, element: () => void): void {
-    if (++this.#depth > DEEPEST) throw new JsonSyntaxError(this.#at, 'this is nested too deeply')
-    if (!this.#takes(opens)) this.#fail(opens)
-    if (!this.#takes(closes)) {
-      do {
-        if (this.#next() === closes)
-          throw new JsonSyntaxError(this.#at, `the comma before this ${closes} must go`)
-        element()
-      } while (this.#takes(','))
-      if (!this.#takes(closes)) this.#fail(`a comma or ${closing}`)
-    }
-    this.#depth--
-  }
-
-  #value(): unknown {
-    const first = this.#next()
-    if (first === '{') return Object.fromEntries(this.members().map(({ name, value }) => [name, value]))
-    if (first !== '[') return this.#scalar()
-    const values: unknown[] = []
-    this.#list('[', ']', 'a closing bracket ]', () => values.push(this.#value()))
-    return values
-  }
-
-  #scalar(): unknown {
-    SCALAR.lastIndex = this.#at
-    const found = SCALAR.exec(this.#text)?.[0]
-    if (found === undefined) return this.#next() === '"' ? this.#failInString() : this.#fail('a value')
-    this.#at += found.length
-    return JSON.parse(found)
-  }
-
-  /** The character after any space; undefined at the end. */
-  #next(): string | undefined {
-    SPACE.lastIndex = this.#at
-    this.#at += SPACE.exec(this.#text)![0].length
-    const code = this.#text.codePointAt(this.#at)
-    return code === undefined ? undefined : String.fromCodePoint(code)
-  }
-
-  #takes(wanted: string): boolean {
-    const isThere = this.#next() === wanted
-    if (isThere) this.#at++
-    return isThere
-  }
-
-  #fail(wanted: string): never {
-    const found = this.#next()
-    const instead = found === undefined ? 'and the file ends' : `not ${JSON.stringify(found)}`
-    throw new JsonSyntaxError(this.#at, FOREIGN.get(found ?? '') ?? `${wanted} is expected here, ${instead}`)
-  }
-
-  #failInString(): never {
-    STRING_START.lastIndex = this.#at
-    const end = this.#at + STRING_START.exec(this.#text)![0].length
-    const found = this.#text[end]
-    if (found === '\\')
-      throw new JsonSyntaxError(end, String.raw`a backslash is written twice, as in "C:\\data"`)
-    if (found === undefined || found === '\r' || found === '\n')
-      throw new JsonSyntaxError(this.#at, 'the closing double quote is missing')
-    throw new JsonSyntaxError(end, 'a string cannot contain a control character')
-  }
+function faultInString(text: string, at: number): JsonSyntaxError {
+  const end = at + VALID_START.exec(text.slice(at))![0].length
+  const found = text[end]
+  if (found === '\\')
+    return new JsonSyntaxError(end, String.raw`a backslash is written twice, as in "C:\\data"`)
+  if (found === undefined || found === '\r' || found === '\n')
+    return new JsonSyntaxError(at, 'the closing double quote is missing')
+  return new JsonSyntaxError(end, 'a string cannot contain a control character')
 }

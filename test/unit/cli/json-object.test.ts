@@ -79,6 +79,15 @@ test('a path of Windows', mistaken, '{"a": "C:\\data"}', 9, /backslash is writte
 test('a text without its end', mistaken, '{"a": "b\n}', 6, /closing double quote is missing/)
 test('a second object', mistaken, '{}{}', 2, /^nothing more is expected here/)
 test('a list in a list, and so on', mistaken, `{"a": ${'['.repeat(100)}`, 37, /too deep/)
+test('nesting beyond the stack', mistaken, `{"a": ${'['.repeat(1e6)}`, 37, /too deep/)
+test('an equals sign for a colon', mistaken, '{"a" = 1}', 5, /^a colon is expected here, not "="$/)
+test('a semicolon for a comma', mistaken, '{"a": true;}', 10, /^a comma or a closing brace \} .*, not ";"$/)
+test('a literal where no value belongs', mistaken, '{"a": 1true;}', 7, /^a comma or a closing brace \} /)
+test('a word without quotes in a list', mistaken, '{"a": [b]}', 7, /^a value is expected here, not "b"$/)
+test('a list closed by a brace', mistaken, '{"a": [1}', 8, /^a comma or a closing bracket \] /)
+test('a number that ends in a point', mistaken, '{"a": 1.}', 6, /lacks its last digits/)
+test('a tab in a string', mistaken, '{"a": "\t"}', 7, /control character/)
+test('a list instead of an object', mistaken, ' [1]', 1, /^\{ is expected here/)
 
 test('a long text is read', (t) => {
   const long = 'x'.repeat(1024 * 1024)
