@@ -33,7 +33,6 @@ import {
   UNKNOWN_TOKENS,
 } from '../protocol/tokens/tokens.js'
 import { WireError } from '../wire/bytes.js'
-import { quoted } from './http/url.js'
 import {
   covers,
   decodeTerms,
@@ -43,6 +42,7 @@ import {
   type NarrowRequest,
   type NarrowTerms,
 } from './narrow-token.js'
+import { quoted } from './parameter.js'
 import type { TokenSealer } from './sealed-token.js'
 
 /**

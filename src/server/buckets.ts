@@ -10,7 +10,7 @@ import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written 
 import { afterPrefix, successor } from '../node/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
-import { badParameter } from './http/url.js'
+import { badParameter } from './parameter.js'
 import type { Purpose } from './sealed-token.js'
 import type { ServerState } from './state.js'
 import { openToken, writeRequest } from './values.js'

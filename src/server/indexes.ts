@@ -14,7 +14,7 @@ import {
   startingWith,
   type TermRange,
 } from '../protocol/indexes/terms.js'
-import { badParameter } from './http/url.js'
+import { badParameter } from './parameter.js'
 
 const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
 

@@ -8,13 +8,15 @@ import { type ErrorCode, RotundaError } from '../../common/errors.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../../common/operations.js'
 import { allowsOrigin, originRefusal, type Permission } from '../access.js'
 import { LABEL_OF } from '../operation-labels.js'
+import { PARAMETERS } from '../operation-parameters.js'
 import type { Operation } from '../request-metrics.js'
 import { readBody, refuseBody } from './body-reader.js'
 import type { Exchange } from './exchange.js'
 import { jsonHeaders } from './headers.js'
+import { type ParameterTable, Query, type ValuesOf } from './query.js'
 import { fits, type Json, NamedSchema, type Schema, TEXT } from './schema.js'
 import type { ClientSocket, HeaderList } from './types.js'
-import { bucketOf, keyOf, type ParameterTable, Query, type ValuesOf } from './url.js'
+import { bucketOf, keyOf } from './url.js'
 
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface RouteDescription {
@@ -84,17 +86,15 @@ interface RouteDefinition<Known extends ParameterTable, Content> extends RouteDe
   }) => void
 }
 
-/** What the table of operations says about a route. `query` needs a parser for each parameter that it lists. */
-export function ofOperation<
-  Name extends RequestName,
-  Known extends ParameterTable & Record<(typeof OPERATIONS)[Name]['parameters'][number], unknown>,
->(
+/** What the tables of operations and of their parameters say about a route. */
+export function ofOperation<Name extends RequestName>(
   name: Name,
-  query: Known,
-): Pick<Route, 'method' | 'operation' | 'needs' | 'keys' | 'admits'> & { readonly query: Known } {
+): Pick<Route, 'method' | 'operation' | 'needs' | 'keys' | 'admits'> & {
+  readonly query: (typeof PARAMETERS)[Name]
+} {
   const { method, scope } = OPERATIONS[name]
   const { keys }: OperationEntry = OPERATIONS[name]
-  return { method, operation: LABEL_OF[name], needs: scope, keys, admits: true, query }
+  return { method, operation: LABEL_OF[name], needs: scope, keys, admits: true, query: PARAMETERS[name] }
 }
 
 const NONE = new Uint8Array(0)

@@ -13,18 +13,13 @@ import { ask, type OpContext } from './ask.js'
 import {
   attributesField,
   bucketField,
-  expiresAtField,
   type Fields,
-  flagField,
-  incrementField,
   keyField,
   operationField,
-  returnField,
-  timeoutField,
-  ttlField,
   valueField,
   versionField,
 } from './fields.js'
+import { READ } from './parameters.js'
 
 export const ATOMIC_OPS = {
   'atomic.get': get,
@@ -34,12 +29,17 @@ export const ATOMIC_OPS = {
   'atomic.increment': increment,
 }
 
+/** What all operations of atomic keys and locks take. */
 export function keyOf({ fields, startMs }: OpContext): AtomicKey {
-  return { bucket: bucketField(fields), key: keyField(fields), deadlineMs: startMs + timeoutField(fields) }
+  return {
+    bucket: bucketField(fields),
+    key: keyField(fields),
+    deadlineMs: startMs + READ['atomic.get'].timeout(fields),
+  }
 }
 
 function conditionOf(fields: Fields): number {
-  if (!flagField(fields, 'unconditional', false)) return versionField(fields)
+  if (!READ['atomic.replace'].unconditional(fields)) return versionField(fields)
   if ((fields.version ?? undefined) === undefined) return ANY
   throw new RotundaError('BAD_PARAM', 'An unconditional write takes no version. Nothing was written.')
 }
@@ -56,8 +56,8 @@ function put(call: OpContext, name: 'atomic.create' | 'atomic.replace', expects:
     expects,
     value: valueField(fields, atomicValueBytes(server)),
     attributes: attributesField(fields),
-    ttlMs: ttlField(fields),
-    expiresAtMs: expiresAtField(fields),
+    ttlMs: READ[name].ttl(fields),
+    expiresAtMs: READ[name].expiresAt(fields),
     operation: operationField(fields),
     ...keyOf(call),
   }
@@ -69,7 +69,7 @@ function remove(call: OpContext): void {
   const given = {
     expects: conditionOf(fields),
     operation: operationField(fields),
-    takes: returnField(fields),
+    takes: READ['atomic.delete'].return(fields),
     ...keyOf(call),
   }
   ask(call, 'atomic.delete', given, (outcome) => {
@@ -86,7 +86,11 @@ function writtenAnswer(op: unknown, outcome: AtomicWritten): Answer {
 }
 
 function increment(call: OpContext): void {
-  const given = { by: incrementField(call.fields), ttlMs: ttlField(call.fields), ...keyOf(call) }
+  const given = {
+    by: READ['atomic.increment'].increment(call.fields),
+    ttlMs: READ['atomic.increment'].ttl(call.fields),
+    ...keyOf(call),
+  }
   ask(call, 'atomic.increment', given, (counted) => ({
     status: 'written',
     count: counted.count,

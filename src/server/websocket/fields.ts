@@ -1,19 +1,17 @@
 /**
- * Validates the fields of a WebSocket request. The functions throw BAD_PARAM or BAD_KEY with a message that names the
- * field.
+ * Validates the fields of a WebSocket request, by their type or as what HTTP has in its path, headers and body. The
+ * functions throw BAD_PARAM or BAD_KEY with a message that names the field.
  */
 
 import { type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { isAtomicRequest } from '../../common/operations.js'
-import { quorumSyntax, quorumWord } from '../../common/quorum-words.js'
 import { isBytes } from '../../common/values/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
-import type { QuorumChoice } from '../../node/requests.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { type Change, checkChange, OPERATOR_NAMES, OPERATORS } from '../../protocol/documents/change.js'
 import { CHANGE_TYPE, changeParser } from '../document-body.js'
-import { refuseReservedBucket, TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
+import { refuseReservedBucket } from '../values.js'
 
 /** Replaces a field that is not valid base64. */
 export const NOT_BASE64 = Symbol('not base64')
@@ -21,7 +19,7 @@ export const NOT_BASE64 = Symbol('not base64')
 /** A decoded request. Byte fields are strings or Uint8Arrays. */
 export type Fields = Readonly<Record<string, unknown>>
 
-function refuse(name: string, wanted: string, code: ErrorCode = 'BAD_PARAM'): never {
+export function refuseField(name: string, wanted: string, code: ErrorCode = 'BAD_PARAM'): never {
   throw new RotundaError(code, `The field ${name} takes ${wanted}.`)
 }
 
@@ -44,18 +42,18 @@ function bytesOf(value: unknown, name: string, code: ErrorCode): Uint8Array | un
   if (typeof value === 'string') {
     const ascii = shortAscii(value)
     if (ascii !== undefined) return ascii
-    if (!value.isWellFormed()) refuse(name, 'text without halves of surrogate pairs', code)
+    if (!value.isWellFormed()) refuseField(name, 'text without halves of surrogate pairs', code)
     return Buffer.from(value, 'utf8')
   }
   if (value === undefined || isBytes(value)) return value
-  if (value === NOT_BASE64) refuse(name, 'base64', code)
-  return refuse(name, 'text or bytes', code)
+  if (value === NOT_BASE64) refuseField(name, 'base64', code)
+  return refuseField(name, 'text or bytes', code)
 }
 
-function boundedKey(value: unknown, name: string, least: number, most: number): Uint8Array {
+export function boundedKey(value: unknown, name: string, least: number, most: number): Uint8Array {
   const bytes = bytesOf(value, name, 'BAD_KEY')
   if (bytes === undefined || bytes.length < least || bytes.length > most)
-    refuse(name, `${least} to ${most} bytes`, 'BAD_KEY')
+    refuseField(name, `${least} to ${most} bytes`, 'BAD_KEY')
   return bytes
 }
 
@@ -76,14 +74,9 @@ export function keyField({ key }: Fields): Uint8Array {
   return boundedKey(key, 'key', 1, limits.keyBytes)
 }
 
-/** The prefix, or a bound of a range. Empty if it is absent. */
-export function prefixField(fields: Fields, name = 'prefix'): Uint8Array {
-  return boundedKey(fields[name] ?? '', name, 0, limits.keyBytes)
-}
-
 /** The value of a put. Text is its UTF-8. */
 export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
-  const bytes = bytesOf(value, 'value', 'BAD_PARAM') ?? refuse('value', 'text or bytes, and is required')
+  const bytes = bytesOf(value, 'value', 'BAD_PARAM') ?? refuseField('value', 'text or bytes, and is required')
   if (bytes.length <= maxBytes) return bytes
   throw new RotundaError(
     'TOO_LARGE',
@@ -106,82 +99,37 @@ export function changeField(fields: Fields): Change {
   return changeParser(textField(fields, 'contentType') ?? CHANGE_TYPE)(valueField(fields, limits.changeBytes))
 }
 
-/** The age of a repeated write, in milliseconds. */
-export function ageField(fields: Fields): number | undefined {
-  return (fields.age ?? undefined) === undefined
-    ? undefined
-    : numberField(fields, 'age', 0, Number.MAX_SAFE_INTEGER, 0)
+export function isWithin(value: unknown, least: number, most: number): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= least && value <= most
 }
 
-/** True if a write is to be answered like a get. */
-export function returnField(fields: Fields): boolean {
-  return fields.return === 'body' || flagField(fields, 'return', false)
-}
-
-export function numberField(
+export function numberField<Default extends number | undefined>(
   fields: Fields,
   name: string,
   least: number,
   most: number,
-  otherwise: number,
-): number {
+  otherwise: Default,
+): number | Default {
   const value = fields[name] ?? otherwise
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most)
-    refuse(name, `a whole number from ${least} to ${most}`)
-  return value
+  if (value === undefined) return otherwise
+  return isWithin(value, least, most) ? value : refuseField(name, `a whole number from ${least} to ${most}`)
 }
 
 /** The condition of a write of an atomic key. */
 export function versionField(fields: Fields): number {
-  if ((fields.version ?? undefined) === undefined)
-    throw new RotundaError('CONDITION_REQUIRED', `${fields.op} needs the field version; nothing was written.`)
-  return numberField(fields, 'version', 1, Number.MAX_SAFE_INTEGER, 0)
-}
-
-export function incrementField(fields: Fields): number {
-  return numberField(fields, 'increment', Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER, 1)
-}
-
-export function timeoutField(fields: Fields): number {
-  return numberField(fields, 'timeout', 1, limits.maxTimeoutMs, limits.defaultTimeoutMs)
-}
-
-/** `r` or `w`. The node checks a number against the current N. */
-export function quorumField(fields: Fields, name: 'r' | 'w'): QuorumChoice | undefined {
-  const value = fields[name] ?? undefined
-  const word = quorumWord(name, value)
-  if (value === undefined || word !== undefined) return word
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > limits.replicas)
-    refuse(name, quorumSyntax(name))
-  return value
+  const version = numberField(fields, 'version', 1, Number.MAX_SAFE_INTEGER, undefined)
+  if (version !== undefined) return version
+  throw new RotundaError('CONDITION_REQUIRED', `${fields.op} needs the field version; nothing was written.`)
 }
 
 export function flagField(fields: Fields, name: string, otherwise: boolean): boolean {
   const value = fields[name] ?? otherwise
-  return typeof value === 'boolean' ? value : refuse(name, 'true or false')
+  return typeof value === 'boolean' ? value : refuseField(name, 'true or false')
 }
 
 export function textField(fields: Fields, name: string): string | undefined {
   const value = fields[name] ?? undefined
-  return value === undefined || typeof value === 'string' ? value : refuse(name, 'text')
-}
-
-/** The time to live of a put, in milliseconds. */
-export function ttlField(fields: Fields): number | 'none' | undefined {
-  const ttl = fields.ttl ?? undefined
-  if (ttl === undefined || ttl === 'none') return ttl
-  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, or "none"`)
-}
-
-/** The time to live of a touch, in milliseconds. */
-export function touchTtlField({ ttl }: Fields): number {
-  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, and is required`)
-}
-
-/** In wall milliseconds. */
-export function expiresAtField(fields: Fields): number | undefined {
-  const text = textField(fields, 'expiresAt')
-  return text === undefined ? undefined : (timeMsOf(text) ?? refuse('expiresAt', TIME_SYNTAX))
+  return value === undefined || typeof value === 'string' ? value : refuseField(name, 'text')
 }
 
 const VISIBLE = /^[\x21-\x7e]+$/
@@ -191,7 +139,7 @@ export function operationField(fields: Fields): Uint8Array | undefined {
   const text = textField(fields, 'operation')
   if (text === undefined) return undefined
   if (text.length > limits.operationBytes || !VISIBLE.test(text))
-    refuse('operation', `1 to ${limits.operationBytes} visible ASCII characters`)
+    refuseField('operation', `1 to ${limits.operationBytes} visible ASCII characters`)
   return Buffer.from(text, 'latin1')
 }
 
@@ -203,17 +151,17 @@ const META_NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/
 
 function headerText(value: unknown, name: string): string {
   if (typeof value !== 'string' || CONTROL.test(value) || value.trim() !== value)
-    refuse(name, 'text without control characters, and without space around it')
+    refuseField(name, 'text without control characters, and without space around it')
   return value
 }
 
 function metaOf(value: unknown): [name: string, value: string][] {
   if (value === undefined || value === null) return []
   if (typeof value !== 'object' || Array.isArray(value) || isBytes(value) || value instanceof Map)
-    refuse('meta', 'a map from names to texts')
+    refuseField('meta', 'a map from names to texts')
   return Object.entries(value).map(([name, text]) => {
     if (!META_NAME.test(name))
-      refuse(
+      refuseField(
         'meta',
         `names in lower case, of letters, digits and -_., not ${JSON.stringify(name.slice(0, 40))}`,
       )

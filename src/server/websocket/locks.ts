@@ -1,15 +1,15 @@
 /** The operations of rotunda.v1 for locks. */
-import { limits } from '../../common/limits.js'
 import type { LockAnswer } from '../locks.js'
 import { type Answer, errorAnswer } from './answers.js'
 import { ask, type OpContext } from './ask.js'
 import { keyOf } from './atomic.js'
-import { numberField, operationField, textField, timeoutField, ttlField } from './fields.js'
+import { operationField } from './fields.js'
+import { READ } from './parameters.js'
 
 export const LOCK_OPS = {
   'lock.acquire': acquire,
   'lock.renew': (call: OpContext) =>
-    ask(call, 'lock.renew', { ...leaseOf(call), ttlMs: ttlField(call.fields) }, (outcome) =>
+    ask(call, 'lock.renew', { ...leaseOf(call), ttlMs: READ['lock.renew'].ttl(call.fields) }, (outcome) =>
       answerOf(call, outcome),
     ),
   'lock.release': (call: OpContext) =>
@@ -18,8 +18,9 @@ export const LOCK_OPS = {
     ask(call, 'lock.holder', keyOf(call), (outcome) => answerOf(call, outcome)),
 }
 
+/** What a renewal and a release take. */
 function leaseOf(call: OpContext) {
-  return { ...keyOf(call), lease: textField(call.fields, 'lease') }
+  return { ...keyOf(call), lease: READ['lock.release'].lease(call.fields) }
 }
 
 function answerOf(call: OpContext, { refusal, fields }: LockAnswer): Answer {
@@ -34,10 +35,10 @@ function acquire(call: OpContext): void {
   const given = {
     ...keyOf(call),
     operation: operationField(fields),
-    label: textField(fields, 'label'),
-    ttlMs: ttlField(fields),
-    waitMs: numberField(fields, 'wait', 0, limits.lockWaitMs, 0),
-    timeoutMs: timeoutField(fields),
+    label: READ['lock.acquire'].label(fields),
+    ttlMs: READ['lock.acquire'].ttl(fields),
+    waitMs: READ['lock.acquire'].wait(fields),
+    timeoutMs: READ['lock.acquire'].timeout(fields),
     onWait: (end: () => void) => isAnswered || link.waits?.set(id, end),
   }
   const answer = (given: Answer): void => {

@@ -23,7 +23,7 @@ import { requestOf } from '../activity.js'
 import { valueFields } from '../atomic.js'
 import { FEATURES } from '../features.js'
 import { auditedName } from '../http/audit.js'
-import { fieldOf } from '../indexes.js'
+import { fieldOf, type QueryTexts } from '../indexes.js'
 import { knownRing } from '../known-cluster.js'
 import { narrowRequestOf } from '../narrow-token.js'
 import { LABEL_OF } from '../operation-labels.js'
@@ -34,27 +34,20 @@ import { type Answer, briefEntry, textOrBytes, thrown, versionsAnswer } from './
 import { ask, type Link, type OpContext } from './ask.js'
 import { ATOMIC_OPS } from './atomic.js'
 import {
-  ageField,
   attributesField,
   bucketField,
   changeField,
-  expiresAtField,
   type Fields,
   flagField,
   keyField,
   numberField,
   operationField,
-  prefixField,
-  quorumField,
-  returnField,
   storedBucketField,
   textField,
-  timeoutField,
-  touchTtlField,
-  ttlField,
   valueField,
 } from './fields.js'
 import { LOCK_OPS } from './locks.js'
+import { READ } from './parameters.js'
 
 /** For a request that has succeeded and is not answered. */
 export const NO_ANSWER: Answer = { status: 'none' }
@@ -252,9 +245,9 @@ function get(call: OpContext): void {
   const { server, fields, startMs } = call
   const bucket = bucketField(fields)
   const key = keyField(fields)
-  const r = quorumField(fields, 'r')
+  const r = READ.get.r(fields)
   const showsValues = flagField(fields, 'values', true)
-  const read = { bucket, key, r, sloppy: undefined, deadlineMs: startMs + timeoutField(fields) }
+  const read = { bucket, key, r, sloppy: undefined, deadlineMs: startMs + READ.get.timeout(fields) }
   ask(call, 'get', read, ({ object, fastest }) =>
     versionsAnswer(server, bucket, key, object, fastest, showsValues),
   )
@@ -264,8 +257,8 @@ function put(call: OpContext): void {
   const { server, fields, startMs } = call
   const value = valueField(fields, server.valueBytes)
   const attributes = attributesField(fields)
-  const returnObject = returnField(fields)
-  const replaces = flagField(fields, 'replace', false)
+  const returnObject = READ.put.return(fields)
+  const replaces = READ.put.replace(fields)
   const bucket = bucketField(fields)
   const key = keyField(fields)
   const given = {
@@ -274,15 +267,15 @@ function put(call: OpContext): void {
     value,
     attributes,
     replaces,
-    seen: textField(fields, 'seen'),
-    w: quorumField(fields, 'w'),
+    seen: READ.put.seen(fields),
+    w: READ.put.w(fields),
     context: contextOf(server, bucket, key, textField(fields, 'context')),
-    ttlMs: ttlField(fields),
-    expiresAtMs: expiresAtField(fields),
+    ttlMs: READ.put.ttl(fields),
+    expiresAtMs: READ.put.expiresAt(fields),
     operation: operationField(fields),
-    ageMs: ageField(fields),
-    isStrict: flagField(fields, 'strict', false),
-    deadlineMs: startMs + timeoutField(fields),
+    ageMs: READ.put.age(fields),
+    isStrict: READ.put.strict(fields),
+    deadlineMs: startMs + READ.put.timeout(fields),
     returnObject,
   }
   ask(call, 'put', given, (written) => writtenAnswer(server, bucket, key, written))
@@ -295,13 +288,13 @@ function remove(call: OpContext): void {
   const given = {
     bucket,
     key,
-    w: quorumField(fields, 'w'),
+    w: READ.delete.w(fields),
     context: contextOf(server, bucket, key, textField(fields, 'context')),
     operation: operationField(fields),
-    deadlineMs: startMs + timeoutField(fields),
-    isOrdered: flagField(fields, 'ordered', false),
-    ageMs: ageField(fields),
-    isStrict: flagField(fields, 'strict', false),
+    deadlineMs: startMs + READ.delete.timeout(fields),
+    isOrdered: READ.delete.ordered(fields),
+    ageMs: READ.delete.age(fields),
+    isStrict: READ.delete.strict(fields),
   }
   ask(call, 'delete', given, (written) => writtenAnswer(server, bucket, key, written))
 }
@@ -320,9 +313,9 @@ function touch(call: OpContext): void {
   const given = {
     bucket: bucketField(fields),
     key: keyField(fields),
-    w: quorumField(fields, 'w'),
-    deadlineMs: startMs + timeoutField(fields),
-    ttlMs: touchTtlField(fields),
+    w: READ.touch.w(fields),
+    deadlineMs: startMs + READ.touch.timeout(fields),
+    ttlMs: READ.touch.ttl(fields),
   }
   ask(call, 'touch', given, ({ isLive, expiryMs }) =>
     isLive ? { status: 'written', expiresAt: expiresAt(expiryMs) } : { status: 'missing' },
@@ -336,14 +329,14 @@ function change(call: OpContext): void {
   const given = {
     bucket,
     key,
-    w: quorumField(fields, 'w'),
-    ttlMs: ttlField(fields),
+    w: READ.change.w(fields),
+    ttlMs: READ.change.ttl(fields),
     operation: operationField(fields),
-    deadlineMs: startMs + timeoutField(fields),
-    ageMs: ageField(fields),
-    isOrdered: flagField(fields, 'ordered', false),
-    mustExist: !flagField(fields, 'create', true),
-    returnObject: returnField(fields),
+    deadlineMs: startMs + READ.change.timeout(fields),
+    ageMs: READ.change.age(fields),
+    isOrdered: READ.change.ordered(fields),
+    mustExist: !READ.change.create(fields),
+    returnObject: READ.change.return(fields),
     change: changeField(fields),
   }
   ask(call, 'change', given, (written) => writtenAnswer(server, bucket, key, written))
@@ -352,21 +345,22 @@ function change(call: OpContext): void {
 function list(call: OpContext): void {
   const { server, fields, startMs } = call
   const bucket = storedBucketField(fields)
+  const texts: QueryTexts = (name) => READ.list[name](fields)
   const given = {
     bucket,
-    prefix: prefixField(fields),
-    start: prefixField(fields, 'start'),
-    end: prefixField(fields, 'end'),
-    reverse: flagField(fields, 'reverse', false),
-    values: flagField(fields, 'values', false),
-    r: quorumField(fields, 'r'),
-    limit: numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault),
-    cursor: textField(fields, 'cursor'),
-    deadlineMs: startMs + timeoutField(fields),
-    conflicts: flagField(fields, 'conflicts', false),
-    texts: (name: string) => textField(fields, name),
-    grouped: flagField(fields, 'grouped', false),
-    showsPositions: flagField(fields, 'positions', false),
+    prefix: READ.list.prefix(fields),
+    start: READ.list.start(fields),
+    end: READ.list.end(fields),
+    reverse: READ.list.reverse(fields),
+    values: READ.list.values(fields),
+    r: READ.list.r(fields),
+    limit: READ.list.limit(fields),
+    cursor: READ.list.cursor(fields),
+    deadlineMs: startMs + READ.list.timeout(fields),
+    conflicts: READ.list.conflicts(fields),
+    texts,
+    grouped: READ.list.grouped(fields),
+    showsPositions: READ.list.positions(fields),
   }
   const isBrief = flagField(fields, 'brief', false) && !isAtomicBucket(bucket)
   ask(call, 'list', given, ({ keys, objects, positions, cursor }) => {
@@ -389,23 +383,23 @@ function readAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array, ob
 }
 
 function indexedBucket({ fields, startMs }: OpContext) {
-  return { bucket: storedBucketField(fields), deadlineMs: startMs + timeoutField(fields) }
+  return { bucket: storedBucketField(fields), deadlineMs: startMs + READ['index.list'].timeout(fields) }
 }
 
 function changeIndex(call: OpContext, name: 'index.create' | 'index.drop'): void {
   const field = fieldOf(textField(call.fields, 'index'))
-  const grouped = flagField(call.fields, 'grouped', false)
+  const grouped = READ[name].grouped(call.fields)
   ask(call, name, { ...indexedBucket(call), field, grouped }, (recorded) => ({ ...recorded }))
 }
 
 function buckets(call: OpContext): void {
   const { fields, startMs } = call
   const given = {
-    prefix: prefixField(fields),
-    cursor: textField(fields, 'cursor'),
-    limit: numberField(fields, 'limit', 1, limits.listPageBuckets, limits.listPageBuckets),
-    atomic: flagField(fields, 'atomic', false),
-    deadlineMs: startMs + timeoutField(fields),
+    prefix: READ.buckets.prefix(fields),
+    cursor: READ.buckets.cursor(fields),
+    limit: READ.buckets.limit(fields),
+    atomic: READ.buckets.atomic(fields),
+    deadlineMs: startMs + READ.buckets.timeout(fields),
   }
   ask(call, 'buckets', given, (page) => page)
 }
@@ -414,10 +408,10 @@ function clear(call: OpContext): void {
   const { fields, startMs } = call
   const given = {
     bucket: bucketField(fields),
-    prefix: prefixField(fields),
-    cursor: textField(fields, 'cursor'),
-    w: quorumField(fields, 'w'),
-    deadlineMs: startMs + timeoutField(fields),
+    prefix: READ.clear.prefix(fields),
+    cursor: READ.clear.cursor(fields),
+    w: READ.clear.w(fields),
+    deadlineMs: startMs + READ.clear.timeout(fields),
   }
   ask(call, 'clear', given, ({ deleted, cursor }) => ({ status: 'ok', deleted, cursor }))
 }
@@ -450,10 +444,10 @@ function watch({ caller, fields, link, answer }: OpContext): void {
     throw new RotundaError('BAD_PARAM', 'A watch takes a key or a prefix, not both.')
   const query = {
     bucket: storedBucketField(fields),
-    prefix: exact ? keyField(fields) : prefixField(fields),
+    prefix: exact ? keyField(fields) : READ.watch.prefix(fields),
     exact,
-    initial: flagField(fields, 'initial', true),
-    cursor: textField(fields, 'cursor'),
+    initial: READ.watch.initial(fields),
+    cursor: READ.watch.cursor(fields),
   }
   const window = numberField(fields, 'window', 1, Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   if (link.watches === undefined) throw new RotundaError('BAD_PARAM', 'A watch needs a connection.')

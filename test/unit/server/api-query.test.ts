@@ -1,7 +1,9 @@
 import test from 'ava'
 import { RotundaError } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
-import { classify, number, Query, quorum, TIMEOUT, word } from '../../../src/server/http/url.js'
+import { Query } from '../../../src/server/http/query.js'
+import { classify } from '../../../src/server/http/url.js'
+import { number, quorum, TIMEOUT, word } from '../../../src/server/parameter.js'
 
 const KNOWN = new Query({
   r: quorum('r', 'Reads.'),

@@ -2,8 +2,8 @@
 
 import { ACTIVITY } from '../../../common/status/activity-json.js'
 import type { Activity } from '../../../node/administration.js'
+import { TIMEOUT } from '../../parameter.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
-import { TIMEOUT } from '../url.js'
 
 /** It takes no in-flight slot, because it is needed most when none is free. */
 export const showActivity = defineRoute({

@@ -4,6 +4,7 @@ import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { ABSENT, ANY, type AtomicValue } from '../../../wire/atomic-operation.js'
 import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
+import { badParameter } from '../../parameter.js'
 import { attributesOf } from '../../values.js'
 import { withBase64 } from '../../websocket/formats.js'
 import { tooLarge } from '../body-reader.js'
@@ -20,7 +21,6 @@ import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { TEXT } from '../schema.js'
 import type { HeaderList } from '../types.js'
-import { badParameter, EXPIRES_AT, flag, INCREMENT, TIMEOUT, TTL, word } from '../url.js'
 import {
   attributesFrom,
   CONTENT_ENCODING,
@@ -97,7 +97,6 @@ function valueHeaders(value: AtomicValue): HeaderList {
   return [...versionHeaders(value), ...VALUE_HEADERS, ...attributeHeaders(attributesOf(value))]
 }
 
-const UNCONDITIONAL = flag('true: write whichever version the key has, however busy it is.', false)
 const ETAG = { description: 'The version in double quotes. It grows with every write.', schema: TEXT }
 const VERSIONED = { ETag: ETAG, 'Rotunda-Expires': EXPIRES }
 const IF_MATCH = { description: 'The version that the key must have, as its ETag.', schema: TEXT }
@@ -107,7 +106,7 @@ const REFUSED = { 412: { headers: VERSIONED } }
 const WRITE_ERRORS = ['CONDITION_FAILED', 'CONDITION_REQUIRED', 'QUORUM_UNMET', 'STORAGE_FULL'] as const
 
 export const getAtomic = defineRoute({
-  ...ofOperation('atomic.get', { timeout: TIMEOUT }),
+  ...ofOperation('atomic.get'),
   summary: 'Read an atomic key',
   description: 'The read is linearizable, and needs a majority of the owners.',
   headers: { 'If-None-Match': { description: '304 if the key still has this version.', schema: TEXT } },
@@ -135,12 +134,7 @@ export const getAtomic = defineRoute({
 })
 
 export const putAtomic = defineRoute({
-  ...ofOperation('atomic.replace', {
-    timeout: TIMEOUT,
-    ttl: { ...TTL, description: 'The value expires after this many seconds. Default: never.' },
-    expiresAt: EXPIRES_AT,
-    unconditional: UNCONDITIONAL,
-  }),
+  ...ofOperation('atomic.replace'),
   summary: 'Create, replace or set an atomic key',
   description: 'It needs If-None-Match, If-Match or unconditional=true.',
   headers: {
@@ -187,13 +181,7 @@ export const putAtomic = defineRoute({
 })
 
 export const deleteAtomic = defineRoute({
-  ...ofOperation('atomic.delete', {
-    timeout: TIMEOUT,
-    unconditional: UNCONDITIONAL,
-    return: word('With unconditional=true. body: answer with the removed value. Needs the scope read.', [
-      'body',
-    ]),
-  }),
+  ...ofOperation('atomic.delete'),
   summary: 'Delete an atomic key',
   description: 'It needs If-Match or unconditional=true.',
   headers: { 'If-Match': IF_MATCH, 'Rotunda-Operation': OPERATION },
@@ -205,7 +193,7 @@ export const deleteAtomic = defineRoute({
   besideErrors: REFUSED,
   work({ exchange, bucket, key, query, sinceMs }) {
     const expects = conditionOf(exchange, query.unconditional)
-    const [operation, takes] = [operationOf(exchange), query.return === 'body']
+    const [operation, takes] = [operationOf(exchange), query.return]
     const given = { bucket, key, expects, operation, takes, deadlineMs: sinceMs + query.timeout }
     exchange.carryOut('atomic.delete', given, (outcome) => {
       // It is never refused for lack of memory: the value is nowhere else any more.
@@ -218,11 +206,7 @@ export const deleteAtomic = defineRoute({
 })
 
 export const incrementAtomic = defineRoute({
-  ...ofOperation('atomic.increment', {
-    increment: INCREMENT,
-    ttl: { ...TTL, description: 'Only if the key is missing: it expires after this many seconds.' },
-    timeout: TIMEOUT,
-  }),
+  ...ofOperation('atomic.increment'),
   summary: 'Add to the number in an atomic key',
   description:
     'A missing key counts from 0. Needs the scopes write and read. Do not repeat it after an error with "written":"maybe".',

@@ -18,6 +18,17 @@ import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-
 import { WireError } from '../../../wire/bytes.js'
 import { withCallback } from '../../buckets.js'
 import { type Overwritten, overwrite } from '../../overwrite.js'
+import {
+  badParameter,
+  flag,
+  keyBoundIn,
+  MEMBER,
+  number,
+  type Parameter,
+  rawText,
+  TIMEOUT,
+  word,
+} from '../../parameter.js'
 import { EFFECTS } from '../../restore-effects.js'
 import { refuseReservedBucket } from '../../values.js'
 import { auditedName } from '../audit.js'
@@ -25,19 +36,7 @@ import { jsonHeaders, uncachedHeaders } from '../headers.js'
 import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { BYTES, COUNT, fits, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
-import {
-  badParameter,
-  decodePercent,
-  flag,
-  MEMBER,
-  number,
-  type Parameter,
-  queryComponent,
-  rawText,
-  TIMEOUT,
-  word,
-} from '../url.js'
-import { prefixIn } from './keys.js'
+import { decodePercent, queryComponent } from '../url.js'
 
 const OK = 200
 const NO_CONTENT = 204
@@ -189,7 +188,7 @@ function auditedRestore(
   return {
     backup: query.backup,
     bucket: bucket && auditedName(bucket),
-    prefix: query.prefix && auditedName(prefixIn(query.prefix, false)),
+    prefix: query.prefix && auditedName(keyBoundIn(query.prefix, 'prefix', false)),
     dryRun: query.dryRun || undefined,
   }
 }

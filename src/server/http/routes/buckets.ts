@@ -10,6 +10,7 @@ import type { BucketSet, BucketView } from '../../../node/administration.js'
 import type { Failure, QuorumChoice } from '../../../node/requests.js'
 import { type ClearStep, clearStep, withCallback } from '../../buckets.js'
 import { authorizeClear } from '../../handlers.js'
+import { quorumSchema, TIMEOUT } from '../../parameter.js'
 import { TTL_SECONDS, TTL_SYNTAX, ttlMsOf } from '../../values.js'
 import { auditedName } from '../audit.js'
 import { type Exchange, errorJson } from '../exchange.js'
@@ -28,8 +29,6 @@ import {
   warningHeader,
 } from '../route.js'
 import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
-import { flag, number, quorum, quorumSchema, rawText, TIMEOUT } from '../url.js'
-import { prefixIn } from './keys.js'
 import { refuseAllConditions } from './values.js'
 
 // The list of buckets, and their properties
@@ -114,24 +113,11 @@ export const listBuckets = defineRoute({
   summary: 'List the buckets that hold keys',
   description:
     'A token sees the buckets that it may read. A large bucket that was emptied is listed until its tombstones are gone.',
-  ...ofOperation('buckets', {
-    prefix: rawText('A prefix of the bucket names, percent-encoded.'),
-    limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
-    cursor: rawText('From the page before. Empty: from the start.'),
-    atomic: flag('true: the buckets of atomic keys instead of the plain ones.', false),
-    timeout: TIMEOUT,
-  }),
+  ...ofOperation('buckets'),
   answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
   errors: ['QUORUM_UNMET'],
-  work({ exchange, query: { prefix = '', cursor, limit, atomic, timeout }, sinceMs }) {
-    const query = {
-      prefix: prefixIn(prefix, false),
-      cursor,
-      limit,
-      atomic,
-      deadlineMs: sinceMs + timeout,
-    }
-    exchange.carryOut('buckets', query, (page) =>
+  work({ exchange, query, sinceMs }) {
+    exchange.carryOut('buckets', { ...query, deadlineMs: sinceMs + query.timeout }, (page) =>
       sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
     )
   },
@@ -240,20 +226,12 @@ export const clearBucket = defineRoute({
   summary: 'Delete all keys of a bucket, or those with a prefix',
   description:
     'Needs the scopes write and read. It is not atomic: keys that are written meanwhile may stay or go. It stops when the client disconnects, and may be repeated.',
-  ...ofOperation('clear', {
-    prefix: rawText(
-      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
-    ),
-    cursor: rawText('Do a single step: empty for the first, then the cursor of the answer before.'),
-    w: quorum('w', 'How many nodes must store each delete.'),
-    timeout: { ...TIMEOUT, description: 'How long each step may take, in milliseconds.' },
-  }),
+  ...ofOperation('clear'),
   answers: { 200: { description: 'How many keys were deleted.', content: inJson(CLEARED) } },
   errors: ['QUORUM_UNMET', 'STORAGE_FULL'],
-  work({ exchange, bucket, query: { cursor, w, timeout, ...query }, sinceMs }) {
+  work({ exchange, bucket, query: { prefix, cursor, w, timeout }, sinceMs }) {
     refuseAllConditions(exchange, 'a clear')
-    const { server, caller, target, audited } = exchange
-    const prefix = prefixIn(query.prefix ?? '', target.base64)
+    const { server, caller, audited } = exchange
     if (audited !== undefined) {
       audited.what = { prefix: auditedName(prefix) }
       audited.isPart = Boolean(cursor)

@@ -13,6 +13,16 @@ import type {
   Repaired,
 } from '../../../node/administration.js'
 import {
+  badParameter,
+  decoded,
+  number,
+  type Parameter,
+  MEMBER as PROCESS,
+  type Texts,
+  TIMEOUT,
+  word,
+} from '../../parameter.js'
+import {
   badBody,
   defineRoute,
   type Field,
@@ -29,16 +39,6 @@ import {
   warningHeader,
 } from '../route.js'
 import { COUNT, type Json, NamedSchema, object, project } from '../schema.js'
-import {
-  badParameter,
-  decoded,
-  number,
-  type Parameter,
-  MEMBER as PROCESS,
-  type Texts,
-  TIMEOUT,
-  word,
-} from '../url.js'
 
 const MEMBER = {
   member: field<string>(
@@ -311,8 +311,8 @@ const KIND = word('What is planned.', KINDS)
 const CHANGE: Parameter<Kind> = {
   ...KIND,
   required: true,
-  read(raw, name, texts) {
-    const kind = KIND.read(raw, name, texts)
+  read(raw, name, texts, isBase64) {
+    const kind = KIND.read(raw, name, texts, isBase64)
     if (kind === undefined) throw badParameter(`The parameter change must be one of: ${KINDS.join(', ')}`)
     checkOthers(kind, texts)
     return kind

@@ -9,9 +9,9 @@ import { refuseBody } from '../body-reader.js'
 import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
 import { EventStream } from '../event-stream.js'
 import type { Exchange } from '../exchange.js'
+import { Query } from '../query.js'
 import type { Route } from '../route.js'
 import type { ClientSocket } from '../types.js'
-import { Query } from '../url.js'
 import { clusterJson, keyRequests, keyRequestsIn, ringJson, showCluster } from './cluster.js'
 
 const NO_PARAMETERS = new Query({})

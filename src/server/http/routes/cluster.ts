@@ -15,6 +15,7 @@ import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import { FEATURES } from '../../features.js'
 import { knownCluster, knownRing } from '../../known-cluster.js'
+import { MEMBER, TIMEOUT } from '../../parameter.js'
 import {
   BUCKETS_SECONDS,
   keyAccessOf,
@@ -25,7 +26,6 @@ import {
 import type { ServerState } from '../../state.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { project } from '../schema.js'
-import { MEMBER, TIMEOUT } from '../url.js'
 import { mayListBucket } from './space.js'
 
 // A summary of requests for keys since the start. Two samples give rates and percentiles, far more cheaply than

@@ -6,36 +6,21 @@ import { OPERATORS } from '../../../protocol/documents/change.js'
 import { CHANGE_TYPE, changeParser, MERGE_PATCH_TYPE } from '../../document-body.js'
 import { readBody } from '../body-reader.js'
 import type { Exchange } from '../exchange.js'
+import { Query } from '../query.js'
 import { CONTEXT, EXPIRES, VALUE_RESPONSES } from '../representation.js'
 import { ofOperation, type Route } from '../route.js'
 import { closedObject, type Json, NamedSchema } from '../schema.js'
-import { AGE, bucketOf, flag, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
+import { bucketOf, keyOf } from '../url.js'
 import {
   answerBody,
   answerWritten,
-  ORDERED,
   operationOf,
   refuseAllConditions,
   refuseIdempotencyKey,
-  W,
   WRITE_HEADERS,
 } from './values.js'
 
-const CHANGE = ofOperation('change', {
-  w: W,
-  timeout: TIMEOUT,
-  ttl: {
-    ...TTL,
-    description:
-      'For a change: the document expires after this many seconds; none: never. Without it a document keeps its expiry, and a new one gets ttlSeconds of the bucket. A touch requires a number: versions that have an expiry live at least this long from now.',
-  },
-  return: word('For a change. body: answer with the document as GET shows it.', ['body']),
-  age: AGE,
-  ordered: ORDERED,
-  create: flag(
-    'For a change. false: change only a document that exists, and else answer 404. A concurrent delete wins over such a change.',
-  ),
-})
+const CHANGE = ofOperation('change')
 const CHANGE_QUERY = new Query(CHANGE.query)
 
 const FIRST_WRITE: Json = {
@@ -142,8 +127,7 @@ function change(exchange: Exchange): void {
   const { server, request, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ttl, return: returned, age, create, ordered } = CHANGE_QUERY.read(target)
-  const returnObject = returned === 'body'
+  const { w, timeout, ttl, return: returnObject, age, create, ordered } = CHANGE_QUERY.read(target)
   refuseAllConditions(exchange, 'a change')
   refuseAttributes(exchange)
   const operation = operationOf(exchange)
@@ -158,8 +142,8 @@ function change(exchange: Exchange): void {
       change: parse(body),
       operation,
       ageMs: age,
-      isOrdered: ordered === true,
-      mustExist: create === false,
+      isOrdered: ordered,
+      mustExist: !create,
       ttlMs: ttl,
       w,
       deadlineMs,

@@ -4,11 +4,12 @@ import type { Explained, ReplicaExplanation } from '../../../node/administration
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { isOfWriter } from '../../../protocol/documents/lives.js'
 import { attributeFields } from '../../attribute-fields.js'
+import { flag, TIMEOUT } from '../../parameter.js'
 import { expiresAt, type Version, versionsOf } from '../../values.js'
 import { bytesMember, NAMED_KEY } from '../representation.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { COUNT, FLAG, listOf, NamedSchema, object, project, TEXT, TIME } from '../schema.js'
-import { flag, storedBucketOf, TIMEOUT } from '../url.js'
+import { storedBucketOf } from '../url.js'
 
 const CLOCK_ENTRY = object({
   actor: TEXT,

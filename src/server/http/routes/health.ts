@@ -1,9 +1,9 @@
 /** Health checks for load balancers and orchestrators. */
 
+import { word } from '../../parameter.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
-import { word } from '../url.js'
 
 const HEALTH = new NamedSchema(
   'Health',

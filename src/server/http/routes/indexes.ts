@@ -12,16 +12,9 @@ import {
   warningHeader,
 } from '../route.js'
 import { closedObject, listOf, NamedSchema } from '../schema.js'
-import { decodePercent, flag, storedBucketOf, TIMEOUT } from '../url.js'
+import { decodePercent, storedBucketOf } from '../url.js'
 
 const NO_CONTENT = 204
-
-const PARAMETERS = {
-  atomic: flag('The bucket of atomic keys that has this name.', false),
-  timeout: TIMEOUT,
-}
-
-const GROUPED = flag('The index that sorts by the groups of the keys first.', false)
 
 const FIELD = {
   name: 'field',
@@ -33,7 +26,7 @@ const FIELD = {
 
 export const listIndexes = defineRoute({
   summary: 'List the indexes of a bucket',
-  ...ofOperation('index.list', PARAMETERS),
+  ...ofOperation('index.list'),
   answers: {
     200: {
       content: inJson(new NamedSchema('Indexes', closedObject({ indexes: listOf(INDEX, 'By field.') }))),
@@ -51,7 +44,7 @@ function changeIndex(name: 'index.create' | 'index.drop', summary: string, descr
   return defineRoute({
     summary,
     description,
-    ...ofOperation(name, { ...PARAMETERS, grouped: GROUPED }),
+    ...ofOperation(name),
     answers: { [NO_CONTENT]: { description: 'The change is recorded.', headers: WARNING_HEADER } },
     work({ exchange, query, sinceMs }) {
       const { target, audited } = exchange

@@ -1,35 +1,15 @@
 /** The routes of one lock. */
-import { limits } from '../../../common/limits.js'
 import { handle } from '../../handlers.js'
 import type { LockAnswer } from '../../locks.js'
-import { TTL_SECONDS } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { COUNT, NamedSchema, object, TEXT, TIME } from '../schema.js'
-import { decodePercent, number, type Parameter, queryComponent, TIMEOUT, TTL } from '../url.js'
 import { operationOf } from './values.js'
 
 const NO_CONTENT = 204
 /** Finds a waiter whose machine has gone, since no bytes flow during a wait. */
 const KEEP_ALIVE_MS = 15_000
 
-function text(description: string, maxBytes: number): Parameter<string | undefined> {
-  return {
-    description,
-    schema: { ...TEXT, maxLength: maxBytes },
-    read: (raw, name) =>
-      raw && decodePercent(raw, 0, raw.length, queryComponent(name, 0, maxBytes)).toString(),
-  }
-}
-
-function leaseTime(description: string): Parameter<number | 'none' | undefined> {
-  return { ...TTL, schema: TTL_SECONDS, description }
-}
-
-const LEASE = {
-  ...text('As the answer that granted the lock has it.', limits.operationBytes),
-  required: true,
-}
 const GRANT = {
   version: { ...COUNT, description: 'The fencing token: greater than that of every earlier holder.' },
   expiresAt: { anyOf: [TIME, { type: 'null' }] },
@@ -59,12 +39,7 @@ function onHangUp({ request: { socket }, response, answered, server }: Exchange,
 }
 
 export const acquireLock = defineRoute({
-  ...ofOperation('lock.acquire', {
-    ttl: leaseTime('The lease: the lock expires after this many seconds unless it is renewed. Default: 30.'),
-    wait: number('How long to wait for the lock, in milliseconds.', 0, limits.lockWaitMs, 0),
-    label: text('Tells others who holds the lock.', limits.lockLabelBytes),
-    timeout: { ...TIMEOUT, description: 'How long each step may take apart from the wait, in milliseconds.' },
-  }),
+  ...ofOperation('lock.acquire'),
   summary: 'Acquire a lock',
   description: 'Waiters are served in order. One that closes its connection leaves the queue.',
   headers: {
@@ -93,11 +68,7 @@ export const acquireLock = defineRoute({
 })
 
 export const renewLock = defineRoute({
-  ...ofOperation('lock.renew', {
-    lease: LEASE,
-    ttl: leaseTime('The lock expires this many seconds from now. Default: its last ttl.'),
-    timeout: TIMEOUT,
-  }),
+  ...ofOperation('lock.renew'),
   summary: 'Renew the lease of a lock',
   answers: { 200: { description: 'Renewed. The version stays the same.', content: GRANTED } },
   errors: ['LOCK_LOST', ...WRITE_ERRORS],
@@ -108,7 +79,7 @@ export const renewLock = defineRoute({
 })
 
 export const releaseLock = defineRoute({
-  ...ofOperation('lock.release', { lease: LEASE, timeout: TIMEOUT }),
+  ...ofOperation('lock.release'),
   summary: 'Release a lock',
   answers: { 204: { description: 'This lease holds the lock no longer, if it did.' } },
   errors: WRITE_ERRORS,
@@ -119,7 +90,7 @@ export const releaseLock = defineRoute({
 })
 
 export const showLockHolder = defineRoute({
-  ...ofOperation('lock.holder', { timeout: TIMEOUT }),
+  ...ofOperation('lock.holder'),
   summary: 'Show who holds a lock',
   answers: { 200: { content: inJson(new NamedSchema('LockHolder', object({ label: TEXT, ...GRANT }))) } },
   errors: ['NOT_FOUND', 'QUORUM_UNMET'],

@@ -6,8 +6,8 @@ import { judgeStop } from '../../../diagnostics/quorums/ok-to-stop.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
 import { knownCluster } from '../../known-cluster.js'
+import { badParameter, flag, names, TIMEOUT, withHiddenDefault } from '../../parameter.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
-import { badParameter, flag, names, TIMEOUT } from '../url.js'
 import { clusterJson } from './cluster.js'
 
 export const showOkToStop = defineRoute({
@@ -20,7 +20,9 @@ export const showOkToStop = defineRoute({
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
-    majorityOnly: flag('Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`.'),
+    majorityOnly: withHiddenDefault(
+      flag('Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`.', false),
+    ),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(STOP_VERDICT) } },
@@ -38,7 +40,7 @@ export const showOkToStop = defineRoute({
       const outcome = await new Promise<Viewed | Failure>((done) => database.view(request, done))
       return outcome.status === 'ok' ? asView(outcome.cluster) : undefined
     }
-    const request = { members, zones, majorityOnly: majorityOnly === true }
+    const request = { members, zones, majorityOnly }
     const buckets = request.majorityOnly ? [] : database.savedBuckets()
     const [own, owners] = [knownCluster(database), database.ownerLists()]
     if (own.waitsFor === undefined && owners.length === 0) return exchange.fail('NOT_READY')

@@ -4,6 +4,7 @@ import { limits } from '../../../common/limits.js'
 import { PACE, PACE_SET, type Pace } from '../../../common/status/cluster-json.js'
 import { PACES } from '../../../common/status/terms.js'
 import type { PaceSet } from '../../../node/administration.js'
+import { TIMEOUT } from '../../parameter.js'
 import {
   defineRoute,
   field,
@@ -15,7 +16,6 @@ import {
   warningHeader,
 } from '../route.js'
 import { project } from '../schema.js'
-import { TIMEOUT } from '../url.js'
 
 export const setPace = defineRoute({
   method: 'POST',

@@ -10,10 +10,10 @@ import type { Compacting, CompactRequest, Usage } from '../../../node/administra
 import { bucketNameJson } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../../../wire/space.js'
+import { names, TIMEOUT } from '../../parameter.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, type Route, sendJson } from '../route.js'
 import { listOf, NamedSchema, object } from '../schema.js'
-import { names, TIMEOUT } from '../url.js'
 
 const COMPACTING = new NamedSchema('Compacting', object({ members: listOf(MEMBER_USAGE) }))
 

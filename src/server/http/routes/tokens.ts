@@ -17,6 +17,7 @@ import {
 } from '../../../protocol/tokens/tokens.js'
 import { hashOf, TOKEN_PREFIX } from '../../access.js'
 import { narrowRequestOf } from '../../narrow-token.js'
+import { TIMEOUT } from '../../parameter.js'
 import { TTL_SECONDS } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import {
@@ -33,7 +34,6 @@ import {
   warningHeader,
 } from '../route.js'
 import { closedObject, FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
-import { TIMEOUT } from '../url.js'
 
 const TOKEN_BYTES = 32
 const HASH = '^[0-9a-f]{64}$'
@@ -287,7 +287,7 @@ const ENTRY = closedObject(
 )
 
 export const narrowToken = defineRoute({
-  ...ofOperation('narrow', { timeout: TIMEOUT }),
+  ...ofOperation('narrow'),
   summary: 'Make a short-lived token for some keys',
   description:
     "Nothing is stored. The caller's own token must have the scopes for every entry, and the new one expires with it at the latest. A narrow token cannot make another. A node with --anonymous-narrow-tokens also makes one for a caller without a token.",

@@ -4,9 +4,11 @@ import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
 import type { GetRequest, Written } from '../../../node/requests.js'
+import { badParameter, flag } from '../../parameter.js'
 import { contextOf, TTL_SYNTAX } from '../../values.js'
 import { readBody, refuseBody } from '../body-reader.js'
 import type { Exchange } from '../exchange.js'
+import { Query } from '../query.js'
 import {
   ANY_BYTES,
   answerVersions,
@@ -23,21 +25,7 @@ import { isMeta, META_PREFIX } from '../request.js'
 import { canBuffer } from '../response-budget.js'
 import { ofOperation, type Route } from '../route.js'
 import { TEXT } from '../schema.js'
-import {
-  AGE,
-  badParameter,
-  bucketOf,
-  EXPIRES_AT,
-  flag,
-  keyOf,
-  Query,
-  quorum,
-  SEEN,
-  TIMEOUT,
-  TOUCH_TTL,
-  TTL,
-  word,
-} from '../url.js'
+import { bucketOf, keyOf } from '../url.js'
 
 type Meta = [name: string, value: string][]
 
@@ -194,29 +182,19 @@ export function attributesFrom(exchange: Exchange): Uint8Array {
 
 const NO_CONTENT = 204
 
-const R = quorum(
-  'r',
-  'How many distinct nodes must have answered, at most N. local: a majority of the owners in the zone of this node. Default: quorum.',
-)
-export const W = quorum(
-  'w',
-  'How many distinct nodes must hold the write, at most N. local: a majority of the owners in the zone of this node. zones: a quorum with nodes in two zones. Default: quorum.',
-)
-
 const ACCEPT = {
   description: 'The form of a list of versions: application/json unless multipart/mixed is preferred.',
   schema: TEXT,
 }
 
-const GET = ofOperation('get', {
-  r: R,
-  timeout: TIMEOUT,
+const GET = ofOperation('get')
+const GET_QUERY = new Query({
+  ...GET.query,
   versions: flag(
     'true: always answer with a list of all versions, including equal ones and tombstones.',
     false,
   ),
 })
-const GET_QUERY = new Query(GET.query)
 
 export const getValue: Route = {
   ...GET,
@@ -283,22 +261,7 @@ export function answerBody(exchange: Exchange, reading: ReadResult, written: Wri
   answerVersions(exchange, reading, options)
 }
 
-const STRICT = flag('true: count no fallbacks, so that the answer is never sloppy.', false)
-
-const PUT = ofOperation('put', {
-  w: W,
-  timeout: TIMEOUT,
-  return: word('body: answer with the merged result as GET shows it.', ['body']),
-  replace: flag(
-    'true: replace the versions that a quorum read sees now, so that consecutive puts leave one value. Not together with a context.',
-    false,
-  ),
-  ttl: TTL,
-  expiresAt: EXPIRES_AT,
-  seen: SEEN,
-  age: AGE,
-  strict: STRICT,
-})
+const PUT = ofOperation('put')
 const PUT_QUERY = new Query(PUT.query)
 
 const WRITTEN = {
@@ -340,8 +303,17 @@ function writeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, return: returned, replace, ttl, expiresAt, seen, age, strict } = PUT_QUERY.read(target)
-  const returnObject = returned === 'body'
+  const {
+    w,
+    timeout,
+    return: returnObject,
+    replace,
+    ttl,
+    expiresAt,
+    seen,
+    age,
+    strict,
+  } = PUT_QUERY.read(target)
   refuseWriteConditions(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
@@ -371,7 +343,7 @@ function writeValue(exchange: Exchange): void {
   })
 }
 
-const TOUCH = ofOperation('touch', { ttl: TOUCH_TTL, w: W, timeout: TIMEOUT })
+const TOUCH = ofOperation('touch')
 const TOUCH_QUERY = new Query(TOUCH.query)
 
 export const touchValue: Route = {
@@ -403,11 +375,7 @@ function touch(exchange: Exchange): void {
   })
 }
 
-export const ORDERED = flag(
-  "For a change or a delete of a document. true: the key's first owner applies it, in turn with updates that have a digest.",
-)
-
-const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED, age: AGE, strict: STRICT })
+const DELETE = ofOperation('delete')
 const DELETE_QUERY = new Query(DELETE.query)
 
 export const deleteValue: Route = {
@@ -428,13 +396,12 @@ function removeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ordered, age, strict: isStrict } = DELETE_QUERY.read(target)
+  const { w, timeout, ordered: isOrdered, age, strict: isStrict } = DELETE_QUERY.read(target)
   const deadlineMs = exchange.startMs + timeout
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const isOrdered = ordered === true
   const given = { bucket, key, context, operation, ageMs: age, w, deadlineMs, isOrdered, isStrict }
   exchange.carryOut('delete', given, (written) => answerWritten(exchange, bucket, key, written))
 }

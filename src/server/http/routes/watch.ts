@@ -5,6 +5,7 @@ import { asBuffer } from '../../../common/encoding/bytes.js'
 import { type ErrorCode, RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'
+import { PARAMETERS } from '../../operation-parameters.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import type { Answer } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
@@ -12,18 +13,14 @@ import { refuseBody } from '../body-reader.js'
 import { EventStream } from '../event-stream.js'
 import { eventOfJson, oneLineJson } from '../event-text.js'
 import type { Exchange } from '../exchange.js'
+import { Query } from '../query.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'
-import { flag, keyOf, Query, rawText, storedBucketOf } from '../url.js'
-import { prefixIn } from './keys.js'
+import { keyOf, storedBucketOf } from '../url.js'
 
-const PARAMETERS = {
-  initial: flag('For a watch. false: show only changes, not the existing keys.', true),
-  cursor: rawText('For a watch: the id of the event to resume after.'),
-}
-const OF_KEY = new Query(PARAMETERS)
-const OF_PREFIX = new Query({ ...PARAMETERS, prefix: rawText('') })
+const OF_KEY = new Query({ initial: PARAMETERS.watch.initial, cursor: PARAMETERS.watch.cursor })
+const OF_PREFIX = new Query(PARAMETERS.watch)
 
 /** It is no content type of the answer: generated clients accept all of those, and their reads would become watches. */
 const EVENTS =
@@ -51,7 +48,7 @@ export function withWatch(route: Route, exact: boolean): Route {
   return {
     ...route,
     // For the OpenAPI document. Each kind of request refuses the parameters of the other.
-    query: new Query({ ...PARAMETERS, ...query?.parameters }),
+    query: new Query({ ...OF_KEY.parameters, ...query?.parameters }),
     headers: { ...headers, 'Last-Event-ID': lastId },
     description: `${description}\n\n${EVENTS}`.trim(),
     answerWithEvents: (exchange) => watch(exchange, exact),
@@ -61,15 +58,12 @@ export function withWatch(route: Route, exact: boolean): Route {
 function watch(exchange: Exchange, exact: boolean): void {
   const { request, target } = exchange
   const bucket = storedBucketOf(target)
-  const {
-    initial,
-    cursor,
-    prefix = '',
-  } = exact ? { ...OF_KEY.read(target), prefix: '' } : OF_PREFIX.read(target)
+  const { initial, cursor, prefix } = exact
+    ? { ...OF_KEY.read(target), prefix: keyOf(target) }
+    : OF_PREFIX.read(target)
   refuseBody(exchange)
   const lastId = request.fields['last-event-id']
-  const range = { bucket, prefix: exact ? keyOf(target) : prefixIn(prefix, target.base64), exact }
-  new StreamedWatch(exchange, { ...range, initial, cursor: lastId || cursor })
+  new StreamedWatch(exchange, { bucket, prefix, exact, initial, cursor: lastId || cursor })
 }
 
 class StreamedWatch {

@@ -11,20 +11,11 @@ import { limits } from '../../../../src/common/limits.js'
 import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../../src/common/network/core-address.js'
 import { allowsOrigin, hostOfAuthority } from '../../../../src/server/access.js'
 import { negotiateListFormat } from '../../../../src/server/http/accept.js'
+import { Query } from '../../../../src/server/http/query.js'
 import { matchesIfNoneMatch } from '../../../../src/server/http/representation.js'
 import { Head, HeadFields } from '../../../../src/server/http/request.js'
-import {
-  bucketOf,
-  classify,
-  decodeBase64url,
-  keyOf,
-  number,
-  Query,
-  quorum,
-  rawText,
-  TIMEOUT,
-  word,
-} from '../../../../src/server/http/url.js'
+import { bucketOf, classify, decodeBase64url, keyOf } from '../../../../src/server/http/url.js'
+import { PARAMETERS } from '../../../../src/server/operation-parameters.js'
 import { TokenSealer } from '../../../../src/server/sealed-token.js'
 import * as fields from '../../../../src/server/websocket/fields.js'
 import {
@@ -34,6 +25,7 @@ import {
   JsonFormat,
   NODE_TEXTS,
 } from '../../../../src/server/websocket/formats.js'
+import { READ } from '../../../../src/server/websocket/parameters.js'
 import { decoded, type Target } from '../target.js'
 
 const REQUESTS = [
@@ -69,6 +61,10 @@ const WORDS = [
   ...['"', '{', '}', '[', ']', ',', ':', '\\u0000', '\\ud800', '1e999', '-0'],
 ]
 
+const READERS = new Map<unknown, ((request: fields.Fields) => unknown)[]>(
+  Object.entries(READ).map(([op, readers]) => [op, Object.values(readers)]),
+)
+
 /** Every field as each operation reads it. */
 function readFields(requests: readonly unknown[]): void {
   for (const request of requests) {
@@ -77,16 +73,15 @@ function readFields(requests: readonly unknown[]): void {
     for (const read of [
       () => fields.bucketField(one),
       () => fields.keyField(one),
-      () => fields.prefixField(one),
       () => fields.valueField(one, limits.valueBytes),
-      () => fields.timeoutField(one),
-      () => fields.quorumField(one, 'r'),
       () => fields.flagField(one, 'values', true),
       () => fields.textField(one, 'context'),
       () => fields.operationField(one),
       () => fields.attributesField(one),
     ])
       decoded<unknown>(read, RotundaError)
+    for (const read of READERS.get(one.op) ?? READERS.get('list')!)
+      decoded<unknown>(() => read(one), RotundaError)
   }
   if (Object.keys(Object.prototype).length > 0) throw new Error('the prototype of all objects was changed')
 }
@@ -148,24 +143,20 @@ const msgpack: Target = {
   run: bothWays,
 }
 
-const QUERY = new Query({
-  r: quorum('r', ''),
-  timeout: TIMEOUT,
-  limit: number('', 1, 1000, 100),
-  return: word('', ['body']),
-  cursor: rawText(''),
-})
+const QUERIES = Object.values(PARAMETERS).map((parameters) => new Query(parameters))
 
 /** A request's target, as it stands in the first line. */
 const targets: Target = {
   name: 'request-targets',
   seeds: () =>
     [
-      '/v1/kv/b/k?r=2&timeout=100&return=body',
+      '/v1/kv/b/k?r=2&timeout=100',
+      '/v1/kv/b/k?w=2&ttl=1.5&return=body',
       '/v1/kv64/Yg/_w?cursor=x&limit=5',
       'http://localhost:1/v1/explain/%C3%A9/%2F',
       '/v1/buckets/b',
       '/v1/kv/b',
+      '/v1/kv/b?prefix=%C3%A9&index=a&equals=%22x%22',
       '/v1/atomic/b/k?increment=-1&ttl=60',
       '/v1/atomic64/Yg/_w',
     ].map((text) => Buffer.from(text)),
@@ -189,7 +180,7 @@ const targets: Target = {
   ],
   run(bytes) {
     const target = classify(bytes.toString('latin1'))
-    decoded(() => QUERY.read(target), RotundaError)
+    for (const query of QUERIES) decoded(() => query.read(target), RotundaError)
     if (target.bucketAt === 0) return
     for (const read of [bucketOf, keyOf]) {
       const piece = decoded(() => read(target), RotundaError)
