@@ -56,6 +56,7 @@ test('what a member remembered, and what is allowed, reach the node', async (t) 
     history: '00112233aabbccdd',
     rounds: 3,
     fromFoundation: true,
+    run: 'run',
   })
 })
 
