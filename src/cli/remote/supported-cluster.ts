@@ -22,7 +22,9 @@ export function supportedCluster(answer: HttpResponse, url: URL): ClusterJson {
  * Takes the status of any release, so fields may be missing. The wire version in use decides: a node that cannot link
  * with an old member does not count it there.
  */
-export function whyUnsupported({ versions, members = [], self, condition }: Partial<ClusterJson>) {
+export function whyUnsupported({ versions, members = [], self, condition, waitsFor }: Partial<ClusterJson>) {
+  // A node that has not joined yet uses no version. Callers say what it waits for.
+  if (waitsFor != null) return undefined
   if (versions !== undefined && versions.wire >= OLDEST.wire) return undefined
   const label = (member: MemberJson) => {
     const note = member.id === self ? condition?.build : isAway(member) && 'down'
@@ -33,7 +35,6 @@ export function whyUnsupported({ versions, members = [], self, condition }: Part
     .filter(({ name, address }) => address !== '' && !isCoreName(name))
     .filter(({ speaks }: Partial<MemberJson>) => (speaks?.wire[1] ?? 0) < OLDEST.wire)
     .map(label)
-  // A node that has not joined yet knows no members.
-  if (old.length === 0) return undefined
-  return `${joinNames(old)} ${old.length === 1 ? 'runs' : 'run'} a release before ${OLDEST.release}, which this command does not support. Use the command of that release, or upgrade every member to ${OLDEST.release} first`
+  const who = old.length > 1 ? `${joinNames(old)} run` : `${old[0] ?? 'the node'} runs`
+  return `${who} a release before ${OLDEST.release}, which this command does not support. Use the command of that release, or upgrade every member to ${OLDEST.release} first`
 }

@@ -237,7 +237,11 @@ test('--wait asks again after a node or its proxy was unavailable', async (t) =>
     stopping,
     stopping,
     { status: 502 },
-    { status: 200, headers: json, body: JSON.stringify({ self: 'a', members: [] }) },
+    {
+      status: 200,
+      headers: json,
+      body: JSON.stringify({ self: 'a', members: [], versions: { wire: SPEAKS.wire.max } }),
+    },
     stopping,
     { status: 200, headers: json, body: verdict },
   ]

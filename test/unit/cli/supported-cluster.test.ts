@@ -39,11 +39,15 @@ test('the check names the members that are too old', (t) => {
   ]
   t.is(why(18, member('n1', 19), member('n2', 18), ...unnamed), 'n2 runs')
   t.is(why(undefined, member('n2', undefined)), 'n2 runs', 'the first release tells no versions')
+  t.is(why(0), 'the node runs', 'nor that it has not joined')
 })
 
 test('the check accepts an old member that the node does not count, and a node that has not joined', (t) => {
   t.is(why(19, member('n1', 19), member('n3', 15, { liveness: 'down' })), undefined)
-  t.is(why(0), undefined)
+  t.is(
+    whyUnsupported({ versions: { wire: 0, storage: 0 }, waitsFor: 'no cluster has been found' }),
+    undefined,
+  )
 })
 
 const OLD = {
