@@ -157,7 +157,7 @@ export class OverwriteTarget implements RestoreTarget {
     const views = await Promise.all(all.map((member) => this.#members.view(member)))
     const hints = views.reduce((sum, view) => sum + (view?.pendingHints ?? 0), 0)
     const away = all.filter((_, index) => views[index] === undefined).map(({ name }) => name)
-    const isCounting = views.some((view) => view?.condition?.unknownBacklogs?.includes('hints'))
+    const isCounting = views.some((view) => view?.condition?.unknownBacklogs.includes('hints'))
     const reasons = [
       ...(isCounting ? ['a member has not counted its hints yet'] : []),
       ...(away.length > 0 ? [`${away.join(', ')} cannot be asked`] : []),

@@ -26,7 +26,7 @@ export async function doctor({ settings }: Invocation): Promise<number> {
 
 /** Adds the subjects and keys behind busy members, if the token may see them. */
 async function withNames(survey: Survey, settings: Invocation['settings']): Promise<Survey> {
-  if (!survey.members.some(({ report }) => report?.condition?.hotSpot)) return survey
+  if (!survey.members.some(({ report }) => report?.condition.hotSpot)) return survey
   const activity = await askAboutActivity(settings).catch(ignoreFault)
   return { ...survey, hotSpots: activity?.hotSpots }
 }

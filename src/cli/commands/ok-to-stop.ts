@@ -82,7 +82,7 @@ async function verdictOf(
     ['okToStop'],
   )
   // During an upgrade, an older node may have answered. It may know fewer faults than this release, so both must say yes.
-  if (okToStop && currentMembers(cluster.members).some(({ speaks }) => speaks!.wire[1] < SPEAKS.wire.max))
+  if (okToStop && currentMembers(cluster.members).some(({ speaks }) => speaks.wire[1] < SPEAKS.wire.max))
     return judgeHere(request, url, timeoutMs)
   return { okToStop, members, reasons, waitingHelps, warnings }
 }

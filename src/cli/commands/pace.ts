@@ -19,7 +19,7 @@ async function show({ url, timeout: timeoutMs, json: asJson }: Settings): Promis
   const survey = await surveyCluster(url, timeoutMs)
   if (typeof survey === 'string') throw new Fault(`the node is not a member of a cluster yet: ${survey}`)
   const members = pacesOf(survey)
-  const asked = survey.members.find(({ liveness }) => liveness === 'self')?.report?.condition?.pace
+  const asked = survey.members.find(({ liveness }) => liveness === 'self')?.report?.condition.pace
   const {
     pace = 'gentle',
     untilMs = null,

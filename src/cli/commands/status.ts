@@ -114,7 +114,7 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   if (typeof look === 'string') return []
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
   // The line on the move says it already.
-  const stalls = stalledJobs({ ...look, stalls: look.stalls?.filter(({ job }) => job !== 'move') })
+  const stalls = stalledJobs({ ...look, stalls: look.stalls.filter(({ job }) => job !== 'move') })
   const problems = [
     ...[away, freeSpace, disk, slowDisk, unmeasuredDisk]
       .flatMap((check) => check(look))
@@ -144,21 +144,22 @@ function statusText(
 ): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
-  const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
+  const { wire, storage } = cluster.versions
+  const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions, wire ${wire}, storage ${storage}`
   const pace = cluster.condition?.pace
   const work = [
     copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
-    cluster.condition?.unknownBacklogs?.includes('hints') === true &&
+    cluster.condition?.unknownBacklogs.includes('hints') === true &&
       `${asked?.name ?? 'this node'} is still counting its hints`,
     ...processesByHost(members).flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,
-    transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
+    transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver} to transfer`,
     reapingStoppedBy.length > 0 &&
       `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(withReason).join(', ')}`,
   ]
-  const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)
+  const refused = cluster.refused.map(({ reason }) => `refused: ${reason}`)
   const lines = [
     `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
     ...work.filter((each) => each !== false),
@@ -208,17 +209,12 @@ function memberCount(members: readonly MemberJson[]): string {
   return count(members.filter(isMember).length, 'member')
 }
 
-function inUse({ versions }: ClusterJson): string {
-  return versions === undefined ? '' : `, wire ${versions.wire}, storage ${versions.storage}`
-}
-
 /** Names the members that keep the cluster from using a newer wire or storage version. */
 function upgradeBlockers({ members, versions }: ClusterJson): string[] {
-  if (versions === undefined) return []
   // A replacement that has not joined yet has no address and no versions.
   const present = members.filter(({ status, address }) => status !== 'removed' && address !== '')
   const wait = (what: 'wire' | 'storage') => {
-    const highest = (member: MemberJson) => member.speaks?.[what][1] ?? 1
+    const highest = (member: MemberJson) => member.speaks[what][1]
     const best = Math.max(...present.map(highest))
     const behind = present.filter((member) => highest(member) < best).map(({ name }) => name)
     // A member that is down, and too old to link, holds nothing back.

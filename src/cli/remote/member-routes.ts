@@ -78,7 +78,7 @@ export class MemberRoutes {
   /** A member without TLS is asked with the protocol of --url, since a proxy may terminate TLS for it. */
   #addressOf(member: Member): URL | undefined {
     const { address, tls } = clientAddress(member.address)
-    const isSecure = tls || member.tls === true
+    const isSecure = tls || member.tls
     return address === '' ? undefined : new URL(`${isSecure ? 'https:' : this.#url.protocol}//${address}`)
   }
 }

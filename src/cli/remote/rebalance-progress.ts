@@ -158,7 +158,7 @@ export async function bytesAwaited(
   routes: MemberRoutes,
   { members, move }: ClusterJson,
 ): Promise<number | undefined> {
-  if (move?.bytesArrived === undefined) return undefined
+  if (move === null) return undefined
   const others = members.filter(({ liveness }) => liveness === 'up').slice(0, MAX_MEMBERS_ASKED)
   return bytesToArrive(move, await Promise.all(others.map((member) => moveAt(routes, member))))
 }

@@ -15,7 +15,7 @@ export const LAYERS: Readonly<Record<string, string>> = {
   assembly: 'config server diagnostics node io protocol wire kernel ports Node packages',
   config: 'node io protocol wire kernel ports Node packages',
   server: 'diagnostics node protocol wire kernel ports Node packages',
-  diagnostics: 'wire',
+  diagnostics: '',
   client: 'packages',
   node: 'protocol wire kernel ports',
   io: 'wire kernel ports Node packages native',
