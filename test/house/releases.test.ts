@@ -1,9 +1,10 @@
 /** A change of the wire or storage version needs a new release number, or mixed clusters look uniform to the doctor and the alerts. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import { VERSION } from '../../src/common/version.js'
 import { SPEAKS } from '../../src/wire/versions.js'
+import { archiveOf } from '../real/releases/stored/archive.js'
 import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../real/releases/table.js'
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
@@ -37,6 +38,14 @@ for (const release of RELEASES.filter((one) => one !== RELEASES.at(-1) || isInHi
     t.true(read('CHANGELOG.md').split('\n').includes(heading), `CHANGELOG.md lacks the line "${heading}"`)
   })
 }
+
+test('each release that the changelog has dated has an archive of its stored data', (t) => {
+  const released = RELEASES.filter(
+    ({ version }) => !read('CHANGELOG.md').includes(`## [${version}] - unreleased`),
+  )
+  const missing = released.filter((release) => !existsSync(archiveOf(release)))
+  t.deepEqual(missing, [], 'run "npm run archive", and commit its file')
+})
 
 test('every file that names the version names that of the package', (t) => {
   const places = {
