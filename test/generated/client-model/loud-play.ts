@@ -57,8 +57,6 @@ interface Write {
   /** It gives inputs. Where reads show something else than is then stored, it must warn. */
   readonly input?: Any
   readonly givesInstances?: boolean
-  readonly addsText?: boolean
-  readonly isBackfill?: boolean
   readonly isChance?: boolean
 }
 
@@ -161,8 +159,6 @@ export class LoudPlay {
       this.#table.record(`${this.#name}${step}`, {
         ...call,
         isExact,
-        addsText: write.addsText,
-        isBackfill: write.isBackfill,
         isChance: write.isChance,
         story,
       })
@@ -257,7 +253,6 @@ export class LoudPlay {
       backfill: () => ({
         send: (bucket) => bucket.update('k', (old: Any) => old, { normalize: true }),
         shown,
-        isBackfill: true,
       }),
       'update the name': () => update('name', () => 'new'),
       'update an inner name':
@@ -296,9 +291,8 @@ export class LoudPlay {
     const change = (operator: string, name: string, argument: unknown, expected: unknown): Write => {
       this.#story.push({ [operator]: asJson({ [name]: argument }) })
       const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
-      const addsText = operator === 'add' && typeof asJson(argument)[0] !== 'object'
       const isChance = /now:\d{4}/.test(print(asJson(argument)))
-      return { field: name, send, addsText, isChance, shown: { ...shown, [name]: expected } }
+      return { field: name, send, isChance, shown: { ...shown, [name]: expected } }
     }
     const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
     const meant = filled(content(input), content(this.#readOf(input)))

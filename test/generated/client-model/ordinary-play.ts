@@ -185,12 +185,10 @@ export class OrdinaryPlay {
     const wanted = changed(shown, { [operator]: { [field]: meant } })
     const isExact = !call.error && print(value, true) === print(wanted, true)
     const story = [...this.#story, value]
-    const addsText = operator === 'add' && typeof (given as unknown[])[0] !== 'object'
     this.#table.record(`${this.#name}${key}`, {
       ...call,
       isExact,
       isWarned,
-      addsText,
       story,
       kind: `${operator} ${field}`,
     })

@@ -35,11 +35,7 @@ export function regressions(released: Map<string, Case>, present: Map<string, Ca
 }
 
 function faultOf(old: Case, now: Case): string | false {
-  // A backfill of 0.8.0 left the fields of a class as they were, and so needed no write.
-  if (now.requests > old.requests && !(now.isBackfill && old.requests === 1))
-    return `takes ${now.requests} requests, and took ${old.requests}`
-  // 0.8.0 read the document for each `add`, and so found a text in another form. The manual promises that it reads nothing.
-  if (now.addsText && now.requests < old.requests) return false
+  if (now.requests > old.requests) return `takes ${now.requests} requests, and took ${old.requests}`
   return !now.isExact && 'was exact'
 }
 

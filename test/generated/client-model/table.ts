@@ -25,8 +25,6 @@ export interface Case extends Outcome {
   readonly isWarned: boolean
   readonly requests: number
   readonly story: readonly unknown[]
-  readonly isBackfill?: boolean | undefined
-  readonly addsText?: boolean | undefined
   /** It is exact only if two reads get the same default from a clock. */
   readonly isChance?: boolean | undefined
   /** The operator and the kind of field, for a call of ordinary-play.ts. */

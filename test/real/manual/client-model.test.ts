@@ -4,7 +4,7 @@ import { clientOf, regressions, warningsIn } from '../../generated/client-model/
 import { hasCases, playSeeds } from '../../generated/client-model/run.js'
 import { IS_FULL } from '../../support/full-run.js'
 import { needing } from '../../support/needing.js'
-import { isInHistory, PREVIOUS, RELEASES } from '../releases/table.js'
+import { isInHistory, PREVIOUS } from '../releases/table.js'
 
 const SEEDS = IS_FULL ? 600 : 16
 /** These have each found a fault. */
@@ -14,17 +14,11 @@ const KEPT_SEEDS = [
 ]
 const FIRST = 10_000 + Number(process.env.PROPERTY_SEED ?? 0) * SEEDS
 const TIMEOUT_MS = IS_FULL ? 2_400_000 : 240_000
-/**
- * 0.9.0 did some things worse than the release before it, with ordinary schemas. Other schemas are not compared with
- * 0.8.0: it stored the text of any wrapper, ignored a new one, and removed what a fallback hid, which was exact by chance.
- */
-const COMPARED = RELEASES.filter((one) => one === PREVIOUS || (IS_FULL && one.version === '0.8.0'))
 
 const seeds = [
   ...KEPT_SEEDS,
   ...Array.from({ length: SEEDS }, (_, at) => [FIRST + at, -FIRST - at, FIRST + at + 0.5]).flat(),
 ]
-const isOrdinary = (seed: number) => !Number.isInteger(seed)
 const played = playSeeds(seeds)
 
 test.serial('the client does what the manual says, also with generated schemas', async (t) => {
@@ -45,22 +39,17 @@ test.serial(
   },
 )
 
-for (const release of COMPARED)
-  needing(
-    `release ${release.ref} in the history`,
-    isInHistory(release),
-    test.serial,
-  )(
-    `a case that was exact with the client of ${release.version} is exact, and takes no more requests`,
-    async (t) => {
-      t.timeout(TIMEOUT_MS)
-      const old = await playSeeds(
-        seeds.filter(release === PREVIOUS ? hasCases : isOrdinary),
-        await clientOf(release),
-      )
-      const { cases } = await played
-      t.deepEqual([...old.differences, ...regressions(old.cases, cases)], [])
-      if (release === PREVIOUS) t.is(old.cases.size, cases.size)
-      else t.true(old.cases.size >= SEEDS)
-    },
-  )
+needing(
+  `release ${PREVIOUS.ref} in the history`,
+  isInHistory(PREVIOUS),
+  test.serial,
+)(
+  `a case that was exact with the client of ${PREVIOUS.version} is exact, and takes no more requests`,
+  async (t) => {
+    t.timeout(TIMEOUT_MS)
+    const old = await playSeeds(seeds.filter(hasCases), await clientOf(PREVIOUS))
+    const { cases } = await played
+    t.deepEqual([...old.differences, ...regressions(old.cases, cases)], [])
+    t.is(old.cases.size, cases.size)
+  },
+)

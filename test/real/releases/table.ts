@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { SPEAKS } from '../../../src/wire/versions.js'
 import { IS_FULL } from '../../support/full-run.js'
 
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
@@ -29,12 +30,13 @@ export const RELEASES: readonly Release[] = Array.from(
   }),
 )
 
-/** The two ends of what this build must work with. */
-export const FIRST = RELEASES[0]!
 export const PREVIOUS = RELEASES.at(-2)!
 
-/** Those that upgrade tests mix with this build: the previous one, or all in the full run. */
-export const MIXED = RELEASES.slice(IS_FULL ? 0 : -2, -1)
+/** The earlier releases that this build links with. */
+const LINKED = RELEASES.slice(0, -1).filter(({ wire }) => wire >= SPEAKS.wire.min)
+
+/** Those that upgrade tests mix with this build: the previous one, or in the full run all that it links with. */
+export const MIXED = IS_FULL ? LINKED : [PREVIOUS]
 
 /** A file as it was released. Undefined if the history lacks the release, as in a shallow clone, or git is missing. */
 export function releasedFile({ ref }: Release, file: string): string | undefined {

@@ -3,25 +3,19 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
-import { z } from 'zod'
-import { connect } from '../../../../src/client/node.js'
-import { NO_DOCUMENTS } from '../../../../src/common/needs-upgrade.js'
-import { changeUpgradeError } from '../../../../src/common/older-answers.js'
 import { VERSION } from '../../../../src/common/version.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 import { thinkTime } from '../../../support/full-run.js'
-import { atomicKey } from '../../../support/processes/atomic.js'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
-import { buildRelease, checkoutOf, launcherOf } from '../../releases/build.js'
-import { FIRST, isInHistory, MIXED, notRun, PREVIOUS, RELEASES, type Release } from '../../releases/table.js'
+import { buildRelease, launcherOf } from '../../releases/build.js'
+import { isInHistory, MIXED, notRun, PREVIOUS, type Release } from '../../releases/table.js'
 
 interface Cluster {
   readonly versions: { readonly wire: number; readonly storage: number }
@@ -30,17 +24,6 @@ interface Cluster {
 }
 
 const WIRE = SPEAKS.wire.max
-const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.atomicKeys)!
-const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documents)!
-const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentRemovals)!
-const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentConditions)!
-const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.defaults)!
-const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.groupedIndexes)!
-const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.documentLives)!
-const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.indexes)!
-const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF.locks)!
-const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF.register)!
-const WITH_LEAVES = RELEASES.find(({ version }) => version === '0.7.0')!
 const PLANTER = new URL('../../../support/processes/plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -51,9 +34,8 @@ test.before('build the releases', async (t) => {
   for (const release of MIXED.filter(isInHistory)) await buildRelease(release)
 })
 
-/** Declares a test that runs a release, if that is one of `MIXED`. Where the history lacks it, the test is skipped and its title says why. */
+/** Declares a test that runs a release. Where the history lacks it, the test is skipped and its title says why. */
 function testWith(release: Release, title: string, run: (t: ExecutionContext) => Promise<void>): void {
-  if (!MIXED.includes(release)) return
   const canRun = isInHistory(release)
   const declare = canRun ? test.serial : test.serial.skip
   declare(`with ${release.ref}: ${title}${canRun ? '' : ` (${notRun(release)})`}`, run)
@@ -225,36 +207,6 @@ async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: strin
   return keys
 }
 
-testWith(WITH_LEAVES, 'gets and pages that carry Merkle leaves are answered', async (t) => {
-  const cluster = await TestCluster.prepare(t, { flags: ['--cache-bytes', '0'] })
-  const mixed = new MixedCluster(t, cluster, WITH_LEAVES)
-  mixed.nodes[2] = as(mixed.nodes[2]!)
-  await mixed.start()
-  const urlAt = (index: number, query = '') => kv(mixed.nodes[index]!.url, 'orders@grouped', 'ann/1', query)
-  const write = async (body: string) => (await http('PUT', urlAt(2, '?replace=true'), { body })).status
-  await until('groups are in use', async () => (await write('0')) === 204)
-  const get = async (index: number) => [String((await http('GET', urlAt(index))).body)]
-  const list = async (index: number) => {
-    const path = '/v1/kv/orders@grouped?prefix=ann/&values=true'
-    const { entries } = await mixed.nodes[index]!.json<{ entries: { versions: { value: string }[] }[] }>(path)
-    return entries.flatMap(({ versions }) => versions.map(({ value }) => atob(value)))
-  }
-  let round = 0
-  for (const read of [get, list]) {
-    // n1 asks n2 and n3 in turn, and only n2 counts the leaves that it gets.
-    const confirmed = () => mixed.nodes[1]!.metric('reads_confirmed_total')
-    const before = await confirmed()
-    await until('n1 has sent leaves', async () => {
-      t.is(await write(String(++round)), 204)
-      for (const index of [0, 0, 0, 1, 2]) t.deepEqual(await read(index), [String(round)])
-      await thinkTime()
-      return (await confirmed()) > before + 5
-    })
-  }
-  t.is(await mixed.nodes[2]!.metric('frames_malformed_total'), 0)
-  t.deepEqual(mixed.faults, [])
-})
-
 for (const release of MIXED)
   testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {
     const mixed = new MixedCluster(t, await TestCluster.prepare(t), release)
@@ -268,7 +220,7 @@ for (const release of MIXED)
     await goesOn()
     for (const index of [0, 1, 2]) {
       await mixed.untilInUse(release.wire, release.storage)
-      // The first and the last time, the node that is asked lacks the route.
+      // The first and the last time, the node that is asked runs the release.
       const asked = ['--wait', '--url', mixed.nodes[index === 1 ? 0 : index]!.url]
       t.like(await rotunda(['ok-to-stop', `n${index + 1}`, ...asked]), { code: 0, stderr: '' })
       t.like(await rotunda(['ok-to-stop', 'n1', 'n2', ...asked]), { code: 1, stderr: '' })
@@ -326,269 +278,6 @@ testWith(
   },
 )
 
-testWith(
-  BEFORE_CONDITIONS,
-  'create: false waits for the last node, and its documents outlast a downgrade',
-  async (t) => {
-    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_CONDITIONS)
-    await mixed.start()
-    const device = { beats: 0, list: [] as number[], desired: {} }
-    /** Through each node and transport. The list falls, so its order is not the sorted one. */
-    const use = async (refusal: string | undefined) => {
-      for (const { url } of mixed.nodes.toReversed())
-        for (const transport of ['websocket', 'http'] as const) {
-          await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
-          const devices = db.documents<typeof device>('devices')
-          if (device.list.length === 0) await devices.set('k', device)
-          const error = await devices
-            .change('k', { increment: { beats: 1 } }, { create: false })
-            .catch((error) => error)
-          t.is(error?.reason, refusal)
-          if (refusal === undefined) device.beats++
-          device.list.push(100 - device.list.length)
-          device.desired = { [transport]: url }
-          await devices.update('k', (old) => ({ ...old!, list: [...old!.list, device.list.at(-1)!] }))
-          await devices.change('k', { replace: { desired: device.desired } })
-          t.deepEqual((await devices.get('k')).value, device)
-        }
-    }
-    await use('create-needs-upgrade')
-    await mixed.exchange(1)
-    await mixed.untilInUse(WIRE, 1)
-    await use(undefined)
-    await mixed.exchange(1, BEFORE_CONDITIONS)
-    await mixed.untilInUse(BEFORE_CONDITIONS.wire, 1)
-    await use('create-needs-upgrade')
-  },
-)
-
-testWith(
-  BEFORE_DEFAULTS,
-  'an update stores defaults through old and new nodes, and grouped indexes wait',
-  async (t) => {
-    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2, flags: ['--n', '1'] }))
-    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_DEFAULTS)
-    await mixed.start()
-    const schema = z.object({ status: z.string().default('open') })
-    for (const { url } of mixed.nodes) {
-      await using db = await connect(url, { direct: false, timeoutMs: 60_000 })
-      for (const key of 'abcdefghijkl') {
-        await db.documents('tickets', { schema }).update(url + key, () => ({}))
-        t.deepEqual((await db.documents('tickets').get(url + key)).value, { status: 'open' })
-      }
-      const { stderr } = await rotunda(['index', 'create', 'tickets', 'status', '--grouped', '--url', url])
-      t.regex(stderr, /upgraded to 0\.6\.0/)
-    }
-  },
-)
-
-testWith(BEFORE_LIVES, 'rerun waits for the last node, and updates without it work meanwhile', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_LIVES)
-  await mixed.start()
-  const use = async (refusal: string | undefined) => {
-    for (const { url } of mixed.nodes)
-      for (const transport of ['websocket', 'http'] as const) {
-        await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
-        const counters = db.documents<{ n: number }>('counters')
-        await counters.delete('k')
-        await counters.set('k', { n: 0 })
-        const count = (rerun: boolean) => counters.update('k', (old) => ({ n: old!.n + 1 }), { rerun })
-        await count(false)
-        t.is((await count(true).catch((error) => error)).reason, refusal)
-        t.deepEqual((await counters.get('k')).value, { n: refusal ? 1 : 2 })
-      }
-  }
-  await use('rerun-needs-upgrade')
-  await mixed.exchange(1)
-  await mixed.untilInUse(WIRE, 1)
-  await use(undefined)
-})
-
-testWith(BEFORE_REPLACE, 'set and update of documents work through old and new nodes', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_REPLACE)
-  await mixed.start()
-  for (const { url } of mixed.nodes)
-    for (const transport of ['websocket', 'http'] as const) {
-      await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
-      const carts = db.documents<{ n?: number; note?: string }>('carts')
-      await carts.set('k', { n: 1 })
-      await carts.change('k', { increment: { n: 1 } })
-      await carts.update('k', (cart) => ({ ...cart, note: url }))
-      t.deepEqual((await carts.get('k')).value, { n: 2, note: url })
-      await t.throwsAsync(carts.change('k', { replace: { n: 0 } }), {
-        code: 'BAD_PARAM',
-        message: /upgraded/,
-      })
-    }
-})
-
-testWith(
-  BEFORE_DOCUMENTS,
-  'changes are refused until the last node is upgraded; then its client reads the JSON',
-  async (t) => {
-    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_DOCUMENTS)
-    await mixed.start()
-    const milk = { increment: { items: { milk: 1 } } }
-    for (const { url } of mixed.nodes) {
-      for (const transport of ['websocket', 'http'] as const) {
-        await using db = await connect(url, { transport, direct: false })
-        // An old node must not take the one with a ttl for a touch.
-        for (const options of [
-          {},
-          { ttlMs: 60_000 },
-          { ttlMs: Number.POSITIVE_INFINITY },
-          { return: true },
-        ]) {
-          const error = await db
-            .documents('carts')
-            .change('k', milk, options)
-            .catch((error) => error)
-          t.like(error, { code: 'BAD_PARAM', message: NO_DOCUMENTS.message, isIndeterminate: false })
-        }
-      }
-      const { code, stderr } = await rotunda(['change', 'carts', 'k', JSON.stringify(milk), '--url', url])
-      t.deepEqual([code, stderr], [1, `rotunda: ${NO_DOCUMENTS.message}\n`])
-      t.is((await http('GET', kv(url, 'carts', 'k', '?r=all'))).status, 404)
-    }
-    t.false(
-      (await mixed.nodes[0]!.json<{ features: string[] }>('/v1/cluster')).features.includes('documents'),
-    )
-
-    await mixed.exchange(1)
-    await mixed.untilInUse(WIRE, 1)
-    const urls = mixed.nodes.map(({ url }) => url)
-    await using db = await connect(urls)
-    const entry = pathToFileURL(join(checkoutOf(BEFORE_DOCUMENTS), 'dist', 'src', 'client', 'node.js'))
-    const released = (await import(entry.href)) as { connect: typeof connect }
-    for (const transport of ['websocket', 'http'] as const) {
-      await using old = await released.connect(urls, { transport })
-      const carts = old.bucket<object>('carts')
-      await db.documents('carts').change(transport, milk)
-      t.deepEqual((await carts.get(transport)).value, { items: { milk: 1 } })
-      await carts.update(transport, (cart) => ({ ...cart, note: 'old' }))
-      await db.documents('carts').change(transport, milk)
-      for await (const event of carts.watch({ key: transport })) {
-        if (event.type !== 'change') continue
-        t.deepEqual(event.value, { items: { milk: 2 }, note: 'old' })
-        break
-      }
-    }
-
-    // After going back the document is opaque to the old node. It stays whole, with the names of its changes.
-    const headers = { 'content-type': 'application/json', 'rotunda-operation': 'once' }
-    const change = () => http('PATCH', kv(urls[0]!, 'carts', 'k'), { headers, body: JSON.stringify(milk) })
-    const read = (index: number) => http('GET', kv(urls[index]!, 'carts', 'k'))
-    t.is((await change()).status, 204)
-    await mixed.exchange(1, BEFORE_DOCUMENTS)
-    await mixed.untilInUse(BEFORE_DOCUMENTS.wire, 1)
-    t.is((await read(1)).headers['content-type'], 'application/vnd.rotunda.document')
-    t.is(`${(await read(0)).body}`, '{"items":{"milk":1}}')
-    t.is((await change()).status, 400)
-    await mixed.exchange(1)
-    await mixed.untilInUse(WIRE, 1)
-    t.is((await change()).status, 204)
-    t.is(`${(await read(1)).body}`, '{"items":{"milk":1}}')
-    t.deepEqual(mixed.faults, [])
-  },
-)
-
-testWith(
-  BEFORE_REPLACE,
-  'its documents go on through an upgrade and back, and all nodes show the same at each step',
-  async (t) => {
-    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }), BEFORE_REPLACE)
-    await mixed.start()
-    const urls = mixed.nodes.map(({ url }) => url)
-    const entry = pathToFileURL(join(checkoutOf(BEFORE_REPLACE), 'dist', 'src', 'client', 'node.js'))
-    await using old = await ((await import(entry.href)) as { connect: typeof connect }).connect(urls)
-    const carts = old.documents('carts')
-    const patch = (node: number, key: string, change: object) => {
-      const request = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(change) }
-      return http('PATCH', kv(urls[node]!, 'carts', key), request)
-    }
-    const shows = async (key: string, json: unknown) => {
-      for (const url of urls) {
-        const { status, body } = await http('GET', kv(url, 'carts', key, '?r=all'))
-        t.deepEqual(status === 404 ? undefined : JSON.parse(`${body}`), json, `${key} at ${url}`)
-      }
-    }
-    const milk = { increment: { items: { milk: 1 } }, add: { tags: ['a'] } }
-    const cart = (count: number) => ({ items: { milk: count }, tags: ['z', 'a'] })
-    for (const key of ['kept', 'deleted', 'replaced']) {
-      await carts.set(key, { tags: ['z'] }, { ttlMs: 3_600_000 })
-      await carts.change(key, milk)
-    }
-
-    await mixed.exchange(0)
-    for (const node of [0, 1]) {
-      t.is((await patch(node, 'kept', milk)).status, 204)
-      const { error } = JSON.parse(`${(await patch(node, 'kept', { replace: {} })).body}`)
-      t.truthy(changeUpgradeError(error), error.message)
-    }
-    await shows('kept', cart(3))
-
-    await mixed.exchange(1)
-    await mixed.untilInUse(WIRE, 1)
-    await carts.change('kept', milk)
-    t.true(await carts.touch('kept', { ttlMs: 7_200_000 }))
-    await carts.delete('deleted')
-    t.is((await patch(1, 'replaced', { replaceAll: { items: {}, note: null } })).status, 204)
-    t.deepEqual((await carts.get('kept')).value, cart(4))
-
-    await mixed.exchange(1, BEFORE_REPLACE)
-    await mixed.untilInUse(BEFORE_REPLACE.wire, 1)
-    await shows('kept', cart(4))
-    await shows('deleted', undefined)
-    t.is((await http('GET', kv(urls[1]!, 'carts', 'deleted', '?versions=true'))).status, 404)
-    for (const node of [1, 0, 1])
-      for (const key of ['kept', 'deleted', 'replaced']) t.is((await patch(node, key, milk)).status, 204)
-    await shows('kept', cart(7))
-    await shows('deleted', { items: { milk: 3 }, tags: ['a'] })
-    await shows('replaced', { items: { milk: 3 }, tags: ['a'], note: null })
-    t.true((await carts.get('kept')).expiresAt!.getTime() > Date.now() + 3_600_000)
-  },
-)
-
-testWith(BEFORE_LOCKS, 'clients of both releases share one lock through old and new nodes', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_LOCKS)
-  await mixed.start()
-  const entry = pathToFileURL(join(checkoutOf(BEFORE_LOCKS), 'dist', 'src', 'client', 'node.js'))
-  const released = (await import(entry.href)) as { connect: typeof connect }
-  const options = { direct: false, timeoutMs: 60_000 }
-  const clients = await Promise.all(
-    mixed.nodes.flatMap(({ url }) => [
-      released.connect(url, options),
-      connect(url, options),
-      connect(url, { ...options, transport: 'http' }),
-    ]),
-  )
-  // Several keys, so that either node is likely to lead one.
-  for (const key of ['a', 'b', 'c', 'd']) {
-    let [holders, token] = [0, 0]
-    const turns = clients.map(async (db) => {
-      await using lock = await db.atomic('locks').lock(key)
-      t.deepEqual([++holders, lock.version > token], [1, true])
-      token = lock.version
-      await db.atomic('locks').get(key)
-      holders--
-    })
-    await Promise.all(turns)
-    await Promise.all(clients.map((db, number) => db.atomic('values').set(key, number)))
-    t.is(
-      (await Promise.all(clients.map((db) => db.atomic('values').take(key)))).filter(({ found }) => found)
-        .length,
-      1,
-    )
-  }
-  await Promise.all(clients.map((db) => db.close()))
-  t.deepEqual(mixed.faults, [])
-})
-
 testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', async (t) => {
   const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
   mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
@@ -603,98 +292,6 @@ testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', asyn
   }
   // The alert RotundaVersionsMixed counts the values of this label.
   t.deepEqual(labels, [VERSION, PREVIOUS.version])
-})
-
-testWith(BEFORE_PACES, 'an older member is named by rotunda pace, and follows once upgraded', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_PACES)
-  await mixed.start()
-  const pace = (at: number, ...args: string[]) => rotunda(['pace', ...args, '--url', mixed.nodes[at]!.url])
-  t.regex((await pace(1, 'urgent')).stderr, /runs an earlier release, which has no paces/)
-  t.regex((await pace(0, 'urgent')).stdout.toString(), /^An earlier release runs on n2,/m)
-  t.regex((await pace(0)).stdout.toString(), /^n1 +urgent .*\nn2 +gentle +its release/m)
-  await mixed.exchange(1)
-  await until('n2 follows', async () => (await mixed.nodes[1]!.metric('pace{pace="urgent"}')) === 1)
-  // The older build ignores the saved register.
-  await mixed.exchange(1, BEFORE_PACES)
-})
-
-testWith(
-  BEFORE_ATOMIC_KEYS,
-  'atomic keys wait for the last upgrade, and their first write ends the way back',
-  async (t) => {
-    const prepared = await TestCluster.prepare(t, { nodes: 2 })
-    const mixed = new MixedCluster(t, prepared)
-    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_ATOMIC_KEYS)
-    await mixed.start()
-    const n1 = mixed.nodes[0]!
-    const key = atomicKey(n1, 'k')
-    const message = /^503 .*"NOT_READY","message":"Atomic keys work once every member is upgraded[^."]*\."/
-    await t.throwsAsync(key.create('v'), { message })
-    await t.throwsAsync(key.get(), { message })
-    t.regex(await doctor(n1), /^now +The atomic keys of .*all keys.*: n2 runs an older build\n +Upgrade n2/m)
-
-    await mixed.exchange(1)
-    await mixed.untilInUse(WIRE, 1)
-    const version = await key.create('v')
-    t.is((await http('PUT', kv(n1.url, 'b', 'plain'), { body: 'v' })).status, 204)
-    const backup = join(prepared.directory, 'backup')
-    t.is((await rotunda(['backup', backup, '--url', n1.url])).code, 0)
-
-    const n2 = mixed.nodes[1]!
-    await n2.stop()
-    const old = (more: Partial<TestNode['setup']>) => {
-      const node = as(new TestNode({ ...n2.setup, ...more }), BEFORE_ATOMIC_KEYS)
-      node.launch()
-      t.teardown(() => node.kill())
-      return node
-    }
-    const refusalOf = async (node: TestNode) => {
-      t.deepEqual(await node.ended(), { code: 1, signal: null })
-      return node.lines.filter((line) => line.startsWith('rotunda: ')).join()
-    }
-    t.regex(await refusalOf(old({})), /holds data, but not who it belongs to/)
-    t.regex(await refusalOf(old({ directory: join(prepared.directory, 'empty') })), /n2 is too old for n1/)
-
-    const alone = old({ name: 'alone', directory: join(prepared.directory, 'alone'), flags: n1.setup.flags })
-    await alone.untilReady()
-    const restored = await rotunda(['restore', backup, '--url', alone.url, '--json'])
-    t.like(JSON.parse(restored.stdout.toString()), { keys: 2, written: 1, unsupported: 1 })
-    t.like(restored, { code: 1 })
-    t.regex(restored.stderr, /^rotunda: 1 atomic key was left out, because a member runs an older build/)
-    await alone.kill()
-
-    n2.launch()
-    await mixed.untilWhole()
-    t.deepEqual(await atomicKey(n2, 'k').get(), { value: 'v', version })
-    t.deepEqual(mixed.faults, [])
-  },
-)
-
-testWith(FIRST, 'the doctor names a member that cannot report its health', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-  mixed.nodes[1] = as(mixed.nodes[1]!, FIRST)
-  await mixed.start()
-  await mixed.untilInUse(FIRST.wire, FIRST.storage)
-  const [n1, n2] = mixed.nodes as [TestNode, TestNode]
-  t.regex(await doctor(n1), /^later +n2 runs an older build: .*\n +Upgrade.*docs\/operate\/upgrading\.md/m)
-  t.regex(await doctor(n2), /^soon +n2 runs an older build.*\n +Upgrade.*ask another one/m)
-})
-
-testWith(FIRST, 'a put that replaces is passed on to owners that do not know of it', async (t) => {
-  // Of each key there is one copy: for two keys of three the present build passes it on.
-  const prepared = await TestCluster.prepare(t, { flags: ['--n', '1', '--engine', 'memory'] })
-  const mixed = new MixedCluster(t, prepared, FIRST)
-  await mixed.start()
-  await mixed.exchange(2)
-  const { url } = mixed.nodes[2]!
-  for (const key of Array.from({ length: 12 }, (_, number) => `key ${number}`)) {
-    for (const body of ['one', 'two'])
-      t.is((await http('PUT', kv(url, 'b', key, '?replace=true'), { body })).status, 204)
-    t.like(await http('GET', kv(url, 'b', key)), { status: 200, body: Buffer.from('two') })
-  }
-  t.true((await mixed.nodes[2]!.metric('requests_forwarded_total')) > 12)
-  t.deepEqual(mixed.faults, [])
 })
 
 test.serial(
@@ -786,80 +383,3 @@ test.serial(
     await mixed.untilInUse(WIRE, 2)
   },
 )
-
-testWith(
-  FIRST,
-  'a backup while one member cannot be asked by name: at its own address, and not where that is another one’s',
-  async (t) => {
-    // With one copy per key, a skipped member shows as missing keys.
-    const prepared = await TestCluster.prepare(t, { flags: ['--n', '1'] })
-    const mixed = new MixedCluster(t, prepared)
-    mixed.nodes[2] = as(mixed.nodes[2]!, FIRST)
-    await mixed.start()
-    await mixed.untilInUse(FIRST.wire, FIRST.storage)
-    const [n1, n2, n3] = mixed.nodes as [TestNode, TestNode, TestNode]
-    for (let index = 0; index < 50; index++)
-      t.is((await http('PUT', kv(n1.url, 'b', `k${index}`), { body: 'v' })).status, 204)
-    for (const { url, setup } of [n1, n3]) {
-      const copy = join(prepared.directory, `through ${setup.name}`)
-      const taken = await rotunda(['backup', copy, '--url', url, '--json'])
-      t.is(taken.code, 0, taken.stderr)
-      t.like(JSON.parse(taken.stdout.toString()), { rows: 50, absent: [] })
-      const restored = await rotunda(['restore', copy, '--url', url, '--json'])
-      t.is(restored.code, 0, restored.stderr)
-      t.like(JSON.parse(restored.stdout.toString()), { keys: 50, held: 0 })
-    }
-    await n3.stop()
-    n3.launch('--advertise', `127.0.0.1:${n2.setup.port}`)
-    await mixed.untilWhole()
-    await until('n1 knows the new address', async () => {
-      const { members } = await n1.json<{ members: { address: string }[] }>('/v1/cluster')
-      return new Set(members.map(({ address }) => address)).size === 2
-    })
-    const refused = await rotunda(['backup', join(prepared.directory, 'refused'), '--url', n1.url])
-    t.is(refused.code, 1)
-    t.regex(
-      refused.stderr,
-      /^rotunda: n2 and n3 tell clients the same address, .* give each its own with --advertise/m,
-    )
-  },
-)
-
-for (const [release, grouped] of [
-  [BEFORE_INDEXES, false],
-  [BEFORE_GROUPED_INDEXES, true],
-] as const)
-  testWith(
-    release,
-    `${grouped ? 'grouped ' : ''}queries are refused after a downgrade, and find its writes after the next upgrade`,
-    async (t) => {
-      const node = (await TestCluster.start(t, { nodes: 1 })).nodes[0]!
-      const [db, overHttp] = [
-        await connect(node.url, { timeoutMs: 30_000 }),
-        await connect(node.url, { transport: 'http' }),
-      ]
-      const older = as(node, release)
-      t.teardown(() => Promise.all([db.close(), overHttp.close(), older.kill()]))
-      const orders = db.bucket<{ status: string }>('orders')
-      await orders.index('status', { grouped }).create()
-      await orders.set('a/o', { status: 'open' })
-      await node.stop()
-      older.launch()
-      await older.untilReady()
-      await orders.set('a/o', { status: 'paid' })
-      const entries = [['a/o', { status: 'paid' }]]
-      t.deepEqual((await orders.page()).entries, entries)
-      const calls = [db, overHttp]
-        .map((client) => client.bucket('orders').index('status', { grouped }))
-        .flatMap(({ page, create }) => [page, create])
-      for (const error of await Promise.all(calls.map((call) => t.throwsAsync(call({ timeoutMs: 3_000 })))))
-        t.like(error, { reason: 'indexes-need-upgrade' })
-      await older.stop()
-      node.launch()
-      await node.untilReady()
-      t.deepEqual(
-        (await orders.index('status', { grouped }).page({ equals: 'paid', prefix: 'a/' })).entries,
-        entries,
-      )
-    },
-  )

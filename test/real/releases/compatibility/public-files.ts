@@ -2,14 +2,13 @@
 import { readdirSync } from 'node:fs'
 import { join, sep } from 'node:path'
 
-/** The folders in brackets exist from 0.9.0 on. */
 const PUBLIC = [
-  /^(real\/)?conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
-  /^(real\/)?conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
-  /^(real\/)?manual\//,
-  /^(real\/ecosystem\/)?hosts\/(.*manual|test-cluster)/,
+  /^real\/conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
+  /^real\/conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
+  /^real\/manual\//,
+  /^real\/ecosystem\/hosts\/(.*manual|test-cluster)/,
   /^unit\/(cli\/(cli|import-)|config\/quantities)/,
-  /^(real\/)?cluster\/(.*\/)?(cli|.*-commands?|backup.*|dev|doctor|entries|tokens|top)$/,
+  /^real\/cluster\/(.*\/)?(cli|.*-commands?|backup.*|dev|doctor|entries|tokens|top)$/,
 ]
 
 /** Paths below test/, without `.test.ts`. Throws if a pattern finds nothing, as after its folder has moved. */
