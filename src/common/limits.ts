@@ -83,8 +83,6 @@ export const limits = {
   listPageKeysDefault: 100,
   /** A member reads the row of each key that it lists, about this much at a time. */
   listStepBytes: 4 * MiB,
-  /** It reads this long for an older node, which tells no deadline: half of what a client's attempt has by default. */
-  listPageMs: 1_000,
   /** Concurrent quorum reads of one page, for keys whose replicas differ. Each brings a whole value. */
   listPageReads: 32,
   /** The stored objects of a page with values, unless a single one is larger. */

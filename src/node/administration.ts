@@ -189,10 +189,7 @@ export interface PaceRequest {
   readonly deadlineMs: number
 }
 
-export interface PaceSet extends Recorded, PaceInEffect {
-  /** The names of members whose builds have no paces. */
-  readonly notFollowing: readonly string[]
-}
+export interface PaceSet extends Recorded, PaceInEffect {}
 
 /** `member` is an id. */
 export interface ViewRequest {

@@ -68,7 +68,6 @@ export function measurements(
   out.set('read_repairs_sent_total', counts.repairsSent)
   out.set('requests_forwarded_total', counts.forwarded)
   out.set('reads_sparing_total', counts.readsSkipping)
-  out.set('reads_confirmed_total', 0)
   out.set('writes_sparing_total', counts.writesSparing)
   out.set('writes_hurried_total', counts.writesHurried)
   out.set('large_writes_waiting', coordinator.largeWritesWaiting)

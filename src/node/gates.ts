@@ -3,11 +3,8 @@
 import { isGroupedBucket } from '../common/groups.js'
 import { splitRowKey } from '../kernel/index.js'
 import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
-import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import type { Database } from './database.js'
-import { lacksAny, type Needs } from './features.js'
 import { mayHaveTooManyTerms, type Put } from './indexes/term-limit.js'
-import { needsRanges } from './listing/listing.js'
 import type { Failure } from './requests.js'
 import type { RunningNode } from './running.js'
 
@@ -25,8 +22,6 @@ interface Gates<Request> {
    */
   isUnsafeLate?(request: Request): boolean
   needsTime?(request: Request, running: RunningNode): boolean
-  /** What all members must speak. The coordinator checks what depends on a bucket's defaults or on a key's owners. */
-  readonly needs?: Needs<Request>
   /** The bucket that it writes to, if that may be the cluster's first use of groups. */
   bucketWritten?(request: Request, running: RunningNode): Uint8Array | undefined
   /** The value that it stores, if that may have too many terms for an index. It is checked last. */
@@ -63,22 +58,10 @@ export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   },
   list: {
     isUnsafeLate: ({ precedesWrites }) => precedesWrites === true,
-    needs: {
-      groupedIndexes: ({ query }) => query?.group,
-      indexes: ({ query }) => query,
-      ranges: needsRanges,
-      sites: ({ r, bucket }) => r === 'local' && !isAtomicBucket(bucket),
-    },
   },
-  bucketNames: { needs: { bucketNames: () => true } },
-  watch: { needs: { watches: () => true } },
-  setBucket: {
-    neverWaits: true,
-    needs: {
-      expiry: ({ properties }) => properties?.newest === true || properties?.ttlMs !== undefined,
-      sites: ({ properties }) => isSiteQuorum(properties?.r) || isSiteQuorum(properties?.w),
-    },
-  },
+  bucketNames: {},
+  watch: {},
+  setBucket: { neverWaits: true },
   restore: {
     neverWaits: true,
     bucketWritten: ({ isDryRun, rows }, { parts }) =>
@@ -114,7 +97,7 @@ export function refusalAt<Request>(gates: Gates<Request>, request: Request, runn
       'NOT_READY',
       "The node's clock has just jumped, and it asks the other members for the time",
     )
-  return gates.needs && lacksAny(gates.needs, request, running.parts.wireInUse())
+  return undefined
 }
 
 function refused(code: Failure['code'], why: string): Failure {

@@ -13,7 +13,6 @@ import { type ClusterState, factsOf } from '../protocol/membership/state.js'
 import type { Table } from '../protocol/membership/table.js'
 import { waitsFor } from '../protocol/transfer/progress.js'
 import type { JobReport, Obstacle, Stall } from '../wire/standing.js'
-import { WIRE_OF } from '../wire/versions.js'
 import type { AntiEntropy, Requester } from './anti-entropy/anti-entropy.js'
 import type { MoveView } from './cluster-view.js'
 import { PeerReports } from './peer-reports.js'
@@ -53,7 +52,6 @@ export interface JobMonitorDeps {
   readonly pageReceiver: PageReceiver
   readonly antiEntropy: AntiEntropy
   readonly rebuilder: Rebuilder
-  wireWith(peer: string): number
   send(to: string, message: JobReport): void
 }
 
@@ -129,14 +127,13 @@ export class JobMonitor implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, room, wireWith } = this.#deps
+    const { peers, room } = this.#deps
     if (nowMs < this.#lookAtMs) return
     this.#lookAtMs = nowMs + Math.max(LOOK_EVERY_MS, peers.ids.length * LOOK_EVERY_MS_PER_PEER)
     room.measure()
     this.#look(nowMs)
     const report = { type: 'jobReport', id: 0, roomBytes: room.bytes, stalls: this.own } as const
-    for (const peer of peers.ids)
-      if (wireWith(peer) >= WIRE_OF.jobReports) this.peerReports.tell(peer, report)
+    for (const peer of peers.ids) this.peerReports.tell(peer, report)
   }
 
   #look(nowMs: number): void {

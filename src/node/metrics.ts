@@ -99,7 +99,6 @@ export const METRICS = {
   read_repairs_sent_total: 'Read repair: writes sent to outdated replicas',
   requests_forwarded_total: 'Requests forwarded to an owner of their key',
   reads_sparing_total: 'Reads that asked only as many replicas as R needs',
-  reads_confirmed_total: 'Always 0: every owner answers a read from its rows',
   writes_sparing_total:
     'Puts and atomic increments that let an owner beyond W share a sync with a later write',
   writes_hurried_total: 'Such writes that were late, and waited for that owner after all',

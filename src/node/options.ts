@@ -139,7 +139,7 @@ export interface NodeOptions {
   readonly tombstoneBytes?: number
   /** The version of the package, told to other nodes for their logs; default ''. */
   readonly build?: string
-  /** The supported wire and storage versions. Default: this build's. Another range imitates an earlier build. */
+  /** The supported wire and storage versions. Default: this build's. Tests of the negotiation give others. */
   readonly speaks?: SupportedVersions
   /** For the simulator. See `IdRules.candidate`. */
   readonly idCandidate?: (isInUse: (id: number) => boolean) => number

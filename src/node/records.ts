@@ -61,7 +61,7 @@ export const OWN_RECORDS = {
   copies: { name: 'copies', ...SAVES_WORK, loss: 'rewrite' },
   /** The partitions that have been copied here for a move under way. */
   arrived: { name: 'arrived', ...SAVES_WORK },
-  /** The totals of the hints. Releases before 0.8.0 look for none without it. */
+  /** The totals of the hints. */
   hints: { name: 'hints', ...DIAGNOSTIC },
   /** Describes the hash trees of a clean stop. */
   trees: { name: 'trees', ...SAVES_WORK, damaged: INDEX_HAS_GAPS, until: 'next commit' },
@@ -96,7 +96,7 @@ export const OWN_RECORDS = {
   /** Partitions that removals left without a copy, and those of which every owner has lost rows. */
   losses: { name: 'losses', ...GOSSIPED },
   diskLosses: { name: 'disk-losses', ...GOSSIPED },
-  /** Those with the causes `unsynced` and `majority`, which releases before 0.5.0 and 0.6.0 cannot read. */
+  /** Those with the causes `unsynced` and `majority`. */
   unsyncedLosses: { name: 'unsynced-losses', ...GOSSIPED },
   majorityLosses: { name: 'majority-losses', ...GOSSIPED },
   restarts: { name: 'restarts', ...DIAGNOSTIC },

@@ -38,6 +38,7 @@ export class RunningNode implements LifeFacts {
       busyPercent: () => this.parts.trends.busyNow.percent ?? 0,
       phase: () => this.phase,
       lacksMembership: () => this.#advanced.lacksMembership,
+      isStarting: () => life.phase !== 'serving',
       lostMembers: () => this.#lostMembers(),
       confirmed: () => this.#confirmed(),
       reclaim: (boot) => this.#reclaim(boot),

@@ -16,7 +16,7 @@ import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import type { JoinAnswer } from '../wire/messages.js'
 import { unlessMalformed } from '../wire/records.js'
-import { rangeText, SPEAKS, type SupportedVersions, WIRE_OF } from '../wire/versions.js'
+import { rangeText, SPEAKS, type SupportedVersions } from '../wire/versions.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import {
@@ -174,10 +174,6 @@ export class Startup {
     })
   }
 
-  get #remembersStarts(): boolean {
-    return this.#speaks.wire.max >= WIRE_OF.sessions
-  }
-
   #decide(report: OpenReport): void {
     const records = this.#records
     this.#guard.bounds.resume(records.get(RECORDS.rowBounds), validStamp('rowBounds', report), report)
@@ -316,14 +312,12 @@ export class Startup {
     else if (freshlyJoined && before?.incomplete === true)
       this.#ports.log.warn('rebuilding', { reason: 'this member has come back with an empty directory' })
     const { partitions } = tableOf(state.birth, state.changes)
-    const earlier = this.#remembersStarts ? decodeStarts(this.#records.get(RECORDS.starts)) : []
+    const earlier = decodeStarts(this.#records.get(RECORDS.starts))
     const starts = [...earlier, own].slice(-limits.startsRemembered)
-    const hasIndexes = this.#speaks.wire.max >= WIRE_OF.indexes
     const treesRecord = report.lost === 'table' ? INDEX_HAS_GAPS : this.#records.get(RECORDS.trees)
     loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.
-      if (this.#remembersStarts)
-        this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
+      this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
       // Otherwise only the side file knows of the others, and a failing disk may lose that next.
       if (forgotOthers) this.#guard.write([FORGOT_OTHERS], () => {})
       // The side file tells of a table repair only until the refill has begun.
@@ -344,10 +338,7 @@ export class Startup {
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         wasCompacting: this.#records.get(RECORDS.compaction) !== undefined,
         bucketCounts: BucketCounts.resume(this.#records.get(RECORDS.bucketCounts), report),
-        indexBuilds: IndexBuilds.resume(
-          hasIndexes ? this.#records.get(RECORDS.indexBuilds) : undefined,
-          report,
-        ),
+        indexBuilds: IndexBuilds.resume(this.#records.get(RECORDS.indexBuilds), report),
         history,
         copies: this.#records.get(RECORDS.copies),
         arrived: this.#records.get(RECORDS.arrived),

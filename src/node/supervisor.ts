@@ -12,7 +12,7 @@ import { limits } from '../common/limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'
 import { decideSwitch, LifeCycle, type LifeEvent, type Phase } from '../protocol/life-cycle.js'
-import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
+import { speaksOf } from '../protocol/membership/versions.js'
 import { UNKNOWN_TOKENS } from '../protocol/tokens/tokens.js'
 import { announced, SPEAKS } from '../wire/versions.js'
 import type { LockWaiters } from './atomic/lock-waiters.js'
@@ -367,7 +367,7 @@ export class Supervisor {
     if (this.running === undefined) return this.hello
     const { membership, identity, rollback } = this.running.parts
     const { boot, incarnation } = membership.own
-    const speaks = admittedVersions(membership.state, speaksOf(membership.own))
+    const speaks = speaksOf(membership.own)
     const hello = { ...this.hello, boot, incarnation, ...announced(speaks) }
     return peerId === undefined
       ? hello

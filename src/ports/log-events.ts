@@ -29,7 +29,6 @@ export const LOG_EVENTS = {
   'cores-changed': 'this member is made of another number of processes from now on',
   'core-killed': 'a process of this member was told to stop, and did not: it was killed',
   'core-ended': 'a process of this member has ended, and is started again',
-  'cores-wait': 'another member runs a version without support for --cores',
   'few-files': 'the limit of open files leaves room for few client connections',
   'gave-up': 'the process ends without a clean stop',
   'handed-over': 'partition transfer: partitions sent to their pending owners, and cutovers acknowledged',

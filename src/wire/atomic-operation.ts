@@ -63,8 +63,3 @@ export type AtomicResult =
     }
   /** Of an increment: the value is no safe integer, or the sum would be none. Nothing was written. */
   | { readonly result: 'uncountable'; readonly why: 'no-integer' | 'overflow' }
-
-/** True if the operation can be forwarded only to a node that speaks WIRE_OF.locks. */
-export function needsWireOfLocks(operation: AtomicOperation): boolean {
-  return operation.kind === 'lock' || ('expects' in operation && operation.expects === ANY)
-}

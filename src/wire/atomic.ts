@@ -1,4 +1,4 @@
-/** Messages for atomic keys (types 130 to 135 and 140, wire version 12), and their codecs. */
+/** Messages for atomic keys (types 130 to 135 and 140), and their codecs. */
 import { LAST_TIME_MS } from '../common/encoding/iso-time.js'
 import { limits } from '../common/limits.js'
 import { isLease, type LockClaim, type LockStep } from '../common/values/lock-value.js'
@@ -75,7 +75,7 @@ export interface ForwardAtomic {
   readonly leftMs: number
   readonly rowKey: Uint8Array
   readonly operation: AtomicOperation
-  /** From WIRE_OF.streaks on. With a get it asks for the outcome of the write that had this ticket. */
+  /** With a get it asks for the outcome of the write that had this ticket. */
   readonly ticket?: ForwardTicket
 }
 

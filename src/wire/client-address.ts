@@ -1,7 +1,4 @@
-/**
- * A member's client address as it is gossiped: `host:port`, or `host:port/` if the port speaks TLS. The slash is
- * harmless to builds without TLS: they show it as it is, and a URL made from it leads to the same place.
- */
+/** A member's client address as it is gossiped and stored: `host:port`, or `host:port/` if the port speaks TLS. */
 
 export interface ClientAddress {
   /** host:port; empty for a member that has not joined yet. */

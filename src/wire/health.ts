@@ -1,11 +1,11 @@
-/** Messages 230 to 232 (wire version 18): health probes and reports among members. */
+/** Messages 230 to 232: health probes and reports among members. */
 import { choice, counted, familyCodec, flag, record, repeated, text, trailing, u53 } from './layout.js'
 
 /** What the sender thinks of itself, and of the receiver. */
 export interface Opinions {
   readonly isSick: boolean
   readonly findsYouSick: boolean
-  /** From wire version 19, unless both are false: the same for failing, which moves the ordered writes. */
+  /** Unless both are false: the same for failing, which moves the ordered writes. */
   readonly failing?: { readonly self: boolean; readonly you: boolean } | undefined
 }
 

@@ -109,7 +109,7 @@ export function repeated<Item>(item: Field<Item>): Field<readonly Item[]> {
   }
 }
 
-/** A last field that earlier wire versions lack. */
+/** A last field that may be missing. */
 export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
   return {
     write(writer, value) {

@@ -1,4 +1,4 @@
-/** Messages that proxy a request to the member that it names (types 56 to 58, wire version 3), and their codecs. */
+/** Messages that proxy a request to the member that it names (types 56 to 58), and their codecs. */
 
 import { ROW_KEY_BYTES } from './backup-rows.js'
 import {
@@ -17,11 +17,11 @@ import { SPACE_REQUEST, type SpaceRequest } from './space.js'
 export type MemberRequest =
   /** How it sees the cluster. */
   | { readonly kind: 'view' }
-  /** Set its damaged tables aside, from wire version 14 on. */
+  /** Set its damaged tables aside. */
   | { readonly kind: 'repair' }
-  /** Its use of disk space, from wire version 15 on. */
+  /** Its use of disk space. */
   | ({ readonly kind: 'space' } & SpaceRequest)
-  /** What its clients do, from wire version 16 on. */
+  /** What its clients do. */
   | { readonly kind: 'activity' }
   /** A page of its rows, for a backup. */
   | {
@@ -37,7 +37,7 @@ export type MemberRequest =
       readonly history: string
       /** The rounds in that history at the time. */
       readonly rounds: number
-      /** What to do with keys that may have been deleted since. `count` is a dry run, from wire version 13 on. */
+      /** What to do with keys that may have been deleted since. `count` is a dry run. */
       readonly reaped: 'hold' | 'allow' | 'count'
       /** As encodeRows has them. */
       readonly rows: Uint8Array

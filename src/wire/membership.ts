@@ -90,13 +90,13 @@ export interface JoinAbort {
   readonly nodeId: string
 }
 
-/** A summary of the sender's state, which asks for the parts that it lacks. Wire version 2. */
+/** A summary of the sender's state, which asks for the parts that it lacks. */
 export interface GossipSummary {
   readonly type: 'gossipSummary'
   readonly id: number
   readonly summary: Uint8Array
 }
-/** Part of a membership state. Wire version 2. */
+/** Part of a membership state. */
 export interface GossipNews {
   readonly type: 'gossipNews'
   readonly id: number
@@ -121,14 +121,14 @@ export interface BootstrapMessage {
   readonly reason: string
 }
 
-/** A digest of the API tokens that the sender knows. Wire version 6. */
+/** A digest of the API tokens that the sender knows. */
 export interface TokensDigest {
   readonly type: 'tokensDigest'
   readonly id: number
   /** 16 bytes. */
   readonly digest: Uint8Array
 }
-/** New API tokens, for the arbiter to accept or not. It answers with `tokensKnown`. Wire version 9. */
+/** New API tokens, for the arbiter to accept or not. It answers with `tokensKnown`. */
 export interface TokensProposed {
   readonly type: 'tokensProposed'
   readonly id: number
@@ -143,14 +143,14 @@ export interface TokenUse {
 
 export const TOKEN_USES = repeated(record<TokenUse>({ id: text(16), atMs: u53 }))
 
-/** The last uses of some or all API tokens. Wire version 18. */
+/** The last uses of some or all API tokens. */
 export interface TokensUsed {
   readonly type: 'tokensUsed'
   readonly id: number
   readonly uses: readonly TokenUse[]
 }
 
-/** Records of API tokens: all that are known, or some that are new. Wire version 6. */
+/** Records of API tokens: all that are known, or some that are new. */
 export interface TokensKnown {
   readonly type: 'tokensKnown'
   readonly id: number
@@ -159,34 +159,34 @@ export interface TokensKnown {
   readonly tokens: Uint8Array
 }
 
-/** All records of lost partitions: by removals from wire version 11 on, and by disks from 13 on. */
+/** All records of lost partitions: by removals, or by disks. */
 export interface LossesKnown<Type extends string = 'lossesKnown'> {
   readonly type: Type
   readonly id: number
   readonly losses: Uint8Array
 }
 
-/** A whole register, as the sender knows it: the cluster's from wire version 14, that of indexes from 15. */
+/** A whole register, as the sender knows it: the cluster's, or that of indexes. */
 export interface RegisterKnown<Type = 'registerKnown'> {
   readonly type: Type
   readonly id: number
   readonly register: Uint8Array
 }
 
-/** How far the sender's directory has come. Wire version 13. */
+/** How far the sender's directory has come. */
 export interface ProgressMade {
   readonly type: 'progressMade'
   readonly id: number
   readonly progress: Progress
 }
-/** What a sponsor remembers of the members' progress, sent before its `joinAnswer`. Wire version 13. */
+/** What a sponsor remembers of the members' progress, sent before its `joinAnswer`. */
 export interface ProgressKnown {
   readonly type: 'progressKnown'
   readonly id: number
   readonly record: Uint8Array
 }
 
-/** Asks a peer to save the membership, tokens, losses and register that it has been sent. Wire version 13. */
+/** Asks a peer to save the membership, tokens, losses and register that it has been sent. */
 export interface SaveAsk {
   readonly type: 'saveAsk'
   readonly id: number
@@ -197,7 +197,7 @@ export interface SaveDone {
   readonly id: number
 }
 
-/** Asks a peer to finish the stage of groups that this membership has (protocol/groups/layout.ts). Wire version 16. */
+/** Asks a peer to finish the stage of groups that this membership has (protocol/groups/layout.ts). */
 export interface GroupsAsk {
   readonly type: 'groupsAsk'
   readonly id: number

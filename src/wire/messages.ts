@@ -72,12 +72,9 @@ const CODECS: readonly Codec[] = [
     },
   ),
   family(SCAN_CODEC, {
-    rangeRead: 9,
     rangeRows: 10,
     listKeys: 11,
     keyPage: 12,
-    listBuckets: 80,
-    bucketPage: 81,
     listRange: 205,
     listFirstKeys: 206,
     firstKeys: 207,
@@ -208,9 +205,9 @@ export interface ReplicaWrite {
   readonly object: Uint8Array
   /** Answer only when the write is on disk, whatever the durability mode. */
   readonly durable: boolean
-  /** The quorum can do without this owner, so it may take its time (from wire version 12 on). Never with `durable`. */
+  /** The quorum can do without this owner, so it may take its time. Never with `durable`. */
   readonly spare?: boolean
-  /** A bit for each place in the list of owners: pass the write on to those. From wire version 13 on, like `origin`. */
+  /** A bit for each place in the list of owners: pass the write on to those. */
   readonly onward?: number
   /** It was passed on, and this coordinator gets the answer. Neither comes with `durable` or `spare`. */
   readonly origin?: string
@@ -235,8 +232,6 @@ export interface ReplicaRead {
   readonly rowKey: Uint8Array
   /** 16 bytes: digest of the asker's own object; all zero = it has none; empty = send the object in any case. */
   readonly digest: Uint8Array
-  /** 16 bytes that release 0.7.0 may send beside a digest. They are ignored: every answer comes from the row. */
-  readonly leaves?: Uint8Array | undefined
 }
 export interface ReplicaRow {
   readonly type: 'replicaRow'
@@ -244,7 +239,7 @@ export interface ReplicaRow {
   readonly status: ReplicaStatus
   /** This replica may lack rows or versions. Its versions are merged, but it does not count towards R. */
   readonly incomplete: boolean
-  /** With the status `unknown`, from wire version 13 on: the row is corrupt, and asking again will not help. */
+  /** With the status `unknown`: the row is corrupt, and asking again will not help. */
   readonly damaged?: true
   readonly object: Uint8Array
   readonly state: Uint8Array
@@ -254,7 +249,7 @@ export interface ForwardRead {
   readonly id: number
   readonly leftMs: number
   readonly rowKey: Uint8Array
-  /** 0 = the default quorum; 255 = all; from wire version 13 on, 254 = local and 253 = zones. */
+  /** 0 = the default quorum; 255 = all; 254 = local and 253 = zones. */
   readonly r: number
   /** Only owners count. */
   readonly strict: boolean
@@ -269,16 +264,16 @@ export interface ForwardReadDone {
         readonly known: boolean
         readonly object: Uint8Array
         readonly fastest: string
-        /** A fallback counted towards the quorum. From wire version 14 on. */
+        /** A fallback counted towards the quorum. */
         readonly sloppy?: true
       }
 }
 /**
  * - `put` adds a version in place of those that its context covers.
- * - `replace` is a put whose context is what its coordinator reads (forwarded from wire version 4 on).
+ * - `replace` is a put whose context is what its coordinator reads.
  * - `delete` adds a tombstone. Without a context it covers what its coordinator reads.
- * - `touch` raises the expiry of live versions, and adds none (forwarded from wire version 9 on).
- * - `change` changes a document; its value is in protocol/documents/order.ts (from wire version 12 on).
+ * - `touch` raises the expiry of live versions, and adds none.
+ * - `change` changes a document; its value is in protocol/documents/order.ts.
  */
 export type WriteKind = 'put' | 'replace' | 'delete' | 'touch' | 'change'
 
@@ -287,22 +282,22 @@ export interface ForwardWrite {
   readonly id: number
   readonly leftMs: number
   readonly rowKey: Uint8Array
-  /** 0 = the default quorum; 255 = all; from wire version 13 on, 254 = local and 253 = zones. */
+  /** 0 = the default quorum; 255 = all; 254 = local and 253 = zones. */
   readonly w: number
   readonly kind: WriteKind
   /** It has no context. */
   readonly blind: boolean
-  /** Of a delete or a change: it takes its turn at the first owner (from wire version 16 on). */
+  /** Of a delete or a change: it takes its turn at the first owner. */
   readonly isOrdered?: boolean | undefined
-  /** Of an ordered write: the receiver may only pass it on, to an owner before the sender (from wire version 19 on). */
+  /** Of an ordered write: the receiver may only pass it on, to an owner before the sender. */
   readonly isRelayed?: boolean | undefined
   readonly returnObject: boolean
   /** Only owners count. */
   readonly strict: boolean
   readonly wallMs: number
-  /** When the value expires, in wall milliseconds; absent or 0: never (from wire version 9 on). */
+  /** When the value expires, in wall milliseconds; absent or 0: never. */
   readonly expiryMs?: number
-  /** Of a blind write: empty, or one byte if it is a retry. Builds before wire version 19 ignore that. */
+  /** Of a blind write: empty, or one byte if it is a retry. */
   readonly context: Uint8Array
   readonly attributes: Uint8Array
   readonly operation: Uint8Array
@@ -321,7 +316,7 @@ export interface ForwardWriteDone {
         readonly fastest: string
         /** Only in the answer to a change, if the document expires. */
         readonly expiryMs?: number
-        /** A fallback counted towards the quorum. From wire version 14 on. */
+        /** A fallback counted towards the quorum. */
         readonly sloppy?: true
       }
 }
@@ -485,7 +480,6 @@ function decodeReplicaRead(id: number, body: ByteReader): ReplicaRead {
   const leftMs = body.u32()
   const ring = readDigest64(body)
   const rowKey = readRowKey(body, body.u16())
-  if (body.left === 32) return { type, id, leftMs, ring, rowKey, digest: body.raw(16), leaves: body.raw(16) }
   if (body.left !== 0 && body.left !== 16) throw new WireError('a digest has 16 bytes')
   return { type, id, leftMs, ring, rowKey, digest: readRest(body) }
 }
@@ -554,7 +548,6 @@ function encodeReplicaRead(writer: ByteWriter, message: ReplicaRead): void {
   writeDigest64(writer, message.ring)
   writeShortBytes(writer, message.rowKey)
   writer.raw(message.digest)
-  if (message.leaves !== undefined) writer.raw(message.leaves)
 }
 
 function encodeReplicaRow(writer: ByteWriter, message: ReplicaRow): void {

@@ -1,4 +1,4 @@
-/** A part of a message that is too large for a frame (node/peers/large-messages.ts). Wire version 15. */
+/** A part of a message that is too large for a frame (node/peers/large-messages.ts). */
 import { familyCodec, rest, u32 } from './layout.js'
 
 export interface MessagePart {

@@ -18,7 +18,6 @@ import {
   digest64,
   type Field,
   familyCodec,
-  fixed,
   flag,
   nodeIds,
   record,
@@ -30,19 +29,17 @@ import {
   u32,
 } from './layout.js'
 
-export interface RangeRead {
-  readonly type: 'rangeRead'
+/** Asks for a page of rows. Several may be in flight. */
+export interface PartitionRead {
+  readonly type: 'partitionRead'
   readonly id: number
+  /** The digest of the partitions up to `end`. */
   readonly ring: Digest64
   readonly from: Uint8Array
+  /** The range ends before this partition. */
+  readonly end: number
   readonly maxRows: number
   readonly maxBytes: number
-}
-/** Like `RangeRead`, and answered like it. Several may be in flight. Wire version 14. */
-export interface PartitionRead extends Omit<RangeRead, 'type'> {
-  readonly type: 'partitionRead'
-  /** The range ends before this partition. `ring` is the digest of the partitions up to there. */
-  readonly end: number
 }
 /** How much a replica has of a partition: nothing to rely on, all but some rows that it lost, or all. */
 export const Copy = { none: 0, part: 1, whole: 2 } as const
@@ -53,14 +50,14 @@ export interface RangeRows {
   readonly id: number
   readonly status: ReplicaStatus
   readonly incomplete: boolean
-  /** On an incomplete page, from wire version 13 on: the sender's `Copy` of each partition that the page touches. */
+  /** On an incomplete page: the sender's `Copy` of each partition that the page touches. */
   readonly copies?: Uint8Array
   /** Where the scan goes on; empty = the range is finished. */
   readonly next: Uint8Array
   readonly rows: readonly { readonly rowKey: Uint8Array; readonly object: Uint8Array }[]
 }
 interface Timed {
-  /** How long the asker still waits. From wire version 16 on. */
+  /** How long the asker still waits. */
   readonly leftMs?: number | undefined
 }
 export interface ListKeys extends Timed {
@@ -72,10 +69,8 @@ export interface ListKeys extends Timed {
   /** Empty = from the start. */
   readonly after: Uint8Array
   readonly limit: number
-  /** 16 bytes that release 0.7.0 may send beside `leftMs`. They are ignored: every answer comes from the rows. */
-  readonly leaves?: Uint8Array | undefined
 }
-/** Like `ListKeys`, and answered like it. Wire version 13. */
+/** Like `ListKeys`, and answered like it. */
 export interface ListRange extends Omit<ListKeys, 'type'> {
   readonly type: 'listRange'
   /** Included and excluded; empty = no bound. */
@@ -88,10 +83,10 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
   readonly skipped: readonly string[]
 }
 /**
- * Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts). Wire version 15.
+ * Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts).
  * From 16 on, the prefix tells whether the grouped index is meant.
  */
-export interface ListIndex extends Omit<ListRange, 'type' | 'leaves'> {
+export interface ListIndex extends Omit<ListRange, 'type'> {
   readonly type: 'listIndex'
   readonly field: string
 }
@@ -102,7 +97,7 @@ export interface KeyState {
   readonly live: boolean
   /** 16 bytes over its versions, or with values over the whole object; empty = unreadable. */
   readonly digest: Uint8Array
-  /** A reader is shown several values. Before wire version 9 the bit is never set, and ignored. */
+  /** A reader is shown several values. */
   readonly conflict?: boolean
   /** Only if values were asked for, and this member is the one to send it. */
   readonly object?: Uint8Array
@@ -125,41 +120,28 @@ export interface BucketRange {
   readonly to: Uint8Array
   readonly limit: number
 }
-/** Wire version 9. */
-export interface ListBuckets extends BucketRange {
-  readonly type: 'listBuckets'
-  readonly id: number
-}
-export interface BucketPage {
-  readonly type: 'bucketPage'
-  readonly id: number
-  /** Names may be missing: the scan failed, or the node is being refilled. */
-  readonly incomplete: boolean
-  readonly names: readonly Uint8Array[]
-}
 
-/** Like `ListBuckets`. Wire version 13. */
 export interface ListFirstKeys extends BucketRange, Timed {
   readonly type: 'listFirstKeys'
   readonly id: number
   readonly ring: Digest64
 }
-export interface FirstKeys extends Pick<BucketPage, 'id' | 'incomplete'> {
+export interface FirstKeys {
   readonly type: 'firstKeys'
+  readonly id: number
+  /** Names may be missing: the scan failed, or the node is being refilled. */
+  readonly incomplete: boolean
   /** Each with the sender's first key in it. */
   readonly buckets: readonly { readonly bucket: Uint8Array; readonly first: KeyState }[]
 }
 
 export type ScanMessage =
-  | RangeRead
   | PartitionRead
   | RangeRows
   | ListKeys
   | ListRange
   | ListIndex
   | KeyPage
-  | ListBuckets
-  | BucketPage
   | ListFirstKeys
   | FirstKeys
 
@@ -177,14 +159,11 @@ const keyState: Field<KeyState> = { write: writeKeyState, read: readKeyState }
 const keyStates = counted(keyState, 4)
 const ofPrefix = { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes }
 const leftMs = trailing(u32)
-const leaves = trailing(fixed(16))
-const ofBuckets = { limit: u32, from: keyBytes, to: keyBytes }
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
-  rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
   partitionRead: { ring: digest64, maxRows: u32, maxBytes: u32, end: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
-  listKeys: { ...ofPrefix, leftMs, leaves },
+  listKeys: { ...ofPrefix, leftMs },
   listRange: {
     ...ofPrefix,
     start: keyBytes,
@@ -193,7 +172,6 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     valueBytes: u32,
     skipped: nodeIds,
     leftMs,
-    leaves,
   },
   listIndex: {
     ...ofPrefix,
@@ -208,10 +186,8 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     leftMs,
   },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
-  listBuckets: ofBuckets,
-  listFirstKeys: { ...ofBuckets, ring: digest64, leftMs },
+  listFirstKeys: { limit: u32, from: keyBytes, to: keyBytes, ring: digest64, leftMs },
   firstKeys: { incomplete: flag, buckets: counted(record({ bucket: bucketBytes, first: keyState }), 8) },
-  bucketPage: { incomplete: flag, names: counted(bucketBytes, 4) },
 })
 
 function encodeRangeRows(writer: ByteWriter, message: Body<RangeRows>): void {

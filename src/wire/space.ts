@@ -1,7 +1,7 @@
-/** What members ask each other about disk space (wire version 15). It travels as a proxied request (member-proxy.ts). */
+/** What members ask each other about disk space. It travels as a proxied request (member-proxy.ts). */
 import { limits } from '../common/limits.js'
 import { ByteReader, ByteWriter, type Digest64 } from './bytes.js'
-import { choice, counted, digest64, type Field, f64, flag, record, text, trailing, u32 } from './layout.js'
+import { choice, counted, digest64, type Field, f64, flag, record, text, u32 } from './layout.js'
 
 /** A place is the first 16 bits of a key's hash. */
 export const RING_PLACES = 65_536
@@ -68,8 +68,8 @@ export interface SpaceReport {
   /** True if it holds hints for the asker. */
   readonly hasHints: boolean
   readonly indexes: readonly IndexReport[]
-  /** The `Ring.holdersDigest` for which `comparedAgoMs` holds. Undefined before wire version 18. */
-  readonly holders: Digest64 | undefined
+  /** The `Ring.holdersDigest` for which `comparedAgoMs` holds. */
+  readonly holders: Digest64
 }
 
 const ID = text(64)
@@ -107,7 +107,7 @@ const REPORT: Field<SpaceReport> = record<SpaceReport>({
     }),
     29,
   ),
-  holders: trailing(digest64),
+  holders: digest64,
 })
 
 export function encodeSpaceReport(report: SpaceReport): Uint8Array {

@@ -4,16 +4,13 @@ import { JOBS, STALL_REASONS } from '../common/status/terms.js'
 import { WireError } from './bytes.js'
 import { choice, type Field, f64, familyCodec, flag, record, repeated, text, u53 } from './layout.js'
 
-/** Sent on every new connection, and again when it changes. Wire version 13. */
+/** Sent on every new connection, and again when it changes. */
 export interface SettlingReport {
   readonly type: 'standing'
   readonly id: number
   /** The sender has hints to replay to the receiver. */
   readonly hasHints: boolean
-  /**
-   * `LACK:TEXT`, or empty if the sender is settled (health/settling.ts). Only processes of its own member get the text.
-   * Releases up to 0.9.0 send those the text alone, and neither tell nor read what another member lacks.
-   */
+  /** `LACK:TEXT`, or empty if the sender is settled (health/settling.ts). Only processes of its own member get the text. */
   readonly reason: string
 }
 
@@ -25,7 +22,7 @@ export interface RefillEstimate {
   readonly secondsLeft: number | undefined
 }
 
-/** Sent about once a second during a refill. Wire version 14. */
+/** Sent about once a second during a refill. */
 interface RefillProgressMessage extends RefillEstimate {
   readonly type: 'refillProgress'
   readonly id: number
@@ -33,7 +30,7 @@ interface RefillProgressMessage extends RefillEstimate {
   readonly isCopying: boolean
 }
 
-/** Sent on a new connection by a node that is refilled after a crash, and taken back if it loses more. Wire version 16. */
+/** Sent on a new connection by a node that is refilled after a crash, and taken back if it loses more. */
 interface OnlyCrashed {
   readonly type: 'onlyCrashed'
   readonly id: number
@@ -51,7 +48,7 @@ export interface Stall extends Obstacle {
   readonly job: StallJson['job']
 }
 
-/** Sent on every new connection, and again when it changes much. Wire version 15. */
+/** Sent on every new connection, and again when it changes much. */
 export interface JobReport {
   readonly type: 'jobReport'
   readonly id: number
@@ -68,7 +65,7 @@ export interface PartitionSize {
   readonly bytes: number
 }
 
-/** The sender's partitions that groups have made much larger than its others. Wire version 16. */
+/** The sender's partitions that groups have made much larger than its others. */
 export interface LargePartitions {
   readonly type: 'largePartitions'
   readonly id: number

@@ -1,4 +1,4 @@
-/** Messages 190 and 191 (wire version 13): members compare their clocks. */
+/** Messages 190 and 191: members compare their clocks. */
 import { choice, familyCodec, flag, trailing, u53 } from './layout.js'
 
 /**
@@ -30,7 +30,7 @@ export interface TimeAsk extends ClockReading {
 export interface TimeAnswer extends ClockReading {
   readonly type: 'timeAnswer'
   readonly id: number
-  /** From wire version 18: the longest pause of its process in the last seconds, if it had one. */
+  /** The longest pause of its process in the last seconds, if it had one. */
   readonly pausedMs?: number | undefined
 }
 

@@ -54,11 +54,11 @@ export interface GcAsk {
   readonly state: Uint8Array
   readonly keys: readonly GcKey[]
 }
-/** The same question, with `expiry` and `skipsHistory` of its keys. Wire version 9. */
+/** The same question, with `expiry` and `skipsHistory` of its keys. */
 export interface ExpiryAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'expiryAsk'
 }
-/** The question for expired values alone. Hints may agree, and members may be left out. Wire version 11. */
+/** The question for expired values alone. Hints may agree, and members may be left out. */
 export interface RemovalAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'removalAsk'
   /** Ids of the processes that take no part. */

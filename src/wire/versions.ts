@@ -7,8 +7,9 @@
  *   every member can read it. Written data stays, so this one never falls.
  *
  * A build that changes a format raises the highest version here, keeps the old behaviour for lower ones, and checks
- * which is in use (docs/internals/protocol.md). It also needs a new release number, with a row in docs/operate/upgrading.md. The lowest
- * version goes up when its support is removed.
+ * which is in use (docs/internals/protocol.md). It also needs a new release number, with a row in docs/releases/README.md.
+ * Each release links with the one before it. The lowest wire version rises, and the code for lower ones is deleted, when
+ * OLDEST_LINKED does.
  */
 export interface VersionRange {
   readonly min: number
@@ -20,7 +21,10 @@ export interface SupportedVersions {
   readonly storage: VersionRange
 }
 
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 19 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 19 }, storage: { min: 1, max: 1 } }
+
+/** The first release with the lowest wire version of SPEAKS. */
+export const OLDEST_LINKED = '0.10.0'
 
 /**
  * The wire version from which on nodes have each feature. *Pairwise* features need only the two nodes involved;
@@ -165,7 +169,7 @@ export const WIRE_OF = {
 
 export type Feature = keyof typeof WIRE_OF
 
-/** The versions of the first release. Assumed for a member that has announced none. */
+/** The versions of the first release. Stored facts of a member without versions mean these. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }
 
 /** The ranges as fields of a Hello. */
@@ -184,6 +188,11 @@ export function highestCommon(a: VersionRange, b: VersionRange): number | undefi
   return highest >= Math.max(a.min, b.min) ? highest : undefined
 }
 
+/** True for the wire version of a release before OLDEST_LINKED. */
+export function isUnsupported(wire: number): boolean {
+  return wire < SPEAKS.wire.min
+}
+
 /** A node and its versions, for error messages. */
 export interface Announced {
   readonly name: string
@@ -193,6 +202,11 @@ export interface Announced {
 
 /** A sentence on why the two nodes are incompatible; undefined if they are compatible. */
 export function mismatch(own: Announced, other: Announced): string | undefined {
+  if (isUnsupported(other.speaks.wire.max) && !isUnsupported(own.speaks.wire.min))
+    return (
+      `${other.name} runs ${other.build === '' ? 'an older release' : `Rotunda ${other.build}`}, and this release links with ${OLDEST_LINKED} or later. ` +
+      `Upgrade every member to ${OLDEST_LINKED} first, or stop all members and start them with this release`
+    )
   for (const what of ['wire', 'storage'] as const) {
     const [mine, theirs] = [own.speaks[what], other.speaks[what]]
     if (highestCommon(mine, theirs) !== undefined) continue

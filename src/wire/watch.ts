@@ -1,5 +1,5 @@
 /**
- * Messages of watches (types 90 to 97 of wire version 10, and 115 and 116 of version 11), and their codecs. The node
+ * Messages of watches (types 90 to 97, 115 and 116), and their codecs. The node
  * that serves a watch sends `watchSubscribe`, `watchCancel`, `watchReplay`, `watchScan` and `watchGap`; replicas send
  * the rest.
  */
@@ -44,7 +44,7 @@ const NOTICE_KINDS = ['object', 'digest', 'expired'] as const
 
 /**
  * A replica's word that a key has changed. `bytes` are its object, or the digest of a large one. Those of an expiry are
- * empty, or from wire version 11 on a `RowExpiry`.
+ * empty, or a `RowExpiry`.
  */
 export interface ChangeNotice {
   readonly rowKey: Uint8Array

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { CANARIES_OF_ROWS } from '../generated/sim/canaries/guarantees.js'
-import { EXCUSES, IN_UPGRADE_NOTES } from '../generated/sim/check/excuses.js'
+import { EXCUSES } from '../generated/sim/check/excuses.js'
 import { INVARIANTS, type Invariant } from '../generated/sim/check/violation.js'
 import { VARIANTS } from '../support/runner/variants.js'
 
@@ -335,17 +335,6 @@ test('the page names every excuse of the checkers', (t) => {
     Object.entries(EXCUSES).filter(([, words]) => !read('docs/reference/guarantees.md').includes(words)),
     [],
   )
-})
-
-test('the excuses of old releases stand in one sentence, which links to their details in the upgrade notes', (t) => {
-  const [sentence = ''] =
-    /\(\.\.\/releases\/README\.md#guarantees-during-an-upgrade\)[^.]*/.exec(
-      read('docs/reference/guarantees.md'),
-    ) ?? []
-  for (const [excuse, details] of Object.entries(IN_UPGRADE_NOTES)) {
-    t.true(sentence.includes(EXCUSES[excuse as keyof typeof EXCUSES]), excuse)
-    t.true(read('docs/releases/README.md').includes(details), excuse)
-  }
 })
 
 test('each row of its tables has a canary', (t) => {

@@ -96,7 +96,7 @@ export class MemoryReplica {
       shared: (peer) => (members.includes(peer) ? all : []),
       reply: (_to, message) => this.said.push(message),
       scanFailed: () => {},
-      isCopying: (_peer, partition) => this.copying.has(partition),
+      isCopying: (partition) => this.copying.has(partition),
       isDropping: () => false,
       compared: (peer, chunk, same) => this.compared.push({ peer, chunk, same }),
     })

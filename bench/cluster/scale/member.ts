@@ -82,6 +82,7 @@ export class Member {
       startupMembers: { isTooSmall: false },
       ...{ wake: () => this.#wake(), adopted: () => {}, confirmed: () => {}, overtaken: () => {} },
       accepting: () => {},
+      isStarting: () => false,
       lacksMembership: () => false,
       fatal: ({ message }) => {
         throw new Error(`${id}: ${message}`)

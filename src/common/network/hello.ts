@@ -25,14 +25,13 @@ export interface Hello {
   readonly births?: true
   /** The node encrypts its links. Two nodes that set this never link in plain text. */
   readonly encrypts?: true
-  /** 16 hex digits, new with every start. This and the following come from members with wire version 11. */
+  /** 16 hex digits, new with every start. This and the following come from nodes that have a cluster. */
   readonly session?: string
   /** A majority of the members has admitted this start. */
   readonly isEstablished?: true
   readonly view?: PeerView
   /** Sent while two clusters with one id may be meeting. */
   readonly summary?: ClusterSummary
-  /** From members with wire version 13. */
   readonly marks?: HelloMarks
 }
 

@@ -6,14 +6,13 @@ import type { Clock } from '../../ports/clock.js'
 import type { Channel, DialFailure, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { WireError } from '../../wire/bytes.js'
-import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
+import { LINK_BYTES, NONCE_BYTES } from '../../wire/handshake.js'
 import type { ConnectionOptions } from './connection.js'
 import {
   checkCompatibility,
   DiallerHandshake,
   HandshakeError,
   type Keyring,
-  mustEncrypt,
   refusalText,
 } from './handshake.js'
 import { Link, type LinkListener, type Links, type OpenDial } from './link.js'
@@ -186,7 +185,7 @@ export class DialAttempt implements OpenDial {
   readonly #linkId: string
   readonly #deadline: NodeJS.Timeout
   /** How it connects. Both connections of a link are alike. */
-  #isEncrypted: boolean
+  readonly #isEncrypted: boolean
   #challengedId: string | undefined
   #link: Link | undefined
   /** The socket whose handshake is under way. */
@@ -254,22 +253,11 @@ export class DialAttempt implements OpenDial {
       this.#begin(socket, channel, address)
     }
     socket.onEnd = (ending) => {
-      if (!opened && this.#mayTryInTheClear(socket, channel)) return this.#connect(channel, address)
       if (!opened) return this.#fail('unreachable', noPeerText(ending))
       const reason = failureOf(ending.cause)
       const isDoubt = reason === 'refused' && this.challenged
       this.#fail(reason, isDoubt ? `it rejected our proof: the two secrets may differ` : ending.text)
     }
-  }
-
-  /**
-   * Builds without TLS hang up on it, and so does an attacker who wants a downgrade. The authenticated Hello tells
-   * them apart (`mustEncrypt`).
-   */
-  #mayTryInTheClear(socket: PeerSocket, channel: Channel): boolean {
-    if (!this.#isEncrypted || !socket.isReached || channel === 'data' || this.#over) return false
-    this.#isEncrypted = false
-    return true
   }
 
   #begin(socket: PeerSocket, channel: Channel, address: string): void {
@@ -336,7 +324,7 @@ export class DialAttempt implements OpenDial {
     socket.onMessage = (answer) =>
       this.#reading(() => {
         const { hello } = handshake.answered(answer)
-        const judgement = this.#judge(mine, hello)
+        const judgement = checkCompatibility(mine, hello)
         if (judgement === 'welcome') wrong(hello)
         else this.#fail(judgement, refusalText(judgement, mine, hello), hello)
       })
@@ -351,7 +339,7 @@ export class DialAttempt implements OpenDial {
     bytes: Uint8Array,
   ): void {
     const { verdict, hello } = handshake.answered(bytes)
-    let judgement = verdict === 'welcome' ? this.#judge(mine, hello) : verdict
+    let judgement = verdict === 'welcome' ? checkCompatibility(mine, hello) : verdict
     const isAsked = channel === 'control' && (judgement === 'welcome' || judgement === 'duplicate')
     if (isAsked && !this.#deps.admits(hello, true)) judgement = 'duplicate'
     if (judgement !== 'welcome') return this.#fail(judgement, refusalText(judgement, mine, hello), hello)
@@ -364,11 +352,6 @@ export class DialAttempt implements OpenDial {
       this.#link!.attach(socket, this.#deps.connectionOptions('data'))
       this.#complete()
     }
-  }
-
-  #judge(mine: Hello, theirs: Hello): Verdict {
-    if (!this.#isEncrypted && mustEncrypt(mine, theirs)) return 'in-the-clear'
-    return checkCompatibility(mine, theirs)
   }
 
   #addHalfOpenLink(socket: PeerSocket, hello: Hello): void {

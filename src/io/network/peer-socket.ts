@@ -65,14 +65,8 @@ export function connectPeer(address: string, isEncrypted: boolean, closeMs: numb
   const lookup = sharedLookup((is) => {
     isLookingUp = is
   })
-  const dial = ({ host, port }: { readonly host: string; readonly port: number }): Socket => {
-    const socket = isEncrypted
-      ? dialEncrypted(host, port, coreOf(address), lookup)
-      : connect({ host, port, lookup })
-    return socket.once('connect', () => {
-      peer.isReached = true
-    })
-  }
+  const dial = ({ host, port }: { readonly host: string; readonly port: number }): Socket =>
+    isEncrypted ? dialEncrypted(host, port, coreOf(address), lookup) : connect({ host, port, lookup })
   const peer = new PeerSocket(
     new WebSocket(url, {
       ...socketOptions(closeMs),
@@ -98,8 +92,6 @@ export class PeerSocket {
   onEnd: (ending: Ending) => void = () => {}
   /** The socket is really gone and holds no memory. Comes after `onEnd`. */
   onGone: () => void = () => {}
-  /** For outgoing sockets: the TCP connection succeeded. */
-  isReached = false
   /** For outgoing sockets: it still waits for a name server. */
   isLookingUp = (): boolean => false
   readonly #ws: WebSocket

@@ -3,7 +3,6 @@ import type { ActivitySummary } from '../../common/status/activity-json.js'
 import type { HotSpotJson } from '../../common/status/cluster-json.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Activity, ActivitySource, ThreadLoad } from '../administration.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
@@ -13,7 +12,6 @@ interface ClusterActivityDeps {
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly peers: Pick<Peers, 'isConnected'>
   readonly memberProxy: Pick<MemberProxy, 'pass'>
-  wireWith(peer: string): number
   source(): ActivitySource | undefined
   thread(): ThreadLoad
 }
@@ -65,9 +63,8 @@ export class ClusterActivity {
 
   /** A suspected process is asked too: it may be the overloaded one. */
   #ask(id: string, deadlineMs: number, done: (report: Report | string) => void): void {
-    const { peers, memberProxy, wireWith } = this.#deps
+    const { peers, memberProxy } = this.#deps
     if (!peers.isConnected(id)) done('is down')
-    else if (wireWith(id) < WIRE_OF.activity) done('runs a release before 0.6.0')
     else
       memberProxy.pass(id, { kind: 'activity' }, deadlineMs, (outcome) =>
         done(outcome.status === 'ok' ? reportIn(outcome.body) : 'does not answer'),

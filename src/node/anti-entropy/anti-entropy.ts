@@ -36,7 +36,6 @@ import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
 import type { Obstacle } from '../../wire/standing.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { NodeOptions } from '../options.js'
 import type { Conversations } from '../peers/conversations.js'
@@ -88,7 +87,6 @@ export interface AntiEntropyDeps {
   isCopying(partition: number): boolean
   /** True while cleanup drops rows of it. */
   isDropping(partition: number): boolean
-  wireWith(peer: string): number
   reply(to: string, message: Message): void
   perform(effect: Extract<Effect, { kind: 'send' | 'merge' }>): void
 }
@@ -191,8 +189,7 @@ export class AntiEntropy implements Service {
       reads,
       shared: (peer) => this.#shared.get(peer) ?? [],
       waits: (peer, chunk) => this.#waitsForHints(peer, chunk),
-      isCopying: (peer, partition) =>
-        deps.wireWith(peer) >= WIRE_OF.partitionReads && deps.isCopying(partition),
+      isCopying: deps.isCopying,
       isDropping: deps.isDropping,
       reply: (to, message) => this.#reply(to, message),
       scanFailed: deps.scanFailed,

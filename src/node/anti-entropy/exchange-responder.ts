@@ -46,8 +46,8 @@ export interface ExchangeResponderDeps {
   shared(peer: string): readonly number[]
   /** True if this chunk should wait for hint replay to the peer. */
   waits(peer: string, chunk: number): boolean
-  /** True if this node is copying the partition, and the peer can be told so. */
-  isCopying(peer: string, partition: number): boolean
+  /** True if this node is copying the partition. */
+  isCopying(partition: number): boolean
   /** True while cleanup drops rows of it, which its tree still shows. */
   isDropping(partition: number): boolean
   reply(to: string, message: EntropyMessage): void
@@ -83,7 +83,7 @@ export class ExchangeResponder {
     const incomplete =
       this.#isIncomplete || partitions.some((partition) => trees.hasUnreadableRows(partition))
     for (const [index, partition] of partitions.entries())
-      if (!same && isCopying(from, partition)) roots.set(COPYING_ROOT, index * COPYING_ROOT.length)
+      if (!same && isCopying(partition)) roots.set(COPYING_ROOT, index * COPYING_ROOT.length)
     const found = same ? { status: ReplicaStatus.same, roots: NOTHING } : { status: ReplicaStatus.ok, roots }
     this.#whenDurable({ type: 'treeRootsFound', id, incomplete, ...found }, (answer) => reply(from, answer))
   }

@@ -8,7 +8,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'
 import type { AdoptionAnswer } from '../../wire/atomic.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 
 const ASK_EVERY_MS = 25
@@ -16,8 +15,6 @@ const ASK_EVERY_MS = 25
 export interface AdoptionsDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly membership: Membership
-  /** The highest wire version of both ends; the lowest if the peer is not connected. */
-  wireWith(peer: string): number
   reply(to: string, message: Message): void
 }
 
@@ -40,7 +37,7 @@ export class Adoptions implements Service {
    */
   mayRefillFrom(peer: string): boolean {
     const { own, latest } = this.#deps.membership
-    if (!usesAtomicKeys(latest) || this.#deps.wireWith(peer) < WIRE_OF.atomicKeys) return true
+    if (!usesAtomicKeys(latest)) return true
     const answer = this.#answers.get(peer)
     return (answer?.boot === own.boot && answer.revision === own.revision) || this.#ask(peer)
   }
@@ -56,9 +53,9 @@ export class Adoptions implements Service {
   }
 
   #ask(peer: string): false {
-    const { clock, wireWith, reply } = this.#deps
+    const { clock, reply } = this.#deps
     const nowMs = clock.monotonicMs()
-    if (wireWith(peer) < WIRE_OF.atomicKeys || nowMs < (this.#askAgainMs.get(peer) ?? 0)) return false
+    if (nowMs < (this.#askAgainMs.get(peer) ?? 0)) return false
     this.#askAgainMs.set(peer, nowMs + ASK_EVERY_MS)
     reply(peer, { type: 'adoptionAsk', id: 0 })
     return false

@@ -23,10 +23,8 @@ import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forwar
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { ForwardAtomic, ForwardAtomicDone, ForwardTicket } from '../../wire/atomic.js'
-import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
+import type { AtomicOperation } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import { lacks, wireAmong } from '../features.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
@@ -52,11 +50,8 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly outbox: Pick<Outbox, 'hold'>
   readonly startupMembers: { readonly isTooSmall: boolean }
   readonly startingCores: { has(id: string): boolean }
-  refusedForUpgrade(): void
   /** See `NodeOptions.atomicAllLead`. */
   readonly allLead: boolean
-  wireInUse(): number
-  wireWith(peer: string): number
 }
 
 type Done = (outcome: AtomicDone | Failure) => void
@@ -151,9 +146,7 @@ export class AtomicKeys implements Service {
 
   /** For restores. Records the first use and raises the floor. Call it until it returns true or a failure. */
   advanceFloor(wanted: number): boolean | Failure {
-    const { wireInUse, electorates, raiseFloor } = this.#deps
-    const tooOld = lacks('atomicKeys', wireInUse())
-    if (tooOld) return tooOld
+    const { electorates, raiseFloor } = this.#deps
     if (electorates.floor < IN_USE) return advanceFirstUse(this.#deps) ?? false
     raiseFloor(wanted)
     return electorates.floor >= wanted
@@ -163,7 +156,7 @@ export class AtomicKeys implements Service {
     this.#releaseHeld()
   }
 
-  /** The others may go on without this node: remove an expired value, or admit a build that knows no streaks. */
+  /** The others may go on without this node: remove an expired value. */
   away(): void {
     this.#streaks.clear()
   }
@@ -198,11 +191,6 @@ export class AtomicKeys implements Service {
     done: Done,
     forwarded?: Pick<ForwardAtomic, 'ticket'>,
   ): void {
-    const tooOld = lacks('atomicKeys', this.#wireOf(rowKey))
-    if (tooOld) {
-      this.#deps.refusedForUpgrade()
-      return done(tooOld)
-    }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
     const request = this.#open(rowKey, operation, forwarded?.ticket, deadlineMs, done)
     request.mayPropose = forwarded !== undefined
@@ -248,20 +236,14 @@ export class AtomicKeys implements Service {
     else this.#forward(request)
   }
 
-  #wireOf(rowKey: Uint8Array): number {
-    const { wireInUse, wireWith, electorates, peers } = this.#deps
-    return wireAmong(electorates.of(rowKey).holders, (node) => peers.isConnected(node), wireWith, wireInUse())
-  }
-
-  /** The owners before this node in the preference list that are reachable, neither stopping nor sick, and know the operation. A sick node comes last. */
-  #ownersAhead({ rowKey, operation }: Waiting): readonly string[] {
-    const { membership, peers, wireWith } = this.#deps
+  /** The owners before this node in the preference list that are reachable, and neither stopping nor sick. A sick node comes last. */
+  #ownersAhead({ rowKey }: Waiting): readonly string[] {
+    const { membership, peers } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
     const place = peers.health.isSick(membership.self) ? -1 : owners.indexOf(membership.self)
     if (place === 0) return NONE
-    const wire = needsWireOfLocks(operation) ? WIRE_OF.locks : 0
     const isAble = (owner: string) =>
-      peers.isUp(owner) && !peers.isStopping(owner) && wireWith(owner) >= wire && peers.health.mayLead(owner)
+      peers.isUp(owner) && !peers.isStopping(owner) && peers.health.mayLead(owner)
     return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
   }
 
@@ -273,9 +255,7 @@ export class AtomicKeys implements Service {
     const targets = this.#ownersAhead(request).map((id) => {
       return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
     })
-    const hasReceipts = this.#wireOf(rowKey) >= WIRE_OF.streaks
-    if (request.ticket !== undefined && !hasReceipts) return this.#answer(request, FENCED)
-    const issued = takesTicket && hasReceipts ? this.#tickets.issue() : undefined
+    const issued = takesTicket ? this.#tickets.issue() : undefined
     const ticket = issued ?? request.ticket
     const body = { type: 'forwardAtomic', rowKey, operation, ...(ticket && { ticket }) } as const
     const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
@@ -481,7 +461,6 @@ export class AtomicKeys implements Service {
       late: peers.health.avoided === 0 ? NONE : able.filter(peers.health.isAvoided),
       floor: electorates.floor,
       lateAfterMs,
-      hasStreaks: this.#wireOf(rowKey) >= WIRE_OF.streaks,
     }
   }
 }

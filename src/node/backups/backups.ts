@@ -33,7 +33,6 @@ import type {
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { ClusterView } from '../cluster-view.js'
 import type { Database } from '../database.js'
-import { lacks } from '../features.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { NodePorts } from '../options.js'
 import type { Answered, MemberProxy } from '../peers/member-proxy.js'
@@ -136,16 +135,13 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   repair({ member, deadlineMs }: RepairRequest, done: Done<Repaired>): void {
-    const { tableRepair, membershipService } = this.#deps
+    const { tableRepair } = this.#deps
     this.#deps.enter()
     const other = this.#other(member)
     if (other === undefined) return tableRepair.begin(deadlineMs, done)
-    const tooOld = lacks('repairRequests', membershipService.versions.wireWith(other))
-    if (tooOld) done(tooOld)
-    else
-      this.#memberProxy.pass(other, { kind: 'repair' }, deadlineMs, (outcome) =>
-        done(read(outcome, decodeRepaired)),
-      )
+    this.#memberProxy.pass(other, { kind: 'repair' }, deadlineMs, (outcome) =>
+      done(read(outcome, decodeRepaired)),
+    )
   }
 
   copy(request: CopyRequest, done: Done<CopiedRange>): void {
@@ -162,10 +158,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   restore(request: RestoreRequest, done: Done<Restored>): void {
     this.#busyUntilMs = this.#deps.enter() + BUSY_MS
     const other = this.#other(request.member)
-    if (other === undefined) return this.#restore(request, done)
-    const tooOld =
-      request.isDryRun && lacks('dryRestores', this.#deps.membershipService.versions.wireWith(other))
-    if (tooOld) done(tooOld)
+    if (other === undefined) this.#restore(request, done)
     else this.#forwardRows(other, request, done)
   }
 

@@ -12,8 +12,6 @@ import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
 import { excessOfTerms, termsOfDocument } from '../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import type { MembershipService } from '../membership/membership-service.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import type { Replica } from '../replica/replica.js'
@@ -31,7 +29,7 @@ export interface ChangeWriterDeps {
   /** How many named changes a document remembers. */
   readonly documentOperations: number
   /** Services that are created later. */
-  readonly node: { readonly prunable: PrunableFingerprints; readonly membershipService: MembershipService }
+  readonly node: { readonly prunable: PrunableFingerprints }
 }
 
 /** What changes share with the coordinator's other requests. */
@@ -126,8 +124,6 @@ export class ChangeWriter extends ChangeQueue {
       ttlMs: bucket?.ttlMs,
       keptNames: documentOperations,
       prunable: node.prunable.at(nowMs),
-      hasExtensions: node.membershipService.versions.inUse.wire >= WIRE_OF.documentRemovals,
-      hasConditions: node.membershipService.versions.inUse.wire >= WIRE_OF.documentConditions,
       refusalOf: (changed, before) =>
         excessOfTerms(
           paths,

@@ -3,7 +3,6 @@
 import { coversContext } from '../../kernel/index.js'
 import { markedIf } from '../../protocol/coordinator/quorum.js'
 import { conditionalContent } from '../../protocol/documents/conditional-put.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Failure, Found, GetRequest, WriteRequest, Written } from '../requests.js'
 
 interface Keys {
@@ -14,7 +13,6 @@ interface Keys {
 /** The request has `update` and a context. Fails with DOCUMENT_CHANGED if the read shows a delete. */
 export function putUpdate(
   keys: Keys,
-  wireInUse: () => number,
   { update, ...put }: WriteRequest,
   done: (outcome: Written | Failure) => void,
 ): void {
@@ -22,10 +20,9 @@ export function putUpdate(
   const context = put.context!
   // If the read of a majority has failed, a refusal would be a guess: the nodes that answered may only be behind.
   const write = (found: Found, unread?: Failure): void => {
-    const facts = { hasLives: wireInUse() >= WIRE_OF.documentLives, isSloppy: found.sloppy === true }
-    const content = conditionalContent({ ...put, ...update!, context }, found.object, facts)
+    const content = conditionalContent({ ...put, ...update!, context }, found.object, found.sloppy === true)
     if ('status' in content) return done(unread ?? content)
-    const { value, attributes } = wireInUse() >= WIRE_OF.documentConditions ? content : put
+    const { value, attributes } = content
     keys.write({ ...put, value, attributes }, (outcome) =>
       done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
     )

@@ -1,7 +1,7 @@
 /**
  * Holds writes to buckets with a grouped name until their placement is final, and takes the cluster through the stages
  * that make it so (protocol/groups/layout.ts). Any member may do that, and several at once. Nothing moves on unless a
- * write waits, so a cluster that writes no new grouped bucket can be downgraded.
+ * write waits.
  */
 
 import { hostName } from '../../common/core-names.js'
@@ -21,7 +21,6 @@ import {
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type ClusterState, factsOf, isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -32,12 +31,11 @@ export interface GroupsFirstUseDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly guard: StorageGuard
   readonly membership: Membership
-  readonly peers: Pick<Peers, 'isUp' | 'isConnected'>
+  readonly peers: Pick<Peers, 'isUp'>
   readonly membershipService: {
     offer(state: ClusterState): void
     learn(from: string, state: Uint8Array): unknown
   }
-  wireWith(peer: string): number
   send(to: string, message: Message): void
 }
 
@@ -98,7 +96,7 @@ export class GroupsFirstUse implements Service {
 
   /** True if a write to this stored bucket must be given to `hold`. */
   mustHold(bucket: Uint8Array): boolean {
-    if (!isGroupedBucket(bucket) || !knowsGroups(this.#deps.membership.own)) return false
+    if (!isGroupedBucket(bucket)) return false
     const layout = layoutOf(this.#deps.membership.state)
     return layout.stage < Stage.IN_USE && !isMarked(layout, bucket)
   }
@@ -126,7 +124,7 @@ export class GroupsFirstUse implements Service {
 
   #advance(): void {
     const { membership, send } = this.#deps
-    const { own, state, latest, encoded } = membership
+    const { state, latest, encoded } = membership
     const [saved, next] = [layoutOf(state), layoutOf(latest)]
     const { stage, hadEarlierRelease } = saved
     const isWanted = this.waits.all.length + this.#askers.size > 0
@@ -135,28 +133,13 @@ export class GroupsFirstUse implements Service {
       next.stage !== stage ||
       next.hadEarlierRelease !== hadEarlierRelease ||
       next.ungrouped.size !== saved.ungrouped.size
-    if (!knowsGroups(own) || isSaving || !(isWanted || needsSearch)) return
-    if (stage === Stage.UNUSED && this.#hasEarlierMember()) {
-      this.#searchedIn = NO_STAGE
-      this.#isSearchDue = true
-      this.#finished.clear()
-      return this.#mark(this.waits.all.map(({ bucket }) => bucket))
-    }
+    if (isSaving || !(isWanted || needsSearch)) return
     const hasFinished = !needsSearch || this.#searchedIn === stage
     if (hasFinished) {
       for (const peer of this.#askers) send(peer, { type: 'groupsAnswer', id: 0, stage, state: encoded })
       this.#askers.clear()
     } else if (isWanted || this.#isSearchDue) this.#search(stage)
     if (this.waits.all.length > 0) this.#lead(hasFinished)
-  }
-
-  /** A handshake is newer than the facts that gossip has brought. */
-  #hasEarlierMember(): boolean {
-    const { membership, peers, wireWith } = this.#deps
-    return presentMembers(membership.latest).some((facts) => {
-      if (facts.id === membership.self || isAwaited(facts)) return false
-      return peers.isConnected(facts.id) ? wireWith(facts.id) < WIRE_OF.groups : !knowsGroups(facts)
-    })
   }
 
   #mark(buckets: readonly Uint8Array[]): void {
@@ -206,12 +189,11 @@ export class GroupsFirstUse implements Service {
   }
 
   #ask(members: readonly string[], stage: number): void {
-    const { clock, membership, wireWith, send } = this.#deps
+    const { clock, membership, send } = this.#deps
     const nowMs = clock.monotonicMs()
     if (stage === this.#asked.stage && nowMs < this.#asked.againMs) return
     this.#asked = { stage, againMs: nowMs + RETRY_MS }
     for (const member of members)
-      if (member !== membership.self && wireWith(member) >= WIRE_OF.groups)
-        send(member, { type: 'groupsAsk', id: 0, state: membership.encoded })
+      if (member !== membership.self) send(member, { type: 'groupsAsk', id: 0, state: membership.encoded })
   }
 }

@@ -10,7 +10,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { gone, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { HealthAnswer, HealthAsk, HealthMessage, Opinions } from '../../wire/health.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
@@ -28,7 +27,6 @@ interface HealthProbesDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly peers: Peers
-  wireWith(peer: string): number
   /** Sends in order with requests. */
   reply(to: string, message: HealthMessage): void
 }
@@ -95,13 +93,10 @@ export class HealthProbes implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, guard, wireWith } = this.#deps
+    const { peers, guard } = this.#deps
     const { health } = peers
     const own = this.#own
-    const up = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
-    const isProbed = ({ id }: MemberStanding) => wireWith(id) >= WIRE_OF.healthProbes
-    const probed = up.filter(isProbed)
-    for (const one of up) if (!isProbed(one)) one.presumeWell(nowMs)
+    const probed = peers.ids.filter((id) => peers.isUp(id)).map((id) => health.of(id))
     if (this.#refuses || health.judge.isSlow(guard.readMs + guard.batchMs, nowMs)) own.examine(nowMs)
     if (probed.length === 0) own.answered(nowMs, true)
     else for (const one of health.judge.due(nowMs, [own, ...probed])) this.#probe(one)
@@ -135,8 +130,11 @@ export class HealthProbes implements Service {
   #opinionsFor(peer: string): Opinions {
     const { isOnProbation, state } = this.#deps.peers.health.of(peer)
     const [self, you] = [this.#own.saysFailing, state === 'failing']
-    const isTold = (self || you) && this.#deps.wireWith(peer) >= WIRE_OF.failingMembers
-    return { isSick: this.isSick, findsYouSick: isOnProbation, failing: isTold ? { self, you } : undefined }
+    return {
+      isSick: this.isSick,
+      findsYouSick: isOnProbation,
+      failing: self || you ? { self, you } : undefined,
+    }
   }
 
   #tell(peer: string): Opinions {

@@ -15,7 +15,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type MemberFacts, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { FITNESS, type FitnessReport, SYMPTOMS, type Symptom } from '../../wire/health.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -47,7 +46,6 @@ interface ReadinessDeps {
   isSlow(): boolean
   /** Peers that may count as up, but whose links fail calls. */
   poorlyLinked(): readonly { readonly id: string }[]
-  wireWith(peer: string): number
   send(to: string, message: FitnessReport): void
 }
 
@@ -87,11 +85,7 @@ export class Readiness implements Service {
     this.#reviewedMs = nowMs
     if (this.lastRefusal !== '') this.probe()
     const { report } = this.#review()
-    for (const peer of this.#deps.peers.ids) if (this.#takesReports(peer)) this.peerReports.tell(peer, report)
-  }
-
-  #takesReports(peer: string): boolean {
-    return this.#deps.wireWith(peer) >= WIRE_OF.healthProbes
+    for (const peer of this.#deps.peers.ids) this.peerReports.tell(peer, report)
   }
 
   #hostOf(id: string): string {
@@ -132,7 +126,7 @@ export class Readiness implements Service {
 
   #saysUnfit(peer: string): boolean {
     const fitness = this.peerReports.heard.get(peer)?.fitness
-    return fitness === undefined ? this.#takesReports(peer) : fitness === 'out' || fitness === 'sick'
+    return fitness === undefined || fitness === 'out' || fitness === 'sick'
   }
 
   /** A member that is down or sick holds up evictions itself, so a link to it is not missed. */
@@ -166,14 +160,13 @@ export class Readiness implements Service {
     return 2 * reached.length <= mayRun.size && reached[0] === host
   }
 
-  /** A peer that tells nothing, as an earlier release, is relied on only just after the start. */
+  /** A peer that has not reported yet is relied on only just after the start. */
   #fitnessOf(id: string): FitnessReport['fitness'] {
     const { peers } = this.#deps
     const said = peers.isUp(id)
       ? (this.peerReports.heard.get(id)?.fitness ?? (this.#isStarting && 'fit'))
       : false
     if (said) return said
-    if (peers.isUp(id) && !this.#takesReports(id)) return 'out'
     // Its report may never come over a link that keeps breaking.
     const servesOthers = [...this.peerReports.heard].some(
       ([peer, { unfit }]) => peers.isUp(peer) && !unfit.includes(id),

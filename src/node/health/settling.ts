@@ -20,7 +20,6 @@ import {
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { SettlingReport } from '../../wire/standing.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { PeerReports } from '../peer-reports.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -48,7 +47,6 @@ export interface SettlingDeps {
   /** True if it is refilled after a crash, and has all that it had synced. */
   hasOnlyCrashed(): boolean
   hasHintsFor(peer: string): boolean
-  wireWith(peer: string): number
   send(to: string, message: SettlingReport): void
 }
 
@@ -147,17 +145,12 @@ export class Settling implements Service {
     const { hasHintsFor } = this.#deps
     const lack = LACKS[rankOf(this.#ownForReadiness())]
     for (const peer of peers) {
-      if (!this.#speaksOfStanding(peer)) continue
+      if (this.#deps.peers.isStranger(peer)) continue
       const hasHints = this.peerReports.told.get(peer)?.hasHints !== false && hasHintsFor(peer)
       const text = this.#siblings.some(({ id }) => id === peer) ? (this.#ownReasons()[0]?.[1] ?? '') : ''
       const reason = lack === 'nothing' && text === '' ? '' : `${lack}:${text}`
       this.peerReports.tell(peer, { type: 'standing', id: 0, hasHints, reason })
     }
-  }
-
-  #speaksOfStanding(peer: string): boolean {
-    const { peers, wireWith } = this.#deps
-    return !peers.isStranger(peer) && wireWith(peer) >= WIRE_OF.standing
   }
 
   #ownReasons(): Reason[] {
@@ -187,9 +180,7 @@ export class Settling implements Service {
   #catchUp(): string[] {
     if (this.#hasCaughtUp) return []
     const { peers, membership } = this.#deps
-    const holders = peers.ids.filter(
-      (id) => this.#speaksOfStanding(id) && this.peerReports.heard.get(id)?.hasHints !== false,
-    )
+    const holders = peers.ids.filter((id) => this.peerReports.heard.get(id)?.hasHints !== false)
     this.#hasCaughtUp = holders.length === 0
     const names = new Set(holders.map((id) => hostName(factsOf(membership.state, id)?.name ?? id)))
     return this.#hasCaughtUp

@@ -23,7 +23,6 @@ import {
   removedBy,
 } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import type { Peers } from '../peers/peers.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -117,7 +116,6 @@ export class IdentityService implements Service {
 
   /** This node's part of a handshake with `peerId`. */
   introduce(peerId: string, theirs: Hello | undefined): Partial<Hello> {
-    if (!this.#sendsSessions) return {}
     const view = this.#guard.viewOf(peerId, theirs)
     const isContested = this.isSplit || view.claim !== 'none' || view.isApart
     return {
@@ -181,14 +179,9 @@ export class IdentityService implements Service {
 
   tick(nowMs: number): void {
     this.#run((_, out) => this.#guard.tick(nowMs, out))
-    if (!this.#sendsSessions) return
     if (this.#removed.length === 0 || nowMs - this.#probedMs < this.#probeEveryMs(nowMs)) return
     this.#probedMs = nowMs
     for (const peer of this.#removed) this.#deps.network.probe(peer)
-  }
-
-  get #sendsSessions(): boolean {
-    return speaksOf(this.#deps.membership.own).wire.max >= WIRE_OF.sessions
   }
 
   /** An objection waits only a moment for the answers of removed members. */

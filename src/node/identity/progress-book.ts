@@ -20,7 +20,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, isSoleMember, presentMembers } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
 import { unlessMalformed } from '../../wire/records.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
@@ -37,7 +36,6 @@ interface ProgressBookDeps {
   readonly peers: { readonly ids: readonly string[] }
   /** Sends on the channel of the flush barrier. */
   reply(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 export class ProgressBook implements Service {
@@ -133,11 +131,10 @@ export class ProgressBook implements Service {
   }
 
   tell(peers: readonly string[]): void {
-    const { guard, membership, reply, wireWith } = this.#deps
+    const { guard, membership, reply } = this.#deps
     if (this.#unsavedAfter !== undefined) return
     const progress = { ...this.#mark, boot: membership.own.boot, commit: guard.lastCommit }
-    for (const peer of peers)
-      if (wireWith(peer) >= WIRE_OF.progress) reply(peer, { type: 'progressMade', id: 0, progress })
+    for (const peer of peers) reply(peer, { type: 'progressMade', id: 0, progress })
   }
 
   /** For a node that joins: it must be able to refuse an old copy from its first handshake on. */

@@ -9,8 +9,6 @@ import type { HandshakeAction, RollbackFacts } from '../../protocol/identity/han
 import { adviceFor, isBehind, NO_PROGRESS, type OtherCopy } from '../../protocol/identity/rollback.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, hasHadCompany, presentMembers } from '../../protocol/membership/state.js'
-import { speaksOf } from '../../protocol/membership/versions.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import type { Service } from '../service.js'
 import { type OldCopy, oldCopyFailure, runsAlone } from './identity-service.js'
@@ -64,13 +62,12 @@ export class RollbackCheck implements Service {
   /** This node's part of a handshake with `peer`. */
   introduce(peer: string): Partial<Hello> {
     const { book, membership } = this.#deps
-    if (speaksOf(membership.own).wire.max < WIRE_OF.progress) return {}
     const advice = this.#oldCopies.has(peer) ? adviceFor(peer, membership.ring, this.#otherCopies()) : 'wait'
     const mark = this.#objection !== undefined && this.#runsAlone ? NO_PROGRESS : book.mark
     return { marks: { mark, heard: book.heardOf(peer), advice } }
   }
 
-  /** Changes nothing. Builds before `WIRE_OF.progress` send no marks. */
+  /** Changes nothing. A node without a cluster sends no marks. */
   factsAbout({ nodeId, peerAddress, marks }: Hello): RollbackFacts {
     const { book, membership } = this.#deps
     return {

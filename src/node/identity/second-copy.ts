@@ -13,7 +13,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
@@ -28,11 +27,6 @@ const ASKED = 2
 const MARGIN_MS = 300
 /** Each record is written again at most once after a write in flight. More tries cover a change that came meanwhile. */
 const BARRIERS = 4
-
-const WIRE_OF_RECORD: Readonly<Record<string, number>> = {
-  register: WIRE_OF.register,
-  indexes: WIRE_OF.indexes,
-}
 
 const UNCONFIRMED =
   'No other member has confirmed this change. It is in effect here, and is lost if this node loses its disk or is removed before another member hears of it.'
@@ -50,7 +44,6 @@ interface SecondCopyDeps {
     >
   >
   send(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 interface Waiting {
@@ -83,15 +76,14 @@ export class SecondCopy implements Service {
   ): (outcome: Outcome | Failure) => void {
     return (outcome) => {
       if (outcome.status !== 'ok') return done(outcome)
-      const { clock, membership, peers, registers, send, wireWith } = this.#deps
+      const { clock, membership, peers, registers, send } = this.#deps
       const others = this.#otherMembers()
       if (others.length === 0) return done(outcome)
       const end = (isConfirmed: boolean) =>
         done(
           isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
         )
-      const wire = WIRE_OF_RECORD[record] ?? WIRE_OF.secondCopies
-      const able = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire)
+      const able = others.filter((id) => peers.isUp(id))
       const asked = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
       if (asked.length === 0 || this.waits.all.length >= limits.secondCopies) return end(false)
       const id = ++this.#id

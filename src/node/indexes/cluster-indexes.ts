@@ -17,10 +17,8 @@ import { hasMajorities } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { IndexReport } from '../../wire/space.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../administration.js'
 import type { Condition } from '../cluster-view.js'
-import { lacks } from '../features.js'
 import type { RegisterService } from '../membership/register-service.js'
 import type { Failure } from '../requests.js'
 import { REPORT, type Reported, type SpaceReports } from '../space/space-reports.js'
@@ -33,7 +31,6 @@ export interface ClusterIndexesDeps {
   readonly register: Pick<RegisterService, 'set' | 'onChange'>
   readonly builder: Pick<IndexBuilder, 'define'>
   readonly reports: Pick<SpaceReports, 'ask'>
-  wireInUse(): number
 }
 
 export class ClusterIndexes {
@@ -52,13 +49,11 @@ export class ClusterIndexes {
 
   /** A repeat is recorded too: it must win over a change that this node has not heard of yet. */
   change(change: IndexChange, done: (outcome: Recorded | Failure) => void): void {
-    const { register, wireInUse } = this.#deps
+    const { register } = this.#deps
     const { bucket, grouped, kind, deadlineMs } = change
     const defined = this.#definitionsOf(bucket)
     const exists = defined.map(indexName).includes(indexName(change))
     const created = grouped ? CREATED_GROUPED : CREATED
-    const tooOld = lacks(grouped ? 'groupedIndexes' : 'indexes', wireInUse())
-    if (tooOld && (kind === 'create' || !exists)) return done(tooOld)
     if (kind === 'create' && !exists) {
       if (defined.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
       if ((this.definitions?.length ?? 0) >= limits.indexes) return done(tooMany('cluster', limits.indexes))
@@ -83,13 +78,12 @@ export class ClusterIndexes {
     const { state, ring } = this.#deps.membership
     const { field, grouped } = definition
     const named = { field, ...(grouped && { grouped }) }
-    const isOff = grouped && this.#deps.wireInUse() < WIRE_OF.groupedIndexes
     const isBuilt = (id: string) => reportOn(definition, answers.get(id))?.isBuilt === true
     const building = [...answers]
       .filter(([id]) => !isBuilt(id))
       .map(([id, answer]) => ({
         member: factsOf(state, id)?.name ?? id,
-        ...progressOf(definition, isOff ? 'waits for the upgrade of all members' : answer),
+        ...progressOf(definition, answer),
       }))
       .sort((one, other) => (one.member < other.member ? -1 : 1))
     if (building.length === 0) return { ...named, ready: true }
@@ -97,7 +91,7 @@ export class ClusterIndexes {
     return { ...named, ready: false, queriesWork, building }
   }
 
-  /** By field. A plain index comes before the grouped one, since clients of 0.5.0 take the first for theirs. */
+  /** By field. A plain index comes before the grouped one. */
   #definitionsOf(bucket: Uint8Array): IndexDefinition[] {
     const order = ({ field, grouped }: IndexDefinition) => (grouped ? `${field}\0` : field)
     return (this.definitions ?? [])

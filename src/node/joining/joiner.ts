@@ -115,8 +115,8 @@ export class Joiner {
   peerUp(peer: string, hello: Hello): void {
     this.#seen.met(hello)
     if (hello.clusterId === '') {
-      const { name, peerAddress, births = false } = hello
-      return this.#run((out) => this.#bootstrap.newcomerUp(peer, { name, peerAddress, births }, out))
+      const { name, peerAddress } = hello
+      return this.#run((out) => this.#bootstrap.newcomerUp(peer, { name, peerAddress }, out))
     }
     if (this.#up.includes(peer)) return
     this.#bootstrap.memberUp(peer)

@@ -18,7 +18,6 @@ import {
   withFacts,
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { StartupMembers } from './startup-members.js'
 
 interface OwnCoresDeps {
@@ -30,14 +29,12 @@ interface OwnCoresDeps {
   readonly startupMembers: Pick<StartupMembers, 'isTooSmall'>
   readonly clock: Pick<Clock, 'wallMs'>
   readonly log: Pick<Log, 'info' | 'warn'>
-  wireInUse(): number
   newId(): string
   offer(state: ClusterState): void
 }
 
 export class OwnCores {
   readonly #deps: OwnCoresDeps
-  #hasWarned = false
   #lookedAt: ClusterState | undefined
   #names: readonly string[] = []
 
@@ -47,23 +44,22 @@ export class OwnCores {
 
   tick(): void {
     this.#reportChanges()
-    const { wanted, membership, startupMembers, wireInUse } = this.#deps
+    const { wanted, membership, startupMembers } = this.#deps
     if (wanted === undefined || !membership.confirmed || membership.isAdopting) return
     const further = this.#further
     if (further === undefined || further.length + 1 === wanted) return
     // A new process does not know the founders, and would take writes without them. Their joins would wait for it too.
     if (further.length + 1 < wanted && startupMembers.isTooSmall) return
-    if (wireInUse() >= WIRE_OF.coreAddresses) this.#record(further, wanted)
-    else this.#warn()
+    this.#record(further, wanted)
   }
 
   /** True if the ring is about to give partitions to processes that do not run yet. */
   get isAboutToAdd(): boolean {
-    const { wanted = 1, membership, wireInUse } = this.#deps
+    const { wanted = 1, membership } = this.#deps
     // Without another member's confirmation nothing is added, and that member may stay away for long.
     if (wanted === 1 || (!membership.confirmed && membership.ring.hosts > 1)) return false
     const further = this.#further
-    return further !== undefined && further.length + 1 < wanted && wireInUse() >= WIRE_OF.coreAddresses
+    return further !== undefined && further.length + 1 < wanted
   }
 
   /** The extra processes in the ring. Undefined if this member is not in it, or leaves. */
@@ -98,13 +94,5 @@ export class OwnCores {
     const act = { kind: 'cores', member: self, weight: 1, zone: '', cores } as const
     const changed = withChange(state, nextChange(state, self, act, clock.wallMs()))
     offer(added.reduce(withFacts, changed))
-  }
-
-  #warn(): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    const reason =
-      'a member runs a version without support for --cores; upgrade it, and this node uses more cores'
-    this.#deps.log.warn('cores-wait', { reason })
   }
 }

@@ -12,14 +12,12 @@ import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { KeyState } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import { wireAmong } from '../features.js'
 import type { Conversations } from '../peers/conversations.js'
 import { timed } from '../replica/page-time.js'
 import type { BucketNamesRequest, BucketsFound, Failure } from '../requests.js'
 import type { ListingDeps } from './listing.js'
 
-interface BucketNamesDeps extends Pick<ListingDeps, 'clock' | 'membership' | 'wireInUse' | 'wireWith'> {
+interface BucketNamesDeps extends Pick<ListingDeps, 'clock' | 'membership'> {
   readonly conversations: Conversations
 }
 
@@ -36,23 +34,16 @@ export function askBucketNames(
   { from, to, limit, deadlineMs }: BucketNamesRequest,
   done: (outcome: BucketsFound | Failure) => void,
 ): void {
-  const { clock, membership, conversations, wireInUse, wireWith } = deps
-  const [{ ring, self }, nowMs] = [membership, clock.monotonicMs()]
+  const { clock, membership, conversations } = deps
+  const [{ ring }, nowMs] = [membership, clock.monotonicMs()]
   // From half of its time on a majority is enough, as if the others were down.
   const patientUntilMs = (nowMs + deadlineMs) / 2
-  const outcome = (answers: Answers<'bucketPage' | 'firstKeys'>) =>
-    outcomeOf(foundIn(answers, ring), membership, limit)
+  const outcome = (answers: Answers<'firstKeys'>) => outcomeOf(foundIn(answers, ring), membership, limit)
   const machine = new AskAll(conversations.nextId(), {
     members: ring.members,
-    question: (id, member) => {
-      const wire = wireAmong([member], (one) => one !== self, wireWith, wireInUse())
-      const message =
-        wire < WIRE_OF.ranges
-          ? ({ type: 'listBuckets', id, from, to, limit } as const)
-          : ({ type: 'listFirstKeys', ring: ring.digest, id, from, to, limit } as const)
-      return wire < WIRE_OF.bucketNames ? undefined : timed(deps, member, message, deadlineMs)
-    },
-    answerTypes: ['bucketPage', 'firstKeys'],
+    question: (id) =>
+      timed(clock, { type: 'listFirstKeys', ring: ring.digest, id, from, to, limit }, deadlineMs),
+    answerTypes: ['firstKeys'],
     deadlineMs,
     patientUntilMs,
     isEnough: (answers, _, nowMs) => nowMs >= patientUntilMs && outcome(answers).status === 'ok',
@@ -63,14 +54,12 @@ export function askBucketNames(
   })
 }
 
-function foundIn(answers: Answers<'bucketPage' | 'firstKeys'>, ring: Ring): Found {
+function foundIn(answers: Answers<'firstKeys'>, ring: Ring): Found {
   const [complete, buckets] = [new Set<string>(), new Map<string, Map<string, KeyState>>()]
   for (const [member, message] of answers) {
-    const found: readonly { bucket: Uint8Array; first?: KeyState }[] =
-      message.type === 'firstKeys' ? message.buckets : message.names.map((bucket) => ({ bucket }))
-    for (const { bucket, first } of found) {
+    for (const { bucket, first } of message.buckets) {
       const firsts = buckets.get(latin1(bucket)) ?? new Map()
-      buckets.set(latin1(bucket), first === undefined ? firsts : firsts.set(member, first))
+      buckets.set(latin1(bucket), firsts.set(member, first))
     }
     if (!message.incomplete) complete.add(member)
   }

@@ -15,7 +15,6 @@ import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import {
   type BucketRange,
-  type Digest64,
   type KeyState,
   type ListFirstKeys,
   type ListIndex,
@@ -23,7 +22,6 @@ import {
   type Message,
   ReplicaStatus,
 } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Build } from '../replica/index-builds.js'
 import { PageTime } from '../replica/page-time.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
@@ -35,7 +33,6 @@ export interface KeyListerDeps {
   readonly guard: StorageGuard
   readonly replica: Replica
   readonly membership: Membership
-  wireWith(peer: string): number
   reply(to: string, message: Message): void
 }
 
@@ -55,11 +52,6 @@ export class KeyLister implements Service {
     listKeys: (asker, message) => this.#list(asker, { ...message, ...WHOLE_PREFIX }),
     listRange: (asker, message) => this.#list(asker, message),
     listIndex: (asker, message) => this.#listIndex(asker, message),
-    listBuckets: (asker, message) =>
-      this.#scanBuckets(message, (found, incomplete) => {
-        const names = found.map(({ bucket }) => bucket)
-        this.#deps.reply(asker, { type: 'bucketPage', id: message.id, incomplete, names })
-      }),
     listFirstKeys: (asker, message) =>
       this.#scanBuckets(message, (found, incomplete, scan) =>
         this.#firstKeys(asker, message, found, incomplete, scan),
@@ -82,7 +74,7 @@ export class KeyLister implements Service {
 
   #list(asker: string, question: Question, build?: Build): void {
     const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
-    if (this.#isStale(asker, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+    if (!mayScan(this.#deps.membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
     const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
     const time = new PageTime(this.#deps.clock, question.leftMs)
     const range = {
@@ -155,7 +147,7 @@ export class KeyLister implements Service {
       done: () => {
         if (!time.isAwaited()) return
         // Under a newer ring, rows may have been dropped meanwhile.
-        if (this.#isStale(asker, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+        if (!mayScan(this.#deps.membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
         const incomplete = !membership.gate.wasWhole(ticket) || page.damaged
         const done = page.next === undefined && keys.length === rowKeys.length
         reply(asker, {
@@ -229,15 +221,6 @@ export class KeyLister implements Service {
       const values = liveCount(visible)
       return { key, live: values > 0, conflict: values > 1 && showsConflict(visible), digest }
     }
-  }
-
-  #isStale(asker: string, ring: Digest64): boolean {
-    const { membership, wireWith } = this.#deps
-    return !mayScan(
-      membership.ring,
-      ring,
-      asker === membership.self || wireWith(asker) >= WIRE_OF.scansInMoves,
-    )
   }
 
   #refuse(to: string, id: number, status: ReplicaStatus): void {

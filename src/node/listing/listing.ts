@@ -19,12 +19,11 @@ import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
 import { placesByGroup, rowKeyIn } from '../../protocol/groups/layout.js'
 import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
-import { isGroupedPosition, isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
+import { isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
 import { type Count, countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { isMoving, type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
@@ -45,8 +44,6 @@ export interface ListingDeps {
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
   readonly spareMembers: Pick<SpareMembers, 'leaveOut'>
-  wireInUse(): number
-  wireWith(peer: string): number
   perform(effect: IoEffect): void
 }
 
@@ -113,8 +110,8 @@ const NO_ATOMIC_R: Failure = {
   message: 'A listing of atomic keys takes no r: it needs a majority of all owners.',
 }
 
-/** True if members of earlier releases cannot answer it. */
-export function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
+/** False if the shorter question `listKeys` serves it. */
+function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
   return Boolean(start?.length || end?.length || reverse || values)
 }
 
@@ -143,12 +140,11 @@ export class Listing implements Service {
   }
 
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
-    const { membership, wireInUse } = this.#deps
+    const { membership } = this.#deps
     const { n } = membership.ring
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
-    const hasSites = wireInUse() >= WIRE_OF.sites
-    const r = request.r ?? (isLocal && hasSites ? 'local' : scanQuorumOf(membership, request.bucket))
+    const r = request.r ?? (isLocal ? 'local' : scanQuorumOf(membership, request.bucket))
     if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
     const { after, deadlineMs } = request
     const halfTimeMs = (nowMs + deadlineMs) / 2
@@ -232,7 +228,7 @@ export class Listing implements Service {
   }
 
   #beginRound(page: Page): void {
-    const { membership, conversations, clock, wireInUse } = this.#deps
+    const { membership, conversations, clock } = this.#deps
     const { ring } = membership
     const { bucket, reverse = false, query, conflicts, deadlineMs } = page.request
     const id = conversations.nextId()
@@ -261,7 +257,7 @@ export class Listing implements Service {
         const voters = counted(page.borrows ? 'quorum' : page.r)
         return voters && { voters, halfOf: needsHalf ? counted('local') : undefined }
       },
-      conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF.conflictMarks } : undefined,
+      conflicts,
       query: query && { place: placerOf(query, reverse), after: startOf(page), isOneTerm: isOneTerm(query) },
       visible: needsValues(page.request)
         ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
@@ -316,7 +312,7 @@ export class Listing implements Service {
     members: Asked['members'],
     { scope, share }: Asked,
   ): ListKeys | ListRange | ListIndex {
-    const { membership, peers, wireInUse } = this.#deps
+    const { membership, peers } = this.#deps
     const { ring, self } = membership
     const { request, rounds } = page
     const [after, values] = [startOf(page) ?? NOTHING, needsValues(request)]
@@ -327,7 +323,7 @@ export class Listing implements Service {
     const expected = placesByGroup(membership, bucket) ? wanted : wanted * share
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
-    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF.scansInMoves)
+    const digest = digestToAsk(ring)
     const common = { id, ring: digest, bucket, prefix, after, limit }
     if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
@@ -358,22 +354,13 @@ export class Listing implements Service {
       if (!this.#rounds.has(id)) return
       if (effect.kind === 'done') this.#ended(round, effect.outcome)
       else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
-      else if (effect.kind === 'send' && !this.#understands(effect))
-        this.step(id, { kind: 'unsent', to: effect.to })
       else if (effect.kind === 'send')
         this.#deps.perform({
           ...effect,
-          message: timed(this.#deps, effect.to, effect.message, machine.deadlineMs),
+          message: timed(this.#deps.clock, effect.message, machine.deadlineMs),
         })
       else if (effect.kind !== 'close') this.#deps.perform(effect)
     }
-  }
-
-  /** A member that has just gone back to an earlier build would hang up on a newer question. */
-  #understands({ to, message }: ListEffect & { kind: 'send' }): boolean {
-    const { membership, wireWith } = this.#deps
-    const wire = message.type === 'listIndex' ? wireOfQuery(message) : WIRE_OF.ranges
-    return message.type === 'listKeys' || to === membership.self || wireWith(to) >= wire
   }
 
   #ended(round: Round, outcome: ListedPart | Failure): void {
@@ -437,10 +424,6 @@ export class Listing implements Service {
 /** True if the answers of other members could have avoided it. */
 function lacksOwners({ code, reason }: Failure): boolean {
   return code === 'QUORUM_UNMET' || reason === 'no-index' || reason === 'index-building'
-}
-
-function wireOfQuery({ prefix }: ListIndex): number {
-  return isGroupedPosition(prefix) ? WIRE_OF.groupedIndexes : WIRE_OF.indexes
 }
 
 function needsValues({ values, query }: ListRequest): boolean {

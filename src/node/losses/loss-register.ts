@@ -3,7 +3,7 @@
  * until an operator acknowledges them. Every member has all records on its disk. It sends them to all peers when it
  * changes one, to a peer that connects, and to one peer in turn every few seconds.
  *
- * They are kept outside the membership state, whose format earlier builds must still read. There is at most one for
+ * They are kept outside the membership state. There is at most one for
  * each removed member, and a limited number for disks.
  */
 
@@ -34,7 +34,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, movesOf, removedBy } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { LossAcknowledgement } from '../administration.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
@@ -43,11 +42,11 @@ import type { StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
 
-/** A build refuses a list with a cause that it does not know, so each later cause has a list of its own. */
+/** The records that hold the losses by disks. Each is also sent as a message of its own. */
 const DISK_LISTS = [
-  { name: RECORDS.diskLosses, wire: WIRE_OF.diskLosses, causes: ['disks', 'damage'] },
-  { name: RECORDS.unsyncedLosses, wire: WIRE_OF.unsyncedLosses, causes: ['unsynced'] },
-  { name: RECORDS.majorityLosses, wire: WIRE_OF.majorityLosses, causes: ['majority'] },
+  { name: RECORDS.diskLosses, causes: ['disks', 'damage'] },
+  { name: RECORDS.unsyncedLosses, causes: ['unsynced'] },
+  { name: RECORDS.majorityLosses, causes: ['majority'] },
 ]
 
 const EVENTS = {
@@ -64,7 +63,6 @@ interface LossRegisterDeps {
   readonly membership: Pick<Membership, 'self' | 'state' | 'ring'>
   readonly peers: { readonly ids: readonly string[] }
   send(to: string, message: Message): void
-  wireWith(peer: string): number
   /** Makes new versions of atomic keys higher than any that may be lost. */
   outrunLostVersions(): void
 }
@@ -191,7 +189,7 @@ export class LossRegister implements Service {
 
   /**
    * A loss is recorded by the author of the removal, and by each node that starts one of the partitions empty. The
-   * latter covers concurrent removals, and an author that crashes or runs an earlier build.
+   * latter covers concurrent removals, and an author that crashes.
    */
   adopted(): void {
     const { self, state, ring } = this.#deps.membership
@@ -301,14 +299,14 @@ export class LossRegister implements Service {
 
   #tell(peers: readonly string[]): void {
     if (this.#losses.size > 0)
-      this.#send(peers, WIRE_OF.losses, {
+      this.#send(peers, {
         type: 'lossesKnown',
         id: 0,
         losses: encodeLosses([...this.#losses.values()]),
       })
-    for (const { wire, losses } of this.#diskLists)
+    for (const { losses } of this.#diskLists)
       if (losses.length > 0)
-        this.#send(peers, wire, { type: 'diskLossesKnown', id: 0, losses: encodeDiskLosses(losses) })
+        this.#send(peers, { type: 'diskLossesKnown', id: 0, losses: encodeDiskLosses(losses) })
   }
 
   get #diskLists() {
@@ -318,10 +316,10 @@ export class LossRegister implements Service {
     }))
   }
 
-  #send(peers: readonly string[], wire: number, message: Message): void {
-    const { send, wireWith, peers: members } = this.#deps
+  #send(peers: readonly string[], message: Message): void {
+    const { send, peers: members } = this.#deps
     // A node that is still joining is connected, but no member.
-    for (const peer of peers) if (members.ids.includes(peer) && wireWith(peer) >= wire) send(peer, message)
+    for (const peer of peers) if (members.ids.includes(peer)) send(peer, message)
   }
 
   #removalOf(id: string): Change | undefined {

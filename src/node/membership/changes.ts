@@ -47,7 +47,6 @@ import {
 import { hostOf, type Table, tableOf } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
-import { lacks } from '../features.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
 import { Waits } from '../waits.js'
@@ -63,7 +62,6 @@ export interface ChangesDeps {
   readonly log: Pick<Log, 'info'>
   readonly peers: { isConnected(id: string): boolean }
   readonly removals: AgreedRemovals
-  wireInUse(): number
   /** The names of the members because of which the move stands still. */
   moveBlockers(): readonly string[]
   /** Which members lack the room for their partitions in this state, in words. Undefined if none does. */
@@ -136,9 +134,9 @@ export class MembershipChanges {
   }
 
   #cancel(request: ChangeRequest, done: Waiting['done']): void {
-    const { membership, peers, wireInUse } = this.#deps
+    const { membership, peers } = this.#deps
     const { state } = membership
-    const refusal = this.#isBusy() ?? this.#unconfirmed() ?? lacks('cancelledLeaves', wireInUse())
+    const refusal = this.#isBusy() ?? this.#unconfirmed()
     if (refusal !== undefined) return done(refusal)
     const acts = new Map<string, readonly Act[]>()
     for (const name of namesIn(request)) {

@@ -69,6 +69,8 @@ interface MembershipServiceDeps extends Pick<ChangesDeps, 'moveBlockers' | 'shor
   readonly cores: number | undefined
   readonly startupMembers: Pick<StartupMembers, 'isTooSmall'>
   lacksMembership(): boolean
+  /** True until the node begins to serve. */
+  isStarting(): boolean
   coresChanged(names: readonly string[]): void
   wake(): void
   adopted(ringChanged: boolean): void
@@ -102,7 +104,6 @@ export class MembershipService implements Service {
     const offer = (state: ClusterState) => this.offer(state)
     const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
     const confirm = () => this.#run((out) => membership.confirm(out))
-    const wireInUse = () => this.versions.inUse.wire
     const { removals } = this.#sponsor
     this.changes = new MembershipChanges({
       membership,
@@ -114,14 +115,23 @@ export class MembershipService implements Service {
       offer,
       send,
       confirm,
-      wireInUse,
       moveBlockers: deps.moveBlockers,
       shortageOf: deps.shortageOf,
     })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs, lacksMembership } = deps
     this.seeds = new SeedDialer({ network, membership, peers, addresses, afterMs, lacksMembership })
     const describe = (now: SupportedVersions) => this.describeSelf({ speaks: now })
-    this.versions = new VersionNegotiation({ clock, log, guard, membership, peers, speaks, describe, fatal })
+    this.versions = new VersionNegotiation({
+      clock,
+      log,
+      guard,
+      membership,
+      peers,
+      speaks,
+      describe,
+      isStarting: deps.isStarting,
+      fatal,
+    })
     this.#cores = new OwnCores({
       wanted: deps.cores,
       onChanged: deps.coresChanged,
@@ -129,7 +139,6 @@ export class MembershipService implements Service {
       membership,
       clock,
       log,
-      wireInUse,
       newId,
       offer,
     })

@@ -11,10 +11,6 @@ import {
   withPace,
 } from '../../protocol/background/pace-setting.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
-import { hostOf } from '../../protocol/membership/table.js'
-import { speaksOf } from '../../protocol/membership/versions.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { PaceRequest, PaceSet, Recorded } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
@@ -53,14 +49,7 @@ export class PaceService implements Service {
 
   /** The answer to a request. It has the pace in effect now, which a concurrent request may have set. */
   answerTo(recorded: Recorded): PaceSet {
-    const { state } = this.#deps.membership
-    const older = presentMembers(state).filter(
-      (facts) =>
-        hostOf(state, facts.id) === facts.id &&
-        !isAwaited(facts) &&
-        speaksOf(facts).wire.max < WIRE_OF.register,
-    )
-    return { ...recorded, ...this.inEffect, notFollowing: older.map(({ name }) => name).sort() }
+    return { ...recorded, ...this.inEffect }
   }
 
   tick(): void {

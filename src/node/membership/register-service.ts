@@ -10,7 +10,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { CLUSTER_REGISTER, type Register, type RegisterFormat } from '../../protocol/membership/register.js'
 import type { RegisterKnown } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS, readRecord } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -23,13 +22,11 @@ export const REGISTERS = {
     format: CLUSTER_REGISTER,
     record: RECORDS.register,
     message: 'registerKnown',
-    wire: WIRE_OF.register,
   },
   indexes: {
     format: INDEX_REGISTER,
     record: RECORDS.indexes,
     message: 'indexesKnown',
-    wire: WIRE_OF.indexes,
   },
 } as const
 
@@ -41,7 +38,6 @@ interface RegisterServiceDeps {
   readonly membership: Pick<Membership, 'state'>
   readonly peers: { readonly ids: readonly string[] }
   send(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 export class RegisterService implements Service {
@@ -136,15 +132,14 @@ export class RegisterService implements Service {
 
   #tell(some: readonly string[]): void {
     if (this.#register.length === 0) return
-    const { send, wireWith, peers } = this.#deps
+    const { send, peers } = this.#deps
     const message = {
       type: this.#kind.message,
       id: 0,
       register: this.#format.encode(this.#register),
     } as const
     // A node that is still joining is connected, but no member.
-    for (const peer of some)
-      if (peers.ids.includes(peer) && wireWith(peer) >= this.#kind.wire) send(peer, message)
+    for (const peer of some) if (peers.ids.includes(peer)) send(peer, message)
   }
 }
 

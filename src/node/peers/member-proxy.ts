@@ -22,7 +22,6 @@ import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -31,8 +30,6 @@ import type { Conversations } from './conversations.js'
 import type { Peers } from './peers.js'
 
 const RETRY_MS = 25
-/** Leaves space for the answer's header and the other messages in its frame. */
-const LARGEST_BYTES = limits.peerDataFrameBytes - 512 * 1024
 
 export interface MemberProxyDeps {
   readonly clock: Clock
@@ -40,8 +37,6 @@ export interface MemberProxyDeps {
   readonly membership: Pick<Membership, 'state'>
   readonly peers: Pick<Peers, 'isConnected'>
   readonly governor: Pick<Governor, 'may' | 'spend'>
-  /** The highest wire version that a connected peer and this node speak. */
-  wireWith(peer: string): number
   readonly conversations: Pick<Conversations, 'nextId'>
   /** Sends a message that expects an answer. */
   perform(effect: Effect & { kind: 'send' }): void
@@ -93,7 +88,7 @@ export class MemberProxy implements Service {
 
   /** Calls `done` once. NOT_PASSED_ON and OVERLOADED mean that nothing was done. */
   pass(to: string, request: MemberRequest, deadlineMs: number, done: Done): void {
-    const isTooLarge = request.kind === 'restore' && request.rows.length > this.#largestFor(to)
+    const isTooLarge = request.kind === 'restore' && request.rows.length > limits.peerMessageBytes
     const refusal = isTooLarge ? TOO_LARGE : this.#refusal(to)
     if (refusal !== undefined) return done(refusal)
     const id = this.#deps.conversations.nextId()
@@ -137,18 +132,12 @@ export class MemberProxy implements Service {
     }
   }
 
-  #largestFor(peer: string): number {
-    return this.#deps.wireWith(peer) >= WIRE_OF.messageParts ? limits.peerMessageBytes : LARGEST_BYTES
-  }
-
   #refusal(to: string): Failure | undefined {
-    const { membership, peers, wireWith } = this.#deps
+    const { membership, peers } = this.#deps
     if (!peers.isConnected(to)) {
       const isMember = presentMembers(membership.state).some(({ id }) => id === to)
       return isMember ? this.#away(to) : notPassedOn('This node knows no member with that id')
     }
-    if (wireWith(to) < WIRE_OF.memberProxy)
-      return notPassedOn(`${this.#nameOf(to)} runs a build that has to be asked at its own address`)
     return this.waits.all.filter((asked) => asked.to === to).length >= limits.proxiedAtOnce
       ? OVERLOADED
       : undefined
@@ -207,7 +196,7 @@ export class MemberProxy implements Service {
     const deadlineMs = clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs)
     answer(request, deadlineMs, (outcome) => {
       const number = conversations.nextId()
-      const isTooLarge = outcome.status === 'ok' && outcome.body.length > this.#largestFor(from)
+      const isTooLarge = outcome.status === 'ok' && outcome.body.length > limits.peerMessageBytes
       const told = isTooLarge ? TOO_LARGE : outcome
       const remote = told.status === 'error' ? remoteFailure(told, isBegun(told)) : told
       const bytes = told.status === 'error' ? 0 : told.body.length

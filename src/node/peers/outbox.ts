@@ -44,8 +44,6 @@ export interface OutboxDeps {
   unsent(conversation: number, peer: string): void
   /** True if the conversation still runs, so its messages are still worth sending. */
   isOpen(conversation: number): boolean
-  /** True if the peer can join the parts of a large message. Default: false. */
-  takesParts?(peer: string): boolean
   /** Schedules a flush at the end of this turn. */
   wake(): void
 }
@@ -120,8 +118,7 @@ export class Outbox {
 
   /** The parts are a copy, so they count as answers, and are all sent even if the conversation ends. */
   #postInParts(peer: string, message: Message, conversation: number, bytes: number): void {
-    if (bytes > limits.peerMessageBytes || this.#deps.takesParts?.(peer) !== true)
-      return this.#refuse(peer, message, conversation, 'unavailable')
+    if (bytes > limits.peerMessageBytes) return this.#refuse(peer, message, conversation, 'unavailable')
     const queue = this.#queues.get(peer) ?? new SendQueue()
     if (queue.answerBytes > limits.answerBytesWaiting / 2)
       return this.#refuse(peer, message, conversation, 'overloaded')

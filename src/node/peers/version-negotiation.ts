@@ -15,7 +15,7 @@ import {
   type VersionsInUse,
   versionsInUse,
 } from '../../protocol/membership/versions.js'
-import { highestCommon, type SupportedVersions } from '../../wire/versions.js'
+import { highestCommon, isUnsupported, type SupportedVersions } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -30,6 +30,8 @@ interface VersionNegotiationDeps {
   readonly speaks: SupportedVersions
   /** Gossips the versions that this node supports from now on. */
   describe(speaks: SupportedVersions): void
+  /** True until the node begins to serve. */
+  isStarting(): boolean
   fatal(failure: StartFailure): void
 }
 
@@ -60,7 +62,7 @@ export class VersionNegotiation {
     return speaksOf(this.#deps.membership.own)
   }
 
-  /** The highest wire version that both ends support, for messages that involve no third node. */
+  /** The highest wire version that both ends support, for messages that involve no third node. The lowest without a link. */
   wireWith(peer: string): number {
     const hello = this.#deps.peers.helloOf(peer)
     if (hello === undefined) return this.#own.wire.min
@@ -102,8 +104,7 @@ export class VersionNegotiation {
   #recorded(version: number): void {
     const { log, speaks, describe } = this.#deps
     log.info('storage-version-recorded', { storage: version })
-    const advertised = asFacts(speaks, version).speaks
-    if (advertised !== undefined) describe(advertised)
+    describe(asFacts(speaks, version).speaks)
   }
 
   /** Notes a refused connection with a node that knows the secret. */
@@ -121,7 +122,7 @@ export class VersionNegotiation {
     })
     const [oldest] = this.#refused.keys()
     if (this.#refused.size > limits.refusedNodes && oldest !== undefined) this.#refused.delete(oldest)
-    if (why === 'no-common-version') this.#exitIfIncompatible(reason)
+    if (why === 'no-common-version') this.#exitIfIncompatible(hello, reason)
   }
 
   /** The nodes refused in the last few minutes. */
@@ -130,9 +131,15 @@ export class VersionNegotiation {
     return [...this.#refused.values()].filter(({ atMs }) => atMs >= sinceMs)
   }
 
-  #exitIfIncompatible(reason: string): void {
-    const { membership, fatal } = this.#deps
+  /**
+   * One running member of an unsupported release ends a start: it may be linked with others, which would pass it rows
+   * that it cannot read. A node that serves already ends only if it is the odd one out.
+   */
+  #exitIfIncompatible({ nodeId, wireMax }: Hello, reason: string): void {
+    const { membership, isStarting, fatal } = this.#deps
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
+    if (isUnsupported(wireMax) && isStarting() && others.some(({ id }) => id === nodeId))
+      return fatal({ kind: 'fault', message: `${reason}. This node has stopped, and its data is unchanged.` })
     const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
     if (!isIncompatibleNode(others.length, refusing.length, this.#wasHeard)) return
     const message = `Most members of the cluster and this node have no version in common. ${reason}. Its data directory is untouched: start it with a build that they can talk to.`

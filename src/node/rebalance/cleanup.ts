@@ -10,7 +10,6 @@ import type { Governor } from '../../protocol/background/governor.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { HandOver, type Unowned } from '../../protocol/transfer/hand-over.js'
 import { RowTransferMachine } from '../../protocol/transfer/row-transfer.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
@@ -31,9 +30,6 @@ export interface CleanupDeps {
   readonly trees: Trees
   readonly governor: Governor
   readonly throttle: StreamThrottle
-  /** The lowest version if the peer is not connected. */
-  wireWith(peer: string): number
-  isConnected(peer: string): boolean
 }
 
 export class Cleanup {
@@ -103,17 +99,16 @@ export class Cleanup {
 
   /** Finds the unowned partitions that have rows. Those whose trees are not ready are checked later. */
   #survey(nowMs: number): void {
-    const { membership, trees, wireWith, isConnected } = this.#deps
+    const { membership, trees } = this.#deps
     const { ring, self } = membership
     const others: number[] = []
     for (let p = 0; p < ring.partitions; p++) if (!ring.holders[p]!.includes(self)) others.push(p)
     const roots = trees.roots(others)
-    const isOlder = (peer: string) => isConnected(peer) && wireWith(peer) < WIRE_OF.partitionReads
     for (const [index, partition] of others.entries()) {
       const hasRows = roots.subarray(index * ROOT_BYTES, (index + 1) * ROOT_BYTES).some((byte) => byte !== 0)
       const holders = ring.holders[partition]!
       if (!hasRows || !trees.isReady(partition)) this.handOver.remove(partition)
-      else this.handOver.add(partition, holders, !trees.leavesOutRows(partition) && !holders.some(isOlder))
+      else this.handOver.add(partition, holders, !trees.leavesOutRows(partition))
     }
     this.#partitions = ring.partitions
     this.#isWanted = this.handOver.isWaiting || others.some((partition) => !trees.isReady(partition))

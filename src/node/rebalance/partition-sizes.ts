@@ -7,14 +7,12 @@ import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { usesGroups } from '../../protocol/groups/layout.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { LargePartitions, PartitionSize } from '../../wire/standing.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { MessageHandlers, Service } from '../service.js'
 
 export interface PartitionSizesDeps {
   readonly membership: Membership
   readonly trees: Pick<Trees, 'isReady' | 'rowsOf' | 'bytesOf'>
   readonly peers: { readonly ids: readonly string[] }
-  wireWith(peer: string): number
   send(to: string, message: LargePartitions): void
 }
 
@@ -56,7 +54,7 @@ export class PartitionSizes implements Service {
 
   tick(nowMs: number): void {
     if (nowMs < this.#tellAtMs) return
-    const { membership, peers, wireWith, send } = this.#deps
+    const { membership, peers, send } = this.#deps
     const { ring, self, state } = membership
     this.#tellAtMs = nowMs + Math.max(TELL_EVERY_MS, peers.ids.length * TELL_EVERY_MS_PER_PEER)
     if (!usesGroups(state)) return
@@ -64,7 +62,7 @@ export class PartitionSizes implements Service {
     const told = { type: 'largePartitions', id: 0, partitions: ring.partitions, sizes: this.#own() } as const
     if (told.sizes.length === 0 && !this.#told.get(self)?.sizes.length) return
     this.#told.set(self, told)
-    for (const peer of peers.ids) if (wireWith(peer) >= WIRE_OF.groups) send(peer, told)
+    for (const peer of peers.ids) send(peer, told)
   }
 
   #own(): PartitionSize[] {

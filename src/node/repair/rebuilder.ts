@@ -20,7 +20,6 @@ import { BY_TREES, decodeCovered, encodeCovered, isByTrees, Rebuild } from '../.
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Message } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
@@ -62,7 +61,6 @@ interface RebuilderDeps {
   /** Gives this node's facts a new revision. */
   revise(): void
   send(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 export class Rebuilder implements Service {
@@ -148,8 +146,7 @@ export class Rebuilder implements Service {
   }
 
   #tellOfCrash(peer: string, isSo: boolean): void {
-    const { send, wireWith } = this.#deps
-    if (wireWith(peer) >= WIRE_OF.majorityLosses) send(peer, { type: 'onlyCrashed', id: 0, isSo })
+    this.#deps.send(peer, { type: 'onlyCrashed', id: 0, isSo })
   }
 
   /** Other members know of writes that this directory lacks. Starts a refill. */

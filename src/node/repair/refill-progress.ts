@@ -7,7 +7,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
 import type { RefillEstimate } from '../../wire/standing.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Rebuilder } from './rebuilder.js'
 
@@ -20,13 +19,12 @@ const MISSED = 5
 interface RefillProgressDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly membership: Pick<Membership, 'self' | 'own' | 'ring' | 'state'>
-  readonly peers: { readonly ids: readonly string[] }
+  readonly peers: { readonly ids: readonly string[]; isConnected(id: string): boolean }
   readonly rebuilder: Pick<Rebuilder, 'isBusy' | 'isCopying' | 'copies' | 'refill' | 'meter'>
   /** A count of the bytes that comparisons have fetched. */
   bytesPulled(): number
   isStalled(): boolean
   send(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 interface Report {
@@ -49,7 +47,7 @@ export class RefillProgress implements Service {
     this.#deps = deps
   }
 
-  /** Undefined if the member is complete, cannot be reached, or runs a build that does not tell. */
+  /** Undefined if the member is complete or cannot be reached. */
   of(member: string): RefillEstimate | undefined {
     const { clock, membership } = this.#deps
     const known = this.#known.get(member)
@@ -57,9 +55,9 @@ export class RefillProgress implements Service {
     return clock.monotonicMs() - known.atMs <= MISSED * this.#everyMs ? known.estimate : undefined
   }
 
-  /** True until a member reports that it copies from no owner. False for a build that does not report. */
+  /** True until a connected member reports that it copies from no owner. */
   isCopying(member: string): boolean {
-    return this.#known.get(member)?.isCopying ?? this.#deps.wireWith(member) >= WIRE_OF.refillProgress
+    return this.#known.get(member)?.isCopying ?? this.#deps.peers.isConnected(member)
   }
 
   away({ to }: PeerUnavailable): void {
@@ -67,7 +65,7 @@ export class RefillProgress implements Service {
   }
 
   tick(nowMs: number): void {
-    const { membership, peers, rebuilder, bytesPulled, send, wireWith } = this.#deps
+    const { membership, peers, rebuilder, bytesPulled, send } = this.#deps
     const { self, ring, own } = membership
     const { meter, copies, refill, isCopying } = rebuilder
     if (!own.incomplete) meter.reset()
@@ -80,9 +78,7 @@ export class RefillProgress implements Service {
     const sampled = meter.sample(nowMs, { self, ring, copies, compared, bytesPulled: bytesPulled() })
     const estimate = this.#deps.isStalled() ? { ...sampled, secondsLeft: undefined } : sampled
     this.#note(self, estimate, isCopying)
-    for (const peer of peers.ids)
-      if (wireWith(peer) >= WIRE_OF.refillProgress)
-        send(peer, { type: 'refillProgress', id: 0, isCopying, ...estimate })
+    for (const peer of peers.ids) send(peer, { type: 'refillProgress', id: 0, isCopying, ...estimate })
   }
 
   get #everyMs(): number {

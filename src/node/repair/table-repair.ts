@@ -14,7 +14,7 @@
  *     A repair waits for a refill that it has refused only while that refill copies rows from another owner.
  *
  * The refill says so in its progress reports (refill-progress.ts). That copying waits for no repair, so there is no
- * cycle. An earlier build sends no reports, and is not waited for.
+ * cycle.
  *
  * The only owner of a partition keeps the table, because an unreadable row gives an error while a removed row looks
  * missing. It gives that up when partitions must move or an operator asks (`rotunda repair`), and the refill then

@@ -2,19 +2,11 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 
-interface Asker {
-  readonly clock: Pick<Clock, 'monotonicMs'>
-  readonly membership: { readonly self: string }
-  wireWith(peer: string): number
-}
-
-/** Adds the time that is left to a question for a page, if its member can read that. */
-export function timed(asker: Asker, to: string, question: Message, deadlineMs: number): Message {
-  if (to !== asker.membership.self && asker.wireWith(to) < WIRE_OF.listDeadlines) return question
+/** Adds the time that is left to a question for a page. */
+export function timed(clock: Pick<Clock, 'monotonicMs'>, question: Message, deadlineMs: number): Message {
   // The spread comes last: V8 is slow to add a field after one.
-  return { leftMs: Math.max(0, Math.ceil(deadlineMs - asker.clock.monotonicMs())), ...question } as Message
+  return { leftMs: Math.max(0, Math.ceil(deadlineMs - clock.monotonicMs())), ...question } as Message
 }
 
 /**
@@ -26,12 +18,11 @@ export class PageTime {
   readonly #readsUntilMs: number
   readonly #deadlineMs: number
 
-  /** `leftMs` is undefined if the asker runs a release before 0.6.0. */
-  constructor(clock: Pick<Clock, 'monotonicMs'>, leftMs: number | undefined) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, leftMs: number = limits.defaultTimeoutMs) {
     const nowMs = clock.monotonicMs()
     this.#clock = clock
-    this.#readsUntilMs = nowMs + (leftMs === undefined ? limits.listPageMs : leftMs / 2)
-    this.#deadlineMs = nowMs + Math.min(leftMs ?? limits.maxTimeoutMs, limits.maxTimeoutMs)
+    this.#readsUntilMs = nowMs + leftMs / 2
+    this.#deadlineMs = nowMs + Math.min(leftMs, limits.maxTimeoutMs)
   }
 
   /** False once the asker has given up. It needs no answer then. */

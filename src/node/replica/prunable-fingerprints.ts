@@ -10,15 +10,12 @@
 import { limits } from '../../common/limits.js'
 import { notePrunable, type Prunable } from '../../kernel/index.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { Service } from '../service.js'
 
 export interface PrunableFingerprintsDeps {
   readonly membership: Membership
   readonly peers: Peers
-  /** The wire version that all members speak. */
-  wireInUse(): number
   /** How long all members must have been up. */
   readonly afterMs: number
 }
@@ -51,9 +48,8 @@ export class PrunableFingerprints implements Service {
     this.#allUp = false
   }
 
-  /** The fingerprints that a write accepted now can prune. Undefined while a member does not support fingerprints. */
-  at(wallMs: number): Prunable | undefined {
-    if (this.#deps.wireInUse() < WIRE_OF.fingerprints) return undefined
+  /** The fingerprints that a write accepted now can prune. */
+  at(wallMs: number): Prunable {
     const beforeMs = this.#allUp ? Math.max(0, wallMs - this.#deps.afterMs) : 0
     return { beforeMs, table: this.#table }
   }

@@ -3,7 +3,7 @@
  * has stopped. Finding them again then costs a read for each, however many live rows lie between them.
  *
  * An entry only says where to look: the row decides. Entries are not written with their rows, so a crash may lose some.
- * The scan that rebuilds the hash trees after a crash finds those rows again. Earlier releases ignore the index.
+ * The scan that rebuilds the hash trees after a crash finds those rows again.
  * Entries that went stale under one of them are removed by the pass after the next start.
  */
 

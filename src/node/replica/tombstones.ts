@@ -201,7 +201,7 @@ export class Tombstones {
 
   /** Encodes the state for a start that directly follows this commit. */
   record(commit: number): Uint8Array {
-    return this.#unseen.record(commit, !this.#index.isEmpty)
+    return this.#unseen.record(commit)
   }
 
   /**
@@ -359,9 +359,9 @@ function bytesWithoutValue(rowKey: Uint8Array, row: Uint8Array | undefined): num
  * The version of the saved ranges. Raise it if `Tombstones.kindOf` comes to match more rows, also through a lower
  * limit of spare entries: older records lack those.
  */
-const VERSION = 1
-/** The same record, if the index has entries. An earlier release, which knows no index, then scans all rows. */
-const VERSION_WITH_INDEX = 2
+const VERSION = 2
+/** Releases up to 0.10.0 stored the same record under this version if the tombstone index was empty. */
+const FIRST_VERSION = 1
 const RANGES = 2 ** 16
 
 const SEEN = 0
@@ -386,7 +386,7 @@ export interface RangeRun {
  * reads all rows anyway.
  */
 export class UnseenRanges {
-  /** The tombstone index may have had entries at the start. The record cannot tell: an earlier release may have written it. */
+  /** The tombstone index may have had entries at the start. The record does not tell. */
   mayBeIndexed: boolean
   readonly #states = new Uint8Array(RANGES)
   /** The number of ranges in each state. */
@@ -452,14 +452,14 @@ export class UnseenRanges {
   }
 
   /** Encodes the ranges that are not scanned yet, for a start that directly follows this commit. */
-  record(commit: number, isIndexed: boolean): Uint8Array {
+  record(commit: number): Uint8Array {
     const bits = new Uint8Array(RANGES / 8)
     const add = (range: number) => {
       bits[range >> 3]! |= 1 << (range & 7)
     }
     for (let range = 0; range < RANGES; range++) if (this.#states[range] !== SEEN) add(range)
     const writer = new ByteWriter(16 + bits.length)
-    writer.u8(isIndexed ? VERSION_WITH_INDEX : VERSION)
+    writer.u8(VERSION)
     writer.u53(commit)
     writer.raw(bits)
     return writer.take()
@@ -483,7 +483,7 @@ export class UnseenRanges {
 
 /** Undefined if the record is malformed or from another commit. That is safe: it only saves work. */
 function bitsOf(record: Uint8Array, commit: number): Uint8Array | undefined {
-  const version = record[0] === VERSION_WITH_INDEX ? VERSION_WITH_INDEX : VERSION
+  const version = record[0] === FIRST_VERSION ? FIRST_VERSION : VERSION
   return readVersioned(record, version, (reader) =>
     reader.u53() === commit ? reader.raw(RANGES / 8) : undefined,
   )

@@ -1,34 +1,24 @@
 /**
  * The coordinator decides where a request runs. It applies the bucket's defaults, looks up the owners and resolves R or
- * W. Then it refuses the request, defers it, runs it here (write-runner.ts) or forwards it to an owner (forwarder.ts).
+ * W. Then it refuses the request, defers it, runs it here (write-runner.ts) or forwards it to an owner (forwarder.ts),
+ * as write-route.ts says for a write.
  * Requests that other nodes forward here (forward-handler.ts) take the same path.
  */
 
 import { limits } from '../../common/limits.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
-import {
-  isHalf,
-  isSiteQuorum,
-  markedIf,
-  type QuorumChoice,
-  quorumOf,
-  withinZone,
-} from '../../protocol/coordinator/quorum.js'
+import { type QuorumChoice, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
-import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
-import { replacesFields, withoutDefaults } from '../../protocol/documents/change.js'
 import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { putUpdate } from '../documents/update-put.js'
-import { lacks, lacksAny, type Needs } from '../features.js'
 import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
-import { isOutOfRange, noSecondZone, ONE_COPY, OVERLOADED, outOfRange, unreachable } from '../refusals.js'
+import { isOutOfRange, OVERLOADED, outOfRange } from '../refusals.js'
 import type { Replica } from '../replica/replica.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
 import { Waits } from '../waits.js'
@@ -36,6 +26,7 @@ import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
 import { ReadReplicaSelector } from './read-replica-selector.js'
 import type { SpareOwners } from './spare-owners.js'
+import { type RoutingFacts, routeOf } from './write-route.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
@@ -45,23 +36,13 @@ export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
   hasFrameFor(peer: string): boolean
   readonly replica: Replica
   /** Services that are created after the coordinator. */
-  readonly node: WriteRunnerDeps['node'] & { readonly startupMembers: StartupMembers }
+  readonly node: WriteRunnerDeps['node'] & {
+    readonly startupMembers: StartupMembers
+    readonly membershipService: { readonly holdsWrites: boolean }
+  }
 }
 
 const NOTHING = new Uint8Array(0)
-
-const NEEDS_OF_CHANGES: Needs<Pick<DocumentRequest, 'change' | 'mustExist'>> = {
-  documents: () => true,
-  documentRemovals: ({ change }) => replacesFields(change),
-  documentConditions: ({ mustExist }) => mustExist,
-}
-
-const PASSED_OVER: Failure = {
-  status: 'error',
-  code: 'NOT_READY',
-  message: 'The owner is too slow to order writes; nothing was written.',
-  begun: false,
-}
 
 const JOIN_TIMEOUT: Failure = {
   status: 'error',
@@ -84,6 +65,7 @@ export class Coordinator {
   readonly #deps: CoordinatorDeps
   readonly #writes: WriteRunner
   readonly #replicaSelector: ReadReplicaSelector
+  readonly #routingFacts: RoutingFacts
 
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps
@@ -100,6 +82,14 @@ export class Coordinator {
     })
     this.#writes = new WriteRunner(deps, this.#replicaSelector)
     this.forwarder = new Forwarder(deps)
+    this.#routingFacts = {
+      membership,
+      isFull: () => this.#isFull,
+      holdsWrites: () => this.#holdsWrites,
+      isUp: (node) => node === membership.self || peers.isUp(node),
+      cannotStore: ({ tombstone }) => (replica.wouldRefuse(tombstone) ?? 'overloaded') !== 'overloaded',
+      isPassedOver: (write, placement) => this.forwarder.isPassedOver(write, placement),
+    }
   }
 
   get largeWritesWaiting(): number {
@@ -123,7 +113,7 @@ export class Coordinator {
   }
 
   write(request: WriteRequest, done: WriteDone): void {
-    if (request.update !== undefined) return putUpdate(this, () => this.#wire, request, done)
+    if (request.update !== undefined) return putUpdate(this, request, done)
     const { wallMs, operation = NOTHING } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
@@ -133,9 +123,6 @@ export class Coordinator {
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     const isRetry = request.isRetry && request.context === undefined && kind !== 'put'
-    const tooOld =
-      (expiryMs > 0 && lacks('expiry', this.#wire)) || (isRetry && lacks('retryMarks', this.#wire))
-    if (tooOld) return done(tooOld)
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
@@ -170,8 +157,6 @@ export class Coordinator {
   changeDocument(request: DocumentRequest, done: WriteDone): void {
     const { change, wallMs, expiryMs, maxValueBytes, ageMs, mustExist, operation = NOTHING } = request
     const { membership } = this.#deps
-    const tooOld = lacksAny(NEEDS_OF_CHANGES, request, this.#wire)
-    if (tooOld) return done(tooOld)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = rowKeyIn(membership, request.bucket, request.key)
     const placement = this.placement(rowKey)
@@ -184,8 +169,7 @@ export class Coordinator {
       ageMs,
       mustExist,
       purges: request.purges,
-      readContext:
-        request.readContext && !this.#lacks('documentLives', placement) ? request.readContext : undefined,
+      readContext: request.readContext,
     }
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const zone = this.zoneFor(w)
@@ -230,22 +214,11 @@ export class Coordinator {
     return choice === 'local' ? ring.zones.of(asked ?? self) : undefined
   }
 
-  get #wire(): number {
-    return this.#deps.node.membershipService.versions.inUse.wire
-  }
-
-  /** The refusal if the cluster or one of the key's owners is too old for the feature. */
-  #lacks(feature: 'sites' | 'documentLives', { owners }: Placement): Failure | undefined {
-    return lacks(feature, this.forwarder.wireOf(owners, this.#wire))
-  }
-
   read(order: CoordinatedRead, done: ReadDone): void {
     const { membership } = this.#deps
     if (isOutOfRange(order.r, order, membership.ring.n)) return done(outOfRange('r', membership.ring.n))
     if (this.#isFull) return done(OVERLOADED)
     const placement = this.placement(order.rowKey)
-    const tooOld = isSiteQuorum(order.r) && !order.forwarded && this.#lacks('sites', placement)
-    if (tooOld) return done(tooOld)
     const r = quorumOf(order.r, withinZone(placement, order.zone).owners.length)
     // Never forward twice: the sender may know different owners.
     if (placement.owners.includes(membership.self) || order.forwarded)
@@ -317,102 +290,35 @@ export class Coordinator {
     )
   }
 
-  /** Refuses, defers, runs or forwards a write whose defaults are filled in. */
+  /** Takes a write whose defaults are filled in. */
   route(write: CoordinatedWrite, answer: WriteDone): void {
-    const { membership } = this.#deps
-    const n = membership.ring.n
-    if (isOutOfRange(write.w, write, n)) return answer(outOfRange('w', n))
-    if (this.#isFull) return answer(OVERLOADED)
-    if (this.#holdsWrites) return void this.waits.add({ write, deadlineMs: write.deadlineMs, done: answer })
     const placement = this.placement(write.rowKey)
-    const seeksFirstOwner = write.isOrdered && !write.forwarded
-    const done = seeksFirstOwner ? markingUnordered(placement, answer) : answer
-    const tooOld =
-      (isSiteQuorum(write.w) && !write.forwarded && this.#lacks('sites', placement)) ||
-      (seeksFirstOwner && this.#lacks('documentLives', placement))
-    if (tooOld) return done(tooOld)
-    if (write.w === 'zones' && n === 1 && membership.ring.hasZones) return done(ONE_COPY)
-    const w = quorumOf(write.w, placement.owners.length)
-    if (write.isRelayed) return this.forwarder.relay(write, placement, done)
-    if (!placement.owners.includes(membership.self)) {
-      if (write.forwarded) return this.#writes.run(write, w, placement, done)
-      return this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
+    const route = routeOf(write, placement, this.#routingFacts)
+    if (typeof route !== 'string') return answer(route)
+    const done = write.isOrdered && !write.forwarded ? markingUnordered(placement, answer) : answer
+    switch (route) {
+      case 'run':
+        return this.#run(write, placement, done)
+      case 'hold':
+        return void this.waits.add({ write, deadlineMs: write.deadlineMs, done: answer })
+      case 'relay':
+        return this.forwarder.relay(write, placement, done)
+      case 'forward':
+        return this.forwarder.write(this.forwarder.withOperationId(write), placement, done, undefined)
+      case 'forward-or-run': {
+        const named = this.forwarder.withOperationId(write)
+        return this.forwarder.write(named, placement, done, () => this.#run(named, placement, done))
+      }
+      case 'earlier-owner-or-run':
+        return this.forwarder.toEarlierOwner(write, placement, done, () => this.#run(write, placement, done))
+      default:
+        route satisfies never
     }
-    if (write.isOrdered && write.forwarded && this.forwarder.isPassedOver(write, placement))
-      return done(PASSED_OVER)
-    const unmet = this.#unmetAtOnce(write, placement)
-    if (unmet !== undefined) return done(unmet)
-    if (this.#cannotStoreHere(write))
-      this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
-    // The next owner would take `local` for this node's zone.
-    else if (write.isOrdered && write.zone === this.zoneFor(write.w))
-      this.forwarder.toEarlierOwner(write, placement, done, () => this.#writes.run(write, w, placement, done))
-    else this.#writes.run(write, w, placement, done)
   }
 
-  /** Refuses a write for which too few nodes are up, before anything is written. */
-  #unmetAtOnce({ w, zone, sloppy }: CoordinatedWrite, placement: Placement): Failure | undefined {
-    const { zones, members } = this.#deps.membership.ring
-    const counted = withinZone(placement, zone)
-    const { owners } = counted
-    const [needed, got] = [quorumOf(w, owners.length), this.#reachable(owners)]
-    if (got === owners.length) return undefined
-    const hasMajority = this.#reachable(placement.owners) >= quorumOf('quorum', placement.owners.length)
-    if (counted !== placement && isHalf(got, owners.length) && hasMajority) return undefined
-    const able = !sloppy ? owners : counted === placement ? members : zones.within(members, zone!)
-    if (got < needed && this.#reachable(able) < needed) return unreachable(needed, got, owners.length)
-    if (w !== 'zones' || !zones.span(owners) || zones.span(able.filter(this.#isUp))) return undefined
-    return noSecondZone(needed, got, owners.length)
+  #run(write: CoordinatedWrite, placement: Placement, done: WriteDone): void {
+    this.#writes.run(write, quorumOf(write.w, placement.owners.length), placement, done)
   }
-
-  /** True if this owner cannot store the write but another might. Overload does not count, so that it does not spread. */
-  #cannotStoreHere(write: CoordinatedWrite): boolean {
-    if (write.forwarded) return false
-    const refusal = this.#deps.replica.wouldRefuse(write.tombstone)
-    return refusal !== undefined && refusal !== 'overloaded'
-  }
-
-  /**
-   * If no owner starts the write, this node coordinates it: as an owner (which reports why it cannot store it), or as
-   * a fallback.
-   */
-  #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
-    const isPlain = !write.expiryMs && write.order === undefined && write.kind !== 'replace'
-    const wire = isPlain ? Number.POSITIVE_INFINITY : this.forwarder.wireOf(placement.owners)
-    const tooOld =
-      (write.expiryMs && lacks('expiry', wire)) ||
-      (write.order && lacksAny(NEEDS_OF_CHANGES, write.order, wire))
-    if (tooOld) return done(tooOld)
-    if (write.order?.change.update?.defaults && wire < WIRE_OF.defaults) {
-      const order = { ...write.order, change: withoutDefaults(write.order.change) }
-      return this.#forwardWrite({ ...write, order, value: encodeOrder(order) }, w, placement, done)
-    }
-    if (write.kind === 'replace' && wire < WIRE_OF.replacing) return this.#replaceRead(write, done)
-    const isMine = placement.owners.includes(this.#deps.membership.self)
-    const fallback = write.sloppy || isMine ? () => this.#writes.run(write, w, placement, done) : undefined
-    this.forwarder.write(write, placement, done, fallback)
-  }
-
-  /** For owners too old for replacing puts: reads the key from here and forwards the write with that context. */
-  #replaceRead(write: CoordinatedWrite, done: WriteDone): void {
-    const { rowKey, sloppy, deadlineMs, forwarded } = write
-    this.read({ rowKey, r: 'quorum', sloppy, deadlineMs, forwarded }, (found) => {
-      if (found.status === 'error') return done(found)
-      const context = contextToReplace(found.object, write.operation)
-      this.route({ ...write, context, kind: 'put', preferred: found.fastest }, (outcome) =>
-        done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
-      )
-    })
-  }
-
-  #reachable(nodes: readonly string[]): number {
-    let reachable = 0
-    for (const node of nodes) if (this.#isUp(node)) reachable++
-    return reachable
-  }
-
-  readonly #isUp = (node: string): boolean =>
-    node === this.#deps.membership.self || this.#deps.peers.isUp(node)
 }
 
 /** Time decides only what clients are shown. Replicas, repair and deletes work on all that is stored. */

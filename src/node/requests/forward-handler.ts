@@ -10,10 +10,9 @@ import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
-import type { Failure, Found } from '../requests.js'
+import type { Failure } from '../requests.js'
 import type { Admission } from './admission.js'
 import type { Coordinator } from './coordinator.js'
 
@@ -128,7 +127,7 @@ export class ForwardHandler {
       const remote =
         outcome.status === 'error'
           ? remoteFailure(outcome, false)
-          : markedIf(this.#tellsSloppy(from, outcome), {
+          : markedIf(outcome.sloppy, {
               status: 'ok',
               known: outcome.object !== undefined,
               object: outcome.object ?? NOTHING,
@@ -174,10 +173,10 @@ export class ForwardHandler {
       forward.ended()
       const remote =
         outcome.status === 'error'
-          ? remoteFailure(this.#knownTo(from, outcome), isBegun(outcome))
-          : markedIf(this.#tellsSloppy(from, outcome), {
+          ? remoteFailure(outcome, isBegun(outcome))
+          : markedIf(outcome.sloppy, {
               status: 'ok',
-              context: this.#deps.coordinator.forwarder.contextFor([from], outcome.context),
+              context: outcome.context,
               known: outcome.object !== undefined,
               object: outcome.object ?? NOTHING,
               fastest: outcome.fastest,
@@ -185,17 +184,6 @@ export class ForwardHandler {
             } as const)
       this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
     })
-  }
-
-  #tellsSloppy(to: string, { sloppy }: Found): boolean {
-    return sloppy === true && this.#deps.coordinator.forwarder.wireWith(to) >= WIRE_OF.sloppyAnswers
-  }
-
-  /** An older node would answer a code that it lacks as INTERNAL. This one has the same status, and the message stays. */
-  #knownTo(peer: string, failure: Failure): Failure {
-    const { forwarder } = this.#deps.coordinator
-    const isUnknown = failure.code === 'DOCUMENT_CHANGED' && forwarder.wireWith(peer) < WIRE_OF.staleReads
-    return isUnknown ? { ...failure, code: 'WRONG_TYPE' } : failure
   }
 
   /**

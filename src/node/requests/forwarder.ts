@@ -1,9 +1,8 @@
 /**
- * Forwards a request to an owner of its key, in terms that the owners' builds understand. It picks the order in which
- * owners are tried. forward-handler.ts is the other end.
+ * Forwards a request to an owner of its key. It picks the order in which owners are tried. forward-handler.ts is the
+ * other end.
  */
 
-import { fingerprintBytes } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import {
@@ -20,9 +19,6 @@ import type { Placement } from '../../protocol/effects.js'
 import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
-import { wireAmong } from '../features.js'
-import type { MembershipService } from '../membership/membership-service.js'
 import type { Counts } from '../metrics.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
@@ -35,7 +31,6 @@ export interface ForwarderDeps {
   readonly peers: Peers
   readonly conversations: Conversations
   readonly counts: Pick<Counts, 'coordinatedAsFallback'>
-  readonly node: { readonly membershipService: MembershipService }
 }
 
 /** Runs if no owner begins the request. Without one, the request fails. */
@@ -64,9 +59,7 @@ export class Forwarder {
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
-    const context = write.context && this.contextFor(placement.owners, write.context)
-    const body = forwardBody(write, context)
-    this.#forward(body, withinZone(placement, write.zone), write, done, fallback)
+    this.#forward(forwardBody(write), withinZone(placement, write.zone), write, done, fallback)
   }
 
   /**
@@ -83,8 +76,7 @@ export class Forwarder {
     const earlier = (place < 0 ? orderers : orderers.slice(0, place)).filter(isOther)
     if (earlier.length > 0) return this.#forwardOrdered(write, earlier, done, runHere)
     const isLost = (owner: string) => !peers.isUp(owner) && peers.absenceOf(owner) !== 'stopped'
-    const canRelay = (owner: string) =>
-      isOther(owner) && !peers.health.isSick(owner) && this.wireWith(owner) >= WIRE_OF.relayedOrders
+    const canRelay = (owner: string) => isOther(owner) && !peers.health.isSick(owner)
     const relays = before(membership.self, owners).some(isLost) ? orderers.filter(canRelay) : []
     if (relays.length === 0) runHere()
     else this.#forwardOrdered(write, relays, done, runHere, true)
@@ -105,7 +97,7 @@ export class Forwarder {
     fallback: Fallback,
     isRelayed = false,
   ): void {
-    const body = { ...forwardBody(this.withOperationId(write), write.context), isRelayed }
+    const body = { ...forwardBody(this.withOperationId(write)), isRelayed }
     this.#forward(body, { owners }, write, done, fallback)
   }
 
@@ -123,20 +115,6 @@ export class Forwarder {
     const { peers, clock } = this.#deps
     if (id === 0) peers.noteStopping(from)
     else peers.health.doubt(from, clock.monotonicMs(), REFUSED_MS)
-  }
-
-  /** The highest wire version up to `most` that each of the nodes that is up speaks. */
-  wireOf(nodes: readonly string[], most = Number.POSITIVE_INFINITY): number {
-    const { peers, membership } = this.#deps
-    return wireAmong(nodes, (node) => node !== membership.self && peers.isUp(node), this.wireWith, most)
-  }
-
-  readonly wireWith = (peer: string): number => this.#deps.node.membershipService.versions.wireWith(peer)
-
-  /** Strips the fingerprints from a context if one of the nodes understands only version vectors. */
-  contextFor(nodes: readonly string[], context: Uint8Array): Uint8Array {
-    const clockAt = fingerprintBytes(context)
-    return clockAt === 0 || this.wireOf(nodes) >= WIRE_OF.fingerprints ? context : context.subarray(clockAt)
   }
 
   /**
@@ -207,8 +185,8 @@ function before(owner: string, owners: readonly string[]): readonly string[] {
   return owners.slice(0, Math.max(0, owners.indexOf(owner)))
 }
 
-function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined): ForwardedWrite {
-  const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, returnObject } = write
+function forwardBody(write: CoordinatedWrite): ForwardedWrite {
+  const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, context, returnObject } = write
   const blind = context === undefined
   return {
     type: 'forwardWrite',

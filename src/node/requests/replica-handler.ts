@@ -16,7 +16,6 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { PeerLatencySampler } from '../peers/peer-latency-sampler.js'
@@ -38,7 +37,6 @@ export interface ReplicaHandlerDeps extends DeferredRequestsDeps {
   /** For a larger object only the metadata is sent, if the coordinator has a copy to compare it with. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
-  wireWith(peer: string): number
 }
 
 export class ReplicaHandler {
@@ -107,10 +105,9 @@ export class ReplicaHandler {
    * its flush follows it. The coordinator sends directly what does not arrive.
    */
   #passOn(origin: string, { onward = 0, ...message }: ReplicaWrite, owners: readonly string[]): void {
-    const { outbox, reply, wireWith } = this.#deps
+    const { outbox, reply } = this.#deps
     for (const [at, owner] of owners.entries())
-      if ((onward & (1 << at)) !== 0 && wireWith(owner) >= WIRE_OF.sites && !outbox.isCongested(owner))
-        reply(owner, { ...message, origin })
+      if ((onward & (1 << at)) !== 0 && !outbox.isCongested(owner)) reply(owner, { ...message, origin })
   }
 
   /** Stores a hint for an unavailable owner, and replies once it is durable. */
@@ -170,7 +167,7 @@ export class ReplicaHandler {
     const { clock, outbox } = this.#deps
     this.#latency.began(from, id)
     const untilMs = clock.monotonicMs() + leftMs
-    this.#process(from, message, untilMs, (answer) => {
+    this.#process(message, untilMs, (answer) => {
       this.#latency.ended(from, id)
       // A large object is not queued for a congested peer.
       if (answer.object.length <= limits.largeValueBytes || !outbox.isCongested(from))
@@ -185,7 +182,7 @@ export class ReplicaHandler {
     outbox.answerLater(from, (done) => {
       if (clock.monotonicMs() >= untilMs) return done()
       if (this.#isCurrent(message.ring, message.rowKey))
-        return this.#process(from, message, untilMs, (answer) => {
+        return this.#process(message, untilMs, (answer) => {
           reply(from, answer)
           done()
         })
@@ -195,7 +192,6 @@ export class ReplicaHandler {
   }
 
   #process(
-    from: string,
     { id, ring, rowKey, digest }: ReplicaRead,
     untilMs: number,
     reply: (answer: ReplicaRow) => void,
@@ -207,14 +203,13 @@ export class ReplicaHandler {
     const tell = (row: LocalRow): void => {
       const counts = membership.gate.counts(ticket, rowKey)
       const answer = this.#readReply(id, row, digest, counts)
-      const tells = row.isDamaged && this.#deps.wireWith(from) >= WIRE_OF.diskLosses
       // With the new ring, the peer can ask those that count now.
       if (!counts && !this.#isCurrent(ring, rowKey))
         reply({ ...answer, status: ReplicaStatus.stale, object: NOTHING, state: membership.encoded })
       // `unknown` would make the peer doubt a row that was only left unread.
       else if (!row.known && !row.isDamaged && !isWanted())
         reply({ ...answer, status: ReplicaStatus.overloaded })
-      else reply(tells ? { ...answer, damaged: true } : answer)
+      else reply(row.isDamaged ? { ...answer, damaged: true } : answer)
       reads.leave(begun)
     }
     replica.read(rowKey, tell, isWanted)

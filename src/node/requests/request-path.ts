@@ -22,7 +22,6 @@ import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
 import { HintEffects } from '../hints/hint-effects.js'
 import { InFlightTracker } from '../in-flight-tracker.js'
@@ -143,7 +142,6 @@ export class RequestPath {
       scheduler,
       unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
       isOpen: (id) => this.#isOpen(id),
-      takesParts: (peer) => node.membershipService.versions.wireWith(peer) >= WIRE_OF.messageParts,
       wake,
     })
     this.replica = this.#newReplica(guard, started, options)
@@ -181,7 +179,6 @@ export class RequestPath {
       outbox,
       reply,
       inlineObjectBytes,
-      wireWith: (peer) => node.membershipService.versions.wireWith(peer),
     })
     this.coordinator = new Coordinator({
       clock,

@@ -15,7 +15,6 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 
 /** Timers are no more exact than this. */
@@ -30,7 +29,6 @@ interface SpareOwnersDeps {
   readonly peers: Pick<Peers, 'isUp' | 'near' | 'health'>
   readonly guard: { readonly stats: { readonly commits: number } }
   readonly counts: { writesSparing: number; writesHurried: number }
-  wireWith(peer: string): number
   reply(to: string, message: Message): void
 }
 
@@ -89,14 +87,14 @@ export class SpareOwners {
 
   /** Distant owners first, and near ones in turn. None unless all are up, none is late, and there is a sync to share. */
   #pick({ owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
-    const { self, peers, wireWith } = this.#deps
+    const { self, peers } = this.#deps
     const spare = owners.length - needed
     if (spare <= 0 || (others?.length ?? 0) > 0 || !owners.includes(self)) return NO_NODES
     const rest = owners.filter((owner) => owner !== self)
     const isFrequent = this.#areCommitsFrequent(nowMs)
     if (!isFrequent || nowMs < this.#pausedUntilMs || this.#usual.lateAfterMs >= limits.gatherMs)
       return NO_NODES
-    if (!rest.every((owner) => peers.isUp(owner) && wireWith(owner) >= WIRE_OF.spareOwners)) return NO_NODES
+    if (!rest.every((owner) => peers.isUp(owner))) return NO_NODES
     if (owners.some(peers.health.isAvoided)) return NO_NODES
     const near = peers.near(rest)
     const from = this.#turn++ % near.length

@@ -20,7 +20,6 @@ import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import { resolvesNewest } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { ChangeWriter, type ChangeWriterDeps } from '../documents/change-writer.js'
 import type { Counts } from '../metrics.js'
 import type { Peers } from '../peers/peers.js'
@@ -60,8 +59,7 @@ export class WriteRunner {
     this.#deps = deps
     this.#replicaSelector = replicaSelector
     this.#disks = { lateAfterMs: this.#usual.lateAfterMs, isLate: deps.peers.health.isAvoided }
-    const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
-    this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
+    this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
     this.changes = new ChangeWriter(deps, {
       replicaSelector,
@@ -133,9 +131,7 @@ export class WriteRunner {
   }
 
   readonly #canRelay = (owner: string): boolean =>
-    this.#deps.peers.isUp(owner) &&
-    !this.#deps.peers.health.isSick(owner) &&
-    this.#deps.node.membershipService.versions.wireWith(owner) >= WIRE_OF.sites
+    this.#deps.peers.isUp(owner) && !this.#deps.peers.health.isSick(owner)
 
   /**
    * Under load, and in the buffered modes, writes share syncs anyway. Where zones count, any owner may be needed. Writes
@@ -197,23 +193,13 @@ export class WriteRunner {
     const majority = quorum(read.owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
-    const { wire } = this.#deps.node.membershipService.versions.inUse
     // A replacing put goes to all owners next, so none of them needs the read's repair.
     const skipped =
       kind === 'replace'
         ? this.#replicaSelector.of(read, r, this.#deps.clock.monotonicMs())
         : this.#replicaSelector.ofAll(read)
     const { lateAfterMs } = this.#replicaSelector
-    return {
-      r,
-      readChoice: r === majority ? 'quorum' : r,
-      zone,
-      newest,
-      keepsRemains: wire >= WIRE_OF.documentRemovals,
-      deleteWins: wire >= WIRE_OF.documentConditions,
-      skipped,
-      lateAfterMs,
-    }
+    return { r, readChoice: r === majority ? 'quorum' : r, zone, newest, skipped, lateAfterMs }
   }
 
   get #durableBy(): DurableBy {

@@ -105,7 +105,7 @@ export class OldValues {
       for (const [id, report] of answers) {
         if (typeof report === 'string' || report.hasHints) continue
         // Under another ring the peer compares other partitions with this node, or none.
-        if (!sameDigest(report.holders ?? ring.holdersDigest, ring.holdersDigest)) continue
+        if (!sameDigest(report.holders, ring.holdersDigest)) continue
         if (Math.max(report.comparedAgoMs, comparedAgoMs(id)) <= nowMs - this.#beganMs) this.#compared.add(id)
       }
       const isCompared = (id: string) => this.#compared.has(id)

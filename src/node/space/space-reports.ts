@@ -3,7 +3,6 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
-import { definitionOf } from '../../protocol/indexes/definitions.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import { largestBuckets, type Weights } from '../../protocol/replica/bucket-tally.js'
@@ -16,7 +15,6 @@ import {
   type SpaceReport,
   type SpaceRequest,
 } from '../../wire/space.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
 import type { BucketCounts } from '../replica/bucket-counts.js'
@@ -33,8 +31,6 @@ export interface SpaceReportsDeps {
   readonly counts: BucketCounts
   readonly memberProxy: Pick<MemberProxy, 'pass'>
   readonly indexBuilder: { readonly reports: SpaceReport['indexes'] }
-  wireInUse(): number
-  wireWith(peer: string): number
   comparedAgoMs(peer: string): number
   hasHintsFor(peer: string): boolean
   compaction(): { readonly report: CompactionReport; begin(): void; cancel(): void }
@@ -96,19 +92,15 @@ export class SpaceReports implements Service {
         comparedAgoMs: comparedAgoMs(asker),
         holders: membership.ring.holdersDigest,
         hasHints: hasHintsFor(asker),
-        // 0.5.0 would misread the name of a grouped index.
-        indexes: this.#deps.indexBuilder.reports.filter(
-          ({ name }) => !definitionOf(name).grouped || this.#deps.wireInUse() >= WIRE_OF.groupedIndexes,
-        ),
+        indexes: this.#deps.indexBuilder.reports,
       })
     })
   }
 
   #askOne(id: string, request: SpaceRequest, deadlineMs: number, done: (report: Reported) => void): void {
-    const { membership, peers, memberProxy, wireWith } = this.#deps
+    const { membership, peers, memberProxy } = this.#deps
     if (id === membership.self) this.answer(request, done)
     else if (!peers.isUp(id)) done('is down')
-    else if (wireWith(id) < WIRE_OF.space) done('runs a release before 0.5.0')
     else
       memberProxy.pass(id, { kind: 'space', ...request }, deadlineMs, (outcome) => {
         const report =

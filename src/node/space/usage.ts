@@ -14,7 +14,6 @@ import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { largestBuckets } from '../../protocol/replica/bucket-tally.js'
 import { type BucketAmount, type Counter, RING_PLACES, type SpaceReport } from '../../wire/space.js'
 import type { Compacting, CompactRequest, Usage, UsageRequest } from '../administration.js'
-import { lacks } from '../features.js'
 import type { Failure } from '../requests.js'
 import { countersByPartition, REPORT, type Reported, type SpaceReports } from './space-reports.js'
 
@@ -23,7 +22,6 @@ export interface ClusterUsageDeps {
   readonly scheduler: Scheduler
   readonly membership: Membership
   readonly reports: Pick<SpaceReports, 'ask'>
-  wireInUse(): number
 }
 
 type Reports = ReadonlyMap<string, Reported>
@@ -50,7 +48,7 @@ export class ClusterUsage {
     { wants, members, deadlineMs }: CompactRequest,
     done: (outcome: Compacting | Failure) => void,
   ): void {
-    const { membership, reports, wireInUse } = this.#deps
+    const { membership, reports } = this.#deps
     const all = presentMembers(membership.state)
     const hosts = members.map((given) =>
       hostName(all.find(({ id, name }) => given === id || given === name)?.name ?? ''),
@@ -59,8 +57,6 @@ export class ClusterUsage {
       const message = `No member is named ${members[hosts.indexOf('')]}; nothing was done.`
       return done({ status: 'error', code: 'NOT_FOUND', message })
     }
-    const tooOld = wants === 'compaction' && lacks('space', wireInUse())
-    if (tooOld) return done(tooOld)
     const ids = all
       .filter(({ name }) => hosts.length === 0 || hosts.includes(hostName(name)))
       .map(({ id }) => id)

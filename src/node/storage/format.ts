@@ -252,7 +252,7 @@ const LOST_TAIL = 4
 const LOST_EVERYTHING = 8
 const SHARED = 16
 const BUFFERED = 32
-/** Always beside `LOST_TAIL`, which is all that releases before 0.8.0 read. */
+/** Always beside `LOST_TAIL`. */
 const LOST_TABLE = 64
 const LOSS_FLAGS = { nothing: 0, tail: LOST_TAIL, table: LOST_TAIL | LOST_TABLE, everything: LOST_EVERYTHING }
 const SLOT_NAME = Buffer.from('rotunda side file')

@@ -18,7 +18,6 @@ import {
   type Source,
 } from '../../protocol/transfer/partition-copier.js'
 import { Copy, type RangeRows } from '../../wire/scans.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
@@ -42,7 +41,6 @@ interface PageReceiverDeps {
   readonly room: { readonly bytes: number }
   nextId(): number
   perform(effect: IoEffect): void
-  wireWith(peer: string): number
 }
 
 /** What a refill adds to its plan. */
@@ -68,11 +66,11 @@ export class PageReceiver implements Service {
 
   /** `arrived`: the record of `Arrivals`, from before the start. */
   constructor(deps: PageReceiverDeps, arrived: Uint8Array | undefined) {
-    const { membership, wireWith, nextId } = deps
+    const { membership, nextId } = deps
     const record = (arrived && OwnCopies.decode(arrived)) ?? new OwnCopies(Copy.none)
     this.#deps = deps
     this.#copier = new PartitionCopier(membership.ring, nextId)
-    this.#arrivals = new Arrivals(membership.self, record, (peer) => wireWith(peer) >= WIRE_OF.partitionReads)
+    this.#arrivals = new Arrivals(membership.self, record, (peer) => deps.peers.isConnected(peer))
     this.#plan = this.#arrivals
     this.adopted()
   }
@@ -168,7 +166,7 @@ export class PageReceiver implements Service {
 
   /** Complete peers come before incomplete ones, and then near peers before far ones. */
   #sources(): ReadonlyMap<string, Source> {
-    const { peers, membership, governor, wireWith } = this.#deps
+    const { peers, membership, governor } = this.#deps
     const up = peers.ids.filter((id) => peers.isUp(id) && this.#refill?.mayAsk(id) !== false)
     const near = new Set(peers.near(up))
     // Pages that arrive together are merged together, and clients wait behind them.
@@ -176,7 +174,6 @@ export class PageReceiver implements Service {
     const sourceOf = (id: string): Source => ({
       rank: (factsOf(membership.state, id)?.incomplete === true ? 2 : 0) + (near.has(id) ? 0 : 1),
       lanes: nearLanes + Math.round((2 * peers.oneWayMs(id)) / PAGE_MS),
-      isOlder: wireWith(id) < WIRE_OF.partitionReads,
     })
     return new Map(up.map((id) => [id, sourceOf(id)]))
   }

@@ -10,8 +10,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { type Message, ReplicaStatus } from '../../wire/messages.js'
-import { Copy, type PartitionRead, type RangeRead } from '../../wire/scans.js'
-import { WIRE_OF } from '../../wire/versions.js'
+import { Copy, type PartitionRead } from '../../wire/scans.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { lacksVersions } from '../replica/replica.js'
@@ -31,7 +30,6 @@ export interface PageSenderDeps {
   readonly throttle: StreamThrottle
   readonly outbox: Pick<Outbox, 'isCongested'>
   reply(to: string, message: Message): void
-  wireWith(peer: string): number
   /** How much this replica has of the partitions from this one on, while it is refilled. */
   copiesFrom(partition: number): Uint8Array
   /** A peer has got no page. */
@@ -40,7 +38,7 @@ export interface PageSenderDeps {
 
 interface Request {
   readonly peer: string
-  readonly asked: RangeRead | PartitionRead
+  readonly asked: PartitionRead
 }
 
 /** The partitions that a request covers, and this replica's copies from the first on, unless all are whole. */
@@ -54,7 +52,6 @@ interface Span {
 export class PageSender implements Service {
   readonly task = 'rebuild'
   readonly handlers: MessageHandlers = {
-    rangeRead: (peer, asked) => this.#take({ peer, asked }),
     partitionRead: (peer, asked) => this.#take({ peer, asked }),
   }
   readonly #deps: PageSenderDeps
@@ -103,11 +100,10 @@ export class PageSender implements Service {
   /** Undefined if the peer goes by other owners. This node may then have dropped rows that the peer expects. */
   #spanOf({ asked }: Request): Span | undefined {
     const { ring, gate } = this.#deps.membership
+    const { end } = asked
     const first = asked.from.length < 2 ? 0 : ring.partitionOf(asked.from)
-    const end = asked.type === 'partitionRead' ? asked.end : ring.partitions
     if (end <= first || end > ring.partitions) return undefined
-    if (!sameDigest(asked.ring, asked.type === 'partitionRead' ? ring.digestOfRun(first, end) : ring.digest))
-      return undefined
+    if (!sameDigest(asked.ring, ring.digestOfRun(first, end))) return undefined
     const ticket = gate.ticket()
     // Taken before the scan, which may miss what is copied meanwhile.
     return { first, end, ticket, copies: gate.wasWhole(ticket) ? undefined : this.#deps.copiesFrom(first) }
@@ -115,12 +111,12 @@ export class PageSender implements Service {
 
   #scan(request: Request, span: Span): void {
     const { clock, guard, membership, governor, reads, throttle } = this.#deps
-    const { peer, asked } = request
+    const { asked } = request
     const { ring } = membership
     const most = governor.pageSize
     const { to } = ring.rangeOf(span.end - 1)
     const range = {
-      from: nextHeldBy(peer, ring, span) ?? asked.from,
+      from: asked.from,
       ...(to && { to }),
       maxRows: Math.min(asked.maxRows, most.maxRows) || 1,
       maxBytes: Math.min(asked.maxBytes, most.maxBytes, Math.ceil(throttle.pieceBytes)) || 1,
@@ -140,7 +136,7 @@ export class PageSender implements Service {
   }
 
   #send(request: Request, span: Span, page: ScanPage, ended: () => void): void {
-    const { membership, wireWith, reply, throttle, scanFailed } = this.#deps
+    const { membership, reply, throttle, scanFailed } = this.#deps
     const { peer, asked } = request
     const { ring, gate } = membership
     if (page.failed || this.#spanOf(request) === undefined) {
@@ -153,8 +149,7 @@ export class PageSender implements Service {
       if (row !== 'unreadable' && ring.holdersOf(rowKey).includes(peer))
         rows.push({ rowKey, object: rowObject(row) })
     const incomplete = !gate.wasWhole(span.ticket) || page.damaged || page.rows.some(lacksVersions)
-    const tells = incomplete && wireWith(peer) >= WIRE_OF.diskLosses
-    const doubt = { incomplete, ...(tells && { copies: copiesOn(page, span, ring) }) }
+    const doubt = { incomplete, ...(incomplete && { copies: copiesOn(page, span, ring) }) }
     const next = page.next ?? NOTHING
     const leave = () => {
       reply(peer, { type: 'rangeRows', id: asked.id, status: ReplicaStatus.ok, ...doubt, next, rows })
@@ -177,11 +172,4 @@ function copiesOn({ rows, next, damaged }: ScanPage, { first, end, copies }: Spa
     const isHurt = hurt.size === 0 ? damaged : hurt.has(first + index)
     return Math.min(copies?.[index] ?? Copy.whole, isHurt ? Copy.part : Copy.whole)
   })
-}
-
-/** Where a scan goes on if the peer does not hold its first partition. Only older builds ask for such ones. */
-function nextHeldBy(peer: string, ring: Ring, { first, end }: Span): Uint8Array | undefined {
-  let next = first
-  while (next < end - 1 && !ring.holders[next]!.includes(peer)) next++
-  return next === first ? undefined : ring.rangeOf(next).from
 }

@@ -1,11 +1,9 @@
 /** Measures the clocks of the other members for the cluster's time: on each new connection, after a jump, and now and then. */
 import { limits } from '../../common/limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
+import { presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
-import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
@@ -28,7 +26,6 @@ export interface ClockComparisonDeps {
   readonly sickness: { longestPauseMs(spanMs: number): number }
   /** True while this node has lost its list of members, and would take itself for the only one. */
   lacksMembership(): boolean
-  wireWith(peer: string): number
   nextId(): number
   send(to: string, message: TimeMessage): void
 }
@@ -51,7 +48,7 @@ export class ClockComparison implements Service {
   readonly #pausedMs = new Map<string, number>()
   /** The member of each process. */
   #memberOf = new Map<string, string>()
-  /** The members whose builds tell their clocks. */
+  /** The number of members. */
   #voters = 0
 
   constructor(deps: ClockComparisonDeps) {
@@ -88,13 +85,7 @@ export class ClockComparison implements Service {
     const { state } = this.#deps.membership
     const present = presentMembers(state)
     this.#memberOf = new Map(present.map(({ id }) => [id, hostOf(state, id)]))
-    const members = new Set(this.#memberOf.values())
-    const older = present.filter(
-      (facts) => members.has(facts.id) && !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF.clusterTime,
-    )
-    const voters = members.size - older.length
-    // The first member to be upgraded must not pass its own clock on as the cluster's time.
-    this.#voters = members.size > 1 && voters < 2 ? Number.POSITIVE_INFINITY : Math.max(1, voters)
+    this.#voters = Math.max(1, new Set(this.#memberOf.values()).size)
     for (const peer of this.#questions.keys()) if (!this.#memberOf.has(peer)) this.#forget(peer)
     for (const peer of this.#deps.peers.ids) if (!this.#questions.has(peer)) this.#ask(peer)
     this.#update()
@@ -129,12 +120,11 @@ export class ClockComparison implements Service {
   }
 
   #update(): void {
-    const { clock, membership, peers, lacksMembership, wireWith } = this.#deps
+    const { clock, membership, lacksMembership } = this.#deps
     // A process that has left its member still reads that member's clock, and must not add a vote to it.
     const self = hostOf(membership.state, membership.self)
     const count = lacksMembership() ? Number.POSITIVE_INFINITY : this.#voters
-    const hasOlder = peers.ids.some((peer) => peers.isUp(peer) && wireWith(peer) < WIRE_OF.clusterTime)
-    clock.update({ self, count, hasOlder })
+    clock.update({ self, count })
   }
 
   #forget(peer: string): void {
@@ -143,8 +133,8 @@ export class ClockComparison implements Service {
   }
 
   #ask(peer: string): void {
-    const { clock, wireWith, send } = this.#deps
-    if (clock.isTrusted || !this.#memberOf.has(peer) || wireWith(peer) < WIRE_OF.clusterTime) return
+    const { clock, send } = this.#deps
+    if (clock.isTrusted || !this.#memberOf.has(peer)) return
     const { reading } = clock
     const id = this.#deps.nextId()
     this.#questions.set(peer, { id, askedMs: clock.monotonicMs(), isOpen: true, isOutdated: false })
@@ -152,9 +142,8 @@ export class ClockComparison implements Service {
   }
 
   #asked(from: string, ask: TimeAsk): void {
-    const { clock, sickness, wireWith, send } = this.#deps
-    const pausedMs =
-      (wireWith(from) >= WIRE_OF.healthProbes && sickness.longestPauseMs(PAUSES_MS)) || undefined
+    const { clock, sickness, send } = this.#deps
+    const pausedMs = sickness.longestPauseMs(PAUSES_MS) || undefined
     send(from, { type: 'timeAnswer', id: ask.id, ...clock.reading, pausedMs })
     if (!clock.time.isNews(from, ask, clock.monotonicMs())) return
     const last = this.#questions.get(from)

@@ -21,7 +21,7 @@ const FUTURE_MS = 30_000
 const LOG_EVERY_MS = 10_000
 
 /** Before the node has a cluster: no majority can be in view. */
-const NO_VOTERS: Voters = { self: '', count: Number.POSITIVE_INFINITY, hasOlder: false }
+const NO_VOTERS: Voters = { self: '', count: Number.POSITIVE_INFINITY }
 
 export class ClusterClock implements Clock, LeaseClock {
   readonly time: ClusterTime

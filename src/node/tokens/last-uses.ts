@@ -9,7 +9,6 @@ import { idOf, type TokenRecord } from '../../protocol/tokens/tokens.js'
 import { TOKEN_USES, type TokenUse } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
 import { readVersioned, writeVersioned } from '../../wire/records.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { GossipedRecord } from '../peers/gossiped-record.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS, readRecord } from '../records.js'
@@ -31,7 +30,6 @@ interface LastUsesDeps {
   readonly peers: Pick<Peers, 'ids' | 'isUp'>
   readonly membership: Pick<Membership, 'self' | 'state'>
   readonly tokens: Pick<TokenService, 'book'>
-  wireWith(peer: string): number
   send(to: string, message: Message): void
 }
 
@@ -76,11 +74,10 @@ export class LastUses implements Service {
     return atMs && startOfHour(atMs)
   }
 
-  /** The names of the members whose clients may have used a token later: they are unreachable, or keep no record. */
+  /** The names of the members whose clients may have used a token later: they are unreachable. */
   get unheard(): string[] {
-    const { membership, peers, wireWith } = this.#deps
-    const isHeard = (id: string) =>
-      id === membership.self || (peers.isUp(id) && wireWith(id) >= WIRE_OF.tokenUses)
+    const { membership, peers } = this.#deps
+    const isHeard = (id: string) => id === membership.self || peers.isUp(id)
     return presentMembers(membership.state)
       .flatMap((facts) => (isHeard(facts.id) || isAwaited(facts) ? [] : facts.name))
       .sort()
@@ -141,10 +138,9 @@ export class LastUses implements Service {
   }
 
   #tell(peers: readonly string[], uses: readonly TokenUse[]): void {
-    const { wireWith, send } = this.#deps
+    const { send } = this.#deps
     if (uses.length === 0) return
-    for (const peer of peers)
-      if (wireWith(peer) >= WIRE_OF.tokenUses) send(peer, { type: 'tokensUsed', id: 0, uses })
+    for (const peer of peers) send(peer, { type: 'tokensUsed', id: 0, uses })
   }
 }
 

@@ -10,8 +10,8 @@
  * for a name or hash and answers with the deciding records, so one of two concurrent requests is refused. No majority
  * is needed: an operator must be able to make a token to repair a cluster.
  *
- * Tokens are kept outside the membership state, whose format earlier builds must still read; those builds ignore
- * tokens. A new member briefly knows no tokens. If it requires them, it refuses all clients until then.
+ * Tokens are kept outside the membership state. A new member briefly knows no tokens. If it requires them, it refuses
+ * all clients until then.
  */
 
 import { limits } from '../../common/limits.js'
@@ -36,9 +36,7 @@ import {
 } from '../../protocol/tokens/tokens.js'
 import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { TokenChange } from '../administration.js'
-import { lacks } from '../features.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
@@ -59,9 +57,6 @@ export interface TokenServiceDeps {
   /** The ids of all other members' processes, connected or not. */
   others(): readonly string[]
   wake(): void
-  wireWith(peer: string): number
-  /** The wire version that all members speak. */
-  wireInUse(): number
 }
 
 interface Proposal {
@@ -139,8 +134,6 @@ export class TokenService implements Service {
       this.#publish(revoked(record))
       return this.#record.whenSaved(deadlineMs, done)
     }
-    const tooOld = record.grants.some(({ exact }) => exact) && lacks('exactScopes', this.#deps.wireInUse())
-    if (tooOld) return done(tooOld)
     const nowMs = this.#deps.clock.monotonicMs()
     this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
     this.#advanceProposals(nowMs)
@@ -173,12 +166,10 @@ export class TokenService implements Service {
     this.#retireRevoked()
   }
 
-  /** The connected member that retires revocations: the one with the lowest id that can. Undefined if it is this node. */
+  /** The connected member that retires revocations: the one with the lowest id. Undefined if it is this node. */
   #collector(except?: string): string | undefined {
-    const { peers, membership, wireWith } = this.#deps
-    const ids = peers.ids.filter(
-      (id) => id < membership.self && id !== except && wireWith(id) >= WIRE_OF.freedTokens,
-    )
+    const { peers, membership } = this.#deps
+    const ids = peers.ids.filter((id) => id < membership.self && id !== except)
     return ids.sort()[0]
   }
 
@@ -216,12 +207,8 @@ export class TokenService implements Service {
 
   /** False if this node is the arbiter. */
   #askArbiter(proposal: Proposal): boolean {
-    const { peers, membership, outbox, wireWith, wake } = this.#deps
-    const [arbiter] = peers.ids
-      .filter(
-        (peer) => peer < membership.self && peers.isUp(peer) && wireWith(peer) >= WIRE_OF.tokenProposals,
-      )
-      .sort()
+    const { peers, membership, outbox, wake } = this.#deps
+    const [arbiter] = peers.ids.filter((peer) => peer < membership.self && peers.isUp(peer)).sort()
     if (arbiter === undefined) return false
     if (proposal.sentTo !== arbiter) {
       proposal.sentTo = arbiter
@@ -266,15 +253,15 @@ export class TokenService implements Service {
 
   /** A node without tokens stays quiet: nodes that have some start the comparison. */
   #compare(peer: string): void {
-    if (this.#stored.length === 0 || this.#deps.wireWith(peer) < WIRE_OF.tokens) return
+    if (this.#stored.length === 0) return
     this.#deps.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
     this.#deps.wake()
   }
 
   #tell(peers: readonly string[], records: readonly TokenRecord[], asks: boolean): void {
-    const { outbox, wireWith, wake } = this.#deps
+    const { outbox, wake } = this.#deps
     const message: TokensKnown = { type: 'tokensKnown', id: 0, asks, tokens: encodeTokens(records) }
-    for (const peer of peers) if (wireWith(peer) >= WIRE_OF.tokens) outbox.post(peer, 'control', message)
+    for (const peer of peers) outbox.post(peer, 'control', message)
     wake()
   }
 

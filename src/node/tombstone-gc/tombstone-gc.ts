@@ -72,10 +72,6 @@ export interface TombstoneGcDeps
   /** See `limits.expiryPatienceMs`. */
   readonly expiryPatienceMs: number
   readonly minFreeBytes: number
-  /** True if all members can take part in removing expired values. */
-  hasExpiry(): boolean
-  /** True if all members understand `removalAsk`. */
-  hasRemovals(): boolean
   /** The GC history at start. */
   readonly begun: GcHistory
   perform(effect: Extract<Effect, { kind: 'send' }>): void
@@ -177,9 +173,8 @@ export class TombstoneGc implements Service {
 
   /** The members without which expired values are removed now; undefined if too many are missing for that. */
   get leftOut(): readonly StoppedBy[] | undefined {
-    const { membership, clock, hasRemovals } = this.#deps
+    const { membership, clock } = this.#deps
     const absent = this.#absent()
-    if (!hasRemovals()) return absent.length === 0 ? absent : undefined
     const isAbsent = ({ member }: StoppedBy) => absent.some((one) => one.member === member)
     const all = [...absent, ...this.#blockers.at(clock.monotonicMs()).filter((one) => !isAbsent(one))]
     return [all, absent].find((members) => {
@@ -324,12 +319,12 @@ export class TombstoneGc implements Service {
   }
 
   #beginExpiry(): void {
-    const { membership, guard, hasExpiry, hasRemovals } = this.#deps
-    const isPossible = guard.state === 'open' && membership.confirmed && hasExpiry()
+    const { membership, guard } = this.#deps
+    const isPossible = guard.state === 'open' && membership.confirmed
     if (!isPossible) return this.expiredRows.pause()
     const { leftOut } = this
     if (leftOut === undefined) return this.expiredRows.blocked()
-    const without = hasRemovals() ? leftOut.map(({ member }) => member) : undefined
+    const without = leftOut.map(({ member }) => member)
     this.#readingCandidates = true
     this.expiredRows.find(this.#sizes.roundKeys, without, (keys) => {
       this.#readingCandidates = false
@@ -373,7 +368,7 @@ export class TombstoneGc implements Service {
     }
     const digest = digestOf(object)
     const { rowKey, isLive } = tombstone
-    const skipsHistory = isOnlyVersionExpired(object) && this.#deps.hasExpiry()
+    const skipsHistory = isOnlyVersionExpired(object)
     return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.holdersOf(rowKey) }]
   }
 

@@ -18,7 +18,7 @@ export interface Feed<Topic extends Subscriber> {
   readonly topic: Topic
   readonly member: string
   /**
-   * `away`: the member is not connected, or runs a build without watches. `queued`: it waits for its turn to ask.
+   * `away`: the member is not connected. `queued`: it waits for its turn to ask.
    * `ended`: it will ask again.
    */
   state: 'away' | 'queued' | 'asked' | 'live' | 'ended'
@@ -40,8 +40,8 @@ export interface FeedsDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly conversations: Pick<Conversations, 'nextId'>
-  /** False unless the member is connected and runs a build with watches. */
-  hasWatches(member: string): boolean
+  /** True for this node too. */
+  isConnected(member: string): boolean
   reply(to: string, message: Message): void
 }
 
@@ -70,8 +70,8 @@ export class Feeds<Topic extends Subscriber> {
 
   /** The feed must not be `asked` or `live`. */
   subscribe(feed: Feed<Topic>): void {
-    const { clock, scheduler, conversations, hasWatches, reply } = this.#deps
-    feed.state = !hasWatches(feed.member) ? 'away' : this.#leftInSlice === 0 ? 'queued' : 'asked'
+    const { clock, scheduler, conversations, isConnected, reply } = this.#deps
+    feed.state = !isConnected(feed.member) ? 'away' : this.#leftInSlice === 0 ? 'queued' : 'asked'
     if (feed.state === 'queued') this.#queued.add(feed)
     if (feed.state !== 'asked') return
     if (--this.#leftInSlice === 0) scheduler.after(PAUSE_MS, () => this.#nextSlice())
@@ -89,7 +89,7 @@ export class Feeds<Topic extends Subscriber> {
     feed.id = 0
     feed.number = 0
     feed.position = undefined
-    if (this.#asked.delete(id) && this.#deps.hasWatches(member))
+    if (this.#asked.delete(id) && this.#deps.isConnected(member))
       this.#deps.reply(member, { type: 'watchCancel', id })
   }
 

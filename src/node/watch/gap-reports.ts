@@ -11,8 +11,6 @@ export interface GapReportsDeps {
   readonly scheduler: Scheduler
   readonly membership: Membership
   readonly reads: Pick<QuorumReads, 'askAboutGap'>
-  /** True if the member is connected and runs a build that keeps no history of its logs. */
-  lacksHistory(member: string): boolean
 }
 
 /** Makes a report from the answers of these members. */
@@ -102,13 +100,13 @@ export class GapReports {
   }
 
   #fetch(member: string, asked: readonly string[], done: (reportOf: ReportOf) => void): void {
-    const { clock, membership, reads, lacksHistory } = this.#deps
+    const { clock, membership, reads } = this.#deps
     const { moving, digest: ring } = membership.ring
     const askedMs = clock.monotonicMs()
     reads.askAboutGap(member, asked, (all) => {
       const answers = new Map([...all].filter(([, { status }]) => status === ReplicaStatus.ok))
       // No member has a history during a move. It would hardly ever say so, since its ring keeps differing from this one.
-      const logs = lacksHistory(member) || moving.size > 0 ? [] : answers.get(member)?.logs
+      const logs = moving.size > 0 ? [] : answers.get(member)?.logs
       done((members) => {
         const theirs = members.flatMap((one) => answers.get(one) ?? [])
         const isWhole = theirs.length === members.length

@@ -36,7 +36,6 @@ import {
   type WatchSubscribe,
 } from '../../wire/messages.js'
 import { unlessMalformed } from '../../wire/records.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS, validStamp } from '../records.js'
 import { PageTime } from '../replica/page-time.js'
@@ -58,7 +57,6 @@ export interface PublisherDeps extends HistoryKeeperDeps {
   /** Larger objects are told by their digest. */
   readonly inlineObjectBytes: number
   readonly syncTimes: { comparedAgoMs(self: string, member: string): number | undefined }
-  speaks(member: string, wire: number): boolean
   reply(to: string, message: Message): void
 }
 
@@ -244,10 +242,8 @@ export class Publisher implements Service {
   /** `expiry` is empty, or an encoded `RowExpiry`. */
   #expired(rowKey: Uint8Array, expiry: Uint8Array): void {
     if (!this.#logAndFind(rowKey)) return
-    for (const subscription of this.#found) {
-      const bytes = this.#deps.speaks(subscription.peer.id, WIRE_OF.expiryRemainders) ? expiry : NOTHING
-      this.#queue(subscription, { rowKey, kind: 'expired', bytes })
-    }
+    for (const subscription of this.#found)
+      this.#queue(subscription, { rowKey, kind: 'expired', bytes: expiry })
     empty(this.#found)
   }
 
@@ -410,11 +406,11 @@ export class Publisher implements Service {
         ...fields,
       })
     const [began, ticket] = [membership.ring, membership.gate.ticket()]
-    const isStale = () => !mayScan(membership.ring, ring, this.#deps.speaks(asker, WIRE_OF.scansInMoves))
+    const isStale = () => !mayScan(membership.ring, ring)
     const refuseStale = () => answer({ status: ReplicaStatus.stale, state: membership.encoded })
     if (isStale()) return refuseStale()
     const start = after.length > 0 ? { after } : {}
-    // Every release waits this long for the page of a watch.
+    // The asker waits this long for the page of a watch.
     const time = new PageTime(this.#deps.clock, limits.defaultTimeoutMs)
     guard.scanIndex(
       {

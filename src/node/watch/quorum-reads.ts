@@ -31,7 +31,6 @@ import {
   type WatchReplayed,
   type WatchRows,
 } from '../../wire/messages.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
@@ -46,9 +45,8 @@ export interface QuorumReadsDeps {
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Conversations
   readonly watchPageBytes: number
-  /** True if the member is connected and supports this wire version. */
-  speaks(member: string, wire: number): boolean
-  wireInUse(): number
+  /** True for this node too. */
+  isConnected(member: string): boolean
   readonly peers: Pick<Peers, 'isUp' | 'health'>
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
@@ -144,7 +142,7 @@ export class QuorumReads implements Service {
   ): void {
     const { digest: ring } = this.#deps.membership.ring
     const question = (id: number) => ({ type: 'watchGap', id, ring, member }) as const
-    this.#ask({ members, question, answerTypes: ['watchGapAnswer'] }, done, WIRE_OF.logGaps)
+    this.#ask({ members, question, answerTypes: ['watchGapAnswer'] }, done)
   }
 
   tick(): void {
@@ -213,10 +211,10 @@ export class QuorumReads implements Service {
 
   /** Merges the rows of the scope's members, up to where the shortest unfinished answer ends. */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
-    const { clock, membership, peers, wireInUse } = this.#deps
+    const { clock, membership, peers } = this.#deps
     const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
     const { ring, members } = scope
-    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF.scansInMoves)
+    const digest = digestToAsk(ring)
     const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
@@ -283,14 +281,13 @@ export class QuorumReads implements Service {
     return this.#deps.clock.monotonicMs() + limits.defaultTimeoutMs
   }
 
-  /** Leaves out the members that do not speak `wire`. At the deadline, the answers so far count. */
+  /** Leaves out the members that are not connected. At the deadline, the answers so far count. */
   #ask<Type extends Message['type']>(
     asking: Omit<Asking<Type>, 'deadlineMs'>,
     done: (answers: Answers<Type>) => void,
-    wire: number = WIRE_OF.watches,
   ): void {
-    const { clock, conversations, speaks } = this.#deps
-    const members = asking.members.filter((member) => speaks(member, wire))
+    const { clock, conversations, isConnected } = this.#deps
+    const members = asking.members.filter(isConnected)
     const machine = new AskAll(conversations.nextId(), { ...asking, members, deadlineMs: this.#deadlineMs })
     conversations.begin(machine, clock.monotonicMs(), (asked) =>
       done(asked.status === 'ok' ? asked.answers : new Map()),

@@ -21,7 +21,7 @@ export function wireBackups(
   { tombstoneGc }: Gc,
 ) {
   const { guard, membership, peers, governor, requests } = base
-  const { membershipService, wireWith } = cluster
+  const { membershipService } = cluster
   const { clock, scheduler } = base.ports
   const { conversations, perform, post } = requests
   const { view, enter, lacksMembership } = base.hooks
@@ -34,7 +34,6 @@ export function wireBackups(
     conversations,
     perform,
     post,
-    wireWith,
     answer: (request, deadlineMs, done) => {
       if (request.kind === 'activity') done({ status: 'ok', body: activity.encodeOwn() })
       else if (request.kind === 'space')
@@ -60,10 +59,10 @@ export function wireBackups(
     enter,
     lacksMembership,
   })
-  const space = wireSpace(base, cluster, repair, memberProxy)
+  const space = wireSpace(base, repair, memberProxy)
   const { activitySource: source, busyPercent } = base.hooks
   const thread = () => ({ busyPercent: busyPercent(), lateMs: requests.admission.meanLateMs })
-  const activity = new ClusterActivity({ membership, peers, memberProxy, wireWith, source, thread })
+  const activity = new ClusterActivity({ membership, peers, memberProxy, source, thread })
   const openMembers = new OpenMembers({ membership, peers, memberProxy, options: base.options })
   return { memberProxy, backups, activity, openMembers, ...space }
 }

@@ -44,6 +44,8 @@ export interface NodeHooks {
   phase(): Phase
   /** See `LifeCycle.lacksMembership`. */
   lacksMembership(): boolean
+  /** True until the node begins to serve. */
+  isStarting(): boolean
   /** The cluster has grown since this directory was its only member. */
   lostMembers(): void
   /** Peers know no later run of this data directory. */

@@ -8,7 +8,6 @@ import { Electorates } from '../atomic/electorates.js'
 import { BucketSettings } from '../buckets/bucket-settings.js'
 import { GroupsFirstUse } from '../groups/first-use.js'
 import { LargeGroups } from '../groups/large-groups.js'
-import type { AtomicAvailability } from '../health/atomic-availability.js'
 import { askBucketNames } from '../listing/bucket-names.js'
 import { KeyLister } from '../listing/key-lister.js'
 import { Listing } from '../listing/listing.js'
@@ -22,13 +21,12 @@ import type { Cluster } from './cluster.js'
 
 interface Later {
   readonly rebuilder: Rebuilder
-  readonly atomicAvailability: AtomicAvailability
 }
 
 export type Settings = ReturnType<typeof wireSettings>
 export type Atomic = ReturnType<typeof wireAtomic>
 
-export function wireSettings(base: Base, { membershipService, wireInUse, wireWith }: Cluster) {
+export function wireSettings(base: Base, { membershipService }: Cluster) {
   const { guard, membership, peers } = base
   const { clock, log } = base.ports
   const { outbox, wake } = base.requests
@@ -44,10 +42,8 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     outbox,
     others: () => presentMembers(membership.latest).flatMap(({ id }) => (id === membership.self ? [] : id)),
     wake,
-    wireWith,
-    wireInUse,
   })
-  const lastUses = new LastUses({ clock, guard, peers, membership, tokens, wireWith, send: base.send })
+  const lastUses = new LastUses({ clock, guard, peers, membership, tokens, send: base.send })
   const tokenMonitor = new TokenMonitor(clock, tokens, lastUses)
   const groups = new GroupsFirstUse({
     clock,
@@ -55,18 +51,17 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     membership,
     peers,
     membershipService,
-    wireWith,
     send: base.send,
   })
   const largeGroups = new LargeGroups({ guard, membership, trees: base.started.trees })
   return { buckets, tokens, tokenMonitor, groups, largeGroups }
 }
 
-export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith }: Cluster, later: Later) {
+export function wireAtomic(base: Base, { membershipService }: Cluster, later: Later) {
   const { guard, options, membership, peers, startupMembers } = base
   const { clock, random } = base.ports
   const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
-  const adoptions = new Adoptions({ clock, membership, wireWith, reply })
+  const adoptions = new Adoptions({ clock, membership, reply })
   const raiseFloor = (floor: number) => membershipService.raiseFloor(floor)
   const atomicKeys = new AtomicKeys({
     clock,
@@ -83,8 +78,6 @@ export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith 
     admission,
     startupMembers,
     startingCores: base.requests.startingCores,
-    wireInUse,
-    wireWith,
     adoptions,
     raiseFloor,
     spareOwners: coordinator.spareOwners,
@@ -93,20 +86,19 @@ export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith 
     allLead: options.atomicAllLead === true,
     holdsWrites: () => membershipService.holdsWrites,
     suspect: (rowKey) => later.rebuilder.suspect(rowKey),
-    refusedForUpgrade: () => later.atomicAvailability.refused(),
   })
   return { adoptions, atomicKeys, raiseFloor }
 }
 
-export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atomicKeys }: Atomic) {
+export function wireListing(base: Base, { atomicKeys }: Atomic) {
   const { guard, membership, peers } = base
   const { clock } = base.ports
   const { conversations, coordinator, replica, perform, reply } = base.requests
   const { steadyMs = limits.steadyMs } = base.options
   const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
   return {
-    bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations, wireInUse, wireWith }),
-    keyLister: new KeyLister({ clock, guard, replica, membership, wireWith, reply }),
+    bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations }),
+    keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
     listing: new Listing({
       clock,
       membership,
@@ -116,8 +108,6 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
       atomicKeys,
       conversations,
       perform,
-      wireInUse,
-      wireWith,
     }),
   }
 }

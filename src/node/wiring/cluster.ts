@@ -1,6 +1,5 @@
 /** Who is a member and who is up: failure detection, gossip, and the checks for clones and restored directories. */
 
-import { WIRE_OF } from '../../wire/versions.js'
 import { IdentityService } from '../identity/identity-service.js'
 import { ProgressBook } from '../identity/progress-book.js'
 import { RollbackCheck } from '../identity/rollback-check.js'
@@ -57,21 +56,20 @@ export function wireMembership(base: Base, later: Later) {
     moveBlockers: () => later.jobs.moveBlockers,
     shortageOf: (state) => shortageText(later.jobs.demandsOf(state)),
     lacksMembership: hooks.lacksMembership,
+    isStarting: hooks.isStarting,
     fatal: hooks.fatal,
     coresChanged: hooks.coresChanged,
     confirmed: hooks.confirmed,
     adopted: (ringChanged) => later.services.adopted(ringChanged),
     accepting: (peer) => {
-      if (wireWith(peer) >= WIRE_OF.progress) outbox.post(peer, 'control', later.progress.forNewMember)
+      outbox.post(peer, 'control', later.progress.forNewMember)
     },
     overtaken: (from, rival) => later.identity.overtaken(from, rival),
   })
-  const wireInUse = () => membershipService.versions.inUse.wire
-  const wireWith = (peer: string) => membershipService.versions.wireWith(peer)
-  return { peerMonitor, membershipService, wireInUse, wireWith }
+  return { peerMonitor, membershipService }
 }
 
-export function wireIdentity(base: Base, { peerMonitor, wireWith }: Cluster) {
+export function wireIdentity(base: Base, { peerMonitor }: Cluster) {
   const { guard, started, membership, peers } = base
   const { clock, log, network } = base.ports
   const { reply, wake } = base.requests
@@ -92,7 +90,7 @@ export function wireIdentity(base: Base, { peerMonitor, wireWith }: Cluster) {
     },
     reclaim,
   })
-  const progress = new ProgressBook({ guard, membership, peers, reply, wireWith }, started)
+  const progress = new ProgressBook({ guard, membership, peers, reply }, started)
   const rollback = new RollbackCheck({
     clock,
     log,

@@ -1,21 +1,19 @@
 /** What frees space: tombstone GC, the removal of expired values, and the pruning of version vectors. */
 
 import { limits } from '../../common/limits.js'
-import { WIRE_OF } from '../../wire/versions.js'
 import { ExpiryBacklog } from '../health/expiry-backlog.js'
 import { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { gcTimings, TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
 import type { Watches } from '../watch/watches.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
-import type { Cluster, Identity } from './cluster.js'
+import type { Identity } from './cluster.js'
 import type { Handoff } from './repair.js'
 
 export type Gc = ReturnType<typeof wireGc>
 
 export function wireGc(
   base: Base,
-  { wireInUse }: Cluster,
   { progress }: Identity,
   { atomicKeys, raiseFloor }: Atomic,
   { transfers }: Pick<Handoff, 'transfers'>,
@@ -25,7 +23,7 @@ export function wireGc(
   const { clock, random, log } = base.ports
   const { conversations, replica, reads, perform, reply } = base.requests
   const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
-  const prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
+  const prunable = new PrunableFingerprints({ membership, peers, afterMs })
   const timings = gcTimings(options)
   const tombstoneGc = new TombstoneGc({
     clock,
@@ -50,8 +48,6 @@ export function wireGc(
     begun: started.history,
     progress,
     raiseFloor,
-    hasExpiry: () => wireInUse() >= WIRE_OF.expiry,
-    hasRemovals: () => wireInUse() >= WIRE_OF.removals,
   })
   const expiryBacklog = new ExpiryBacklog({ clock, guard, replica, governor, tombstoneGc, ...timings })
   return { prunable, tombstoneGc, expiryBacklog }

@@ -2,7 +2,6 @@
 
 import { isSlowBeside } from '../../common/health-judge.js'
 import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
-import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { HealthProbes } from '../health/health-probes.js'
 import { PoorLinks } from '../health/poor-links.js'
@@ -26,7 +25,7 @@ import type { Cluster } from './cluster.js'
 
 export type Health = ReturnType<typeof wireHealth>
 
-export function wireHealth(base: Base, { membershipService, wireWith }: Cluster, { tokens }: Settings) {
+export function wireHealth(base: Base, { membershipService }: Cluster, { tokens }: Settings) {
   const { guard, governor, started, membership, peers, send } = base
   const { clock, log } = base.ports
   const { durability } = base.options
@@ -35,7 +34,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
   const restarts = new Restarts({ clock, log, membership, guard })
   const poorLinks = new PoorLinks()
   const { reply } = base.requests
-  const healthProbes = new HealthProbes({ clock, guard, membership, peers, wireWith, reply })
+  const healthProbes = new HealthProbes({ clock, guard, membership, peers, reply })
   const sickness: Sickness = new Sickness({
     isSick: () => healthProbes.isSick,
     peersPauseMs: () => clocks.peersPauseMs,
@@ -46,7 +45,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
       isInMinority(membership, (id) => id === membership.self || peers.isUp(id)),
   })
   const slowDisk = new SlowDisk({ guard, sickness, peers })
-  const asking = { wireWith, send, nextId: () => base.requests.conversations.nextId() }
+  const asking = { send, nextId: () => base.requests.conversations.nextId() }
   const clocks = new ClockComparison({
     clock,
     membership,
@@ -56,7 +55,7 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
     lacksMembership,
     ...asking,
   })
-  const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
+  const atomicAvailability = new AtomicAvailability({ membership, peers, durability, send })
   const outrunLostVersions = () =>
     membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
   const losses = new LossRegister({
@@ -66,21 +65,17 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
     membership,
     peers,
     send,
-    wireWith,
     outrunLostVersions,
   })
   restarts.recordStart(started.report)
   losses.load()
-  const register = new RegisterService({ clock, guard, membership, peers, send, wireWith })
+  const register = new RegisterService({ clock, guard, membership, peers, send })
   register.load()
   const pace = new PaceService({ clock, log, membership, governor, register })
-  const indexRegister = new RegisterService(
-    { clock, guard, membership, peers, send, wireWith },
-    REGISTERS.indexes,
-  )
-  if (speaksOf(membership.own).wire.max >= REGISTERS.indexes.wire) indexRegister.load()
+  const indexRegister = new RegisterService({ clock, guard, membership, peers, send }, REGISTERS.indexes)
+  indexRegister.load()
   const registers = { tokens, losses, register, indexes: indexRegister }
-  const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
+  const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send })
   return {
     healthProbes,
     sickness,
@@ -100,7 +95,6 @@ export function wireHealth(base: Base, { membershipService, wireWith }: Cluster,
 
 export function wireSettling(
   { guard, hooks, membership, peers, ports, replicaAnswers, send }: Base,
-  { wireWith }: Cluster,
   { healthProbes, poorLinks }: Health,
   { hintReplay, rebuilder }: { hintReplay: HintReplay; rebuilder: Rebuilder },
   conditions: (column: 'damage' | 'symptom') => string[],
@@ -113,7 +107,6 @@ export function wireSettling(
     takesRows: () => !conditions('symptom').includes('full-disk'),
     hasOnlyCrashed: () => rebuilder.hasOnlyCrashed,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
-    wireWith,
     send,
   })
   const hasQuickLink = (id: string) =>
@@ -127,7 +120,6 @@ export function wireSettling(
     symptoms: () => conditions('symptom'),
     isSlow: () => healthProbes.isSick && (hasSlowDisk() || isInMinority(membership, hasQuickLink)),
     poorlyLinked: () => [...poorLinks.found, ...replicaAnswers.unanswered],
-    wireWith,
     send,
   })
   return { settling, readiness }

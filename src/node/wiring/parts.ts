@@ -46,7 +46,6 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     get membershipService(): Cluster['membershipService'] { return cluster.membershipService },
     get identity(): Identity['identity'] { return identity.identity },
     get progress(): Identity['progress'] { return identity.progress },
-    get atomicAvailability(): Health['atomicAvailability'] { return health.atomicAvailability },
     get rebuilder(): Repair['rebuilder'] { return repair.rebuilder },
     get jobs(): Repair['jobs'] { return repair.jobs },
     get prunable(): Gc['prunable'] { return gc.prunable },
@@ -59,13 +58,13 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const identity = wireIdentity(base, cluster)
   const settings = wireSettings(base, cluster)
   const atomic = wireAtomic(base, cluster, later)
-  const listing = wireListing(base, cluster, atomic)
+  const listing = wireListing(base, atomic)
   const health = wireHealth(base, cluster, settings)
   const handoff = wireHandoff(base, cluster, health)
   const repair = wireRepair(base, cluster, atomic, health, handoff)
   const conditions = (column: 'damage' | 'symptom'): string[] => textsOf(column, parts)
-  const settling = wireSettling(base, cluster, health, { ...handoff, ...repair }, conditions)
-  const gc = wireGc(base, cluster, identity, atomic, handoff, later)
+  const settling = wireSettling(base, health, { ...handoff, ...repair }, conditions)
+  const gc = wireGc(base, identity, atomic, handoff, later)
   const parts = {
     ...base,
     ...cluster,
@@ -79,7 +78,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...settling,
     ...gc,
     ...wireBackups(base, cluster, atomic, { ...repair, ...handoff, ...health }, gc),
-    ...wireWatches(base, cluster, atomic, repair),
+    ...wireWatches(base, atomic, repair),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
   return { ...parts, services, trends: new Trends(parts) }

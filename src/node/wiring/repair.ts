@@ -21,7 +21,7 @@ import type { Health } from './health.js'
 export type Handoff = ReturnType<typeof wireHandoff>
 export type Repair = ReturnType<typeof wireRepair>
 
-export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster, { losses }: Health) {
+export function wireHandoff(base: Base, { membershipService }: Cluster, { losses }: Health) {
   const { guard, membership, peers, governor } = base
   const { clock, random, log } = base.ports
   const { conversations, coordinator, replica, throttle } = base.requests
@@ -48,14 +48,12 @@ export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster
     trees,
     governor,
     throttle,
-    wireWith,
-    isConnected: (peer) => peers.isConnected(peer),
     offer: (state) => membershipService.offer(state),
   })
   return { hintReplay, transfers }
 }
 
-function wirePages(base: Base, repair: Pick<PageSenderDeps, 'wireWith' | 'copiesFrom' | 'scanFailed'>) {
+function wirePages(base: Base, repair: Pick<PageSenderDeps, 'copiesFrom' | 'scanFailed'>) {
   const { guard, started, membership, peers, governor } = base
   const { conversations, replica, reads, throttle, outbox, perform, reply } = base.requests
   const shared = { clock: base.ports.clock, guard, membership, governor, ...repair }
@@ -76,7 +74,7 @@ function wirePages(base: Base, repair: Pick<PageSenderDeps, 'wireWith' | 'copies
 
 export function wireRepair(
   base: Base,
-  { membershipService, wireWith }: Cluster,
+  { membershipService }: Cluster,
   { adoptions }: Atomic,
   { losses }: Health,
   { hintReplay, transfers }: Handoff,
@@ -93,7 +91,7 @@ export function wireRepair(
   const scrub = new Scrub({ clock, log, guard, governor, periodMs })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
   const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
-  const { room, pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
+  const { room, pageSender, pageReceiver } = wirePages(base, { copiesFrom, scanFailed })
   const antiEntropy: AntiEntropy = new AntiEntropy({
     clock,
     random,
@@ -117,7 +115,6 @@ export function wireRepair(
     handOver: transfers.cleanup.handOver,
     isDropping: (partition) => transfers.cleanup.isDropping(partition),
     isCopying: (partition) => pageReceiver.isCopying(partition),
-    wireWith,
     refill: () => rebuilder.refill,
     adoptions,
     scanFailed,
@@ -141,14 +138,12 @@ export function wireRepair(
       adoptions,
       revise: () => membershipService.describeSelf({}),
       send: base.send,
-      wireWith,
     },
     started,
   )
   const working = { pageReceiver, antiEntropy, rebuilder }
   const { jobs, refillProgress, partitionSizes } = wireProgress(base, {
     ...working,
-    wireWith,
     room,
     transfers,
   })

@@ -7,13 +7,11 @@ import { Compaction } from '../space/compaction.js'
 import { SpaceReports } from '../space/space-reports.js'
 import { ClusterUsage } from '../space/usage.js'
 import type { Base } from './base.js'
-import type { Cluster } from './cluster.js'
 import type { Health } from './health.js'
 import type { Handoff, Repair } from './repair.js'
 
 export function wireSpace(
   base: Base,
-  { wireWith, wireInUse }: Cluster,
   { antiEntropy, rebuilder, hintReplay, transfers, indexRegister: register }: Repair & Handoff & Health,
   memberProxy: MemberProxy,
 ) {
@@ -42,8 +40,6 @@ export function wireSpace(
     trees,
     counts,
     memberProxy,
-    wireInUse,
-    wireWith,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
     compaction: () => compaction,
     indexBuilder: builder,
@@ -63,7 +59,7 @@ export function wireSpace(
     },
     wasCompacting,
   )
-  const indexes = new ClusterIndexes({ ...shared, register, builder, reports, wireInUse })
-  const usage = new ClusterUsage({ ...shared, reports, wireInUse })
+  const indexes = new ClusterIndexes({ ...shared, register, builder, reports })
+  const usage = new ClusterUsage({ ...shared, reports })
   return { spaceReports: reports, compaction, usage, indexes, indexBuilder: builder }
 }

@@ -41,7 +41,7 @@ import { digestOfRoots, type Trees } from './trees.js'
 const NODE_BYTES = 16
 const NOTHING = new Uint8Array(0)
 
-/** In place of the root of a partition that is being copied. From wire version 14 on. */
+/** In place of the root of a partition that is being copied. */
 export const COPYING_ROOT = Buffer.alloc(NODE_BYTES, 0xff)
 
 /** In place of a chunk's number: the partitions are not held here, and the peer is to get what it lacks of them. */

@@ -50,8 +50,6 @@ export interface Outlook {
   readonly floor: number
   /** How long a voter usually takes at most. */
   readonly lateAfterMs: number
-  /** True if all members keep out of each other's streaks. */
-  readonly hasStreaks: boolean
 }
 
 /** Reads the node's knowledge, clock and randomness. It changes nothing outside. */
@@ -261,8 +259,8 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   /** Goes on with the streak, if there is a write. Like a prepare, it leaves room for a version for each request. */
   #skipsPrepare(nowMs: number, out: Effects): boolean {
     const { streak } = this
-    const { hasStreaks, electorate, voters } = this.#outlook
-    if (streak === undefined || !hasStreaks || !this.#mayPropose) return false
+    const { electorate, voters } = this.#outlook
+    if (streak === undefined || !this.#mayPropose) return false
     const ballot = streak.ballot + this.#requests.length
     if (!mayGoOn(streak, ballot, electorate.digest, this.#floor)) return false
     if (this.#requests.some(({ deadlineMs }) => nowMs >= deadlineMs)) return false
@@ -451,9 +449,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   }
 
   #chosen(out: Effects): void {
-    const { hasStreaks, electorate } = this.#outlook
-    if (hasStreaks)
-      this.streak = { ballot: this.#ballot, object: this.#proposed, electorate: electorate.digest }
+    const { electorate } = this.#outlook
+
+    this.streak = { ballot: this.#ballot, object: this.#proposed, electorate: electorate.digest }
     this.#decided(this.#decision!, out)
   }
 

@@ -64,8 +64,8 @@ export interface ListTask {
   readonly recount?: (
     reports: ReadonlyMap<string, Uint8Array>,
   ) => Pick<ListTask, 'voters' | 'halfOf'> | undefined
-  /** Examine `limit` keys, and list those with siblings. Unless all members mark them in their pages, every key is read. */
-  readonly conflicts?: { readonly areMarked: boolean } | undefined
+  /** Examine `limit` keys, and list those with siblings. */
+  readonly conflicts?: boolean | undefined
   /** Given if values are wanted: what readers see of a stored object. */
   readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
   /** Given for a query, which needs `visible` too. `after` is where the page before has ended. With one term, no key comes twice. */
@@ -323,10 +323,9 @@ export class ListMachine {
   /** Decides by the pages, if they suffice. */
   #decide(candidate: Candidate, owners: readonly string[], held: Held): void {
     const { conflicts, visible, r } = this.#task
-    if (conflicts?.areMarked === false) return
     const agreed = agreedState(held, quorumOf(r, owners.length))
     if (agreed === undefined) return
-    const isListed = conflicts === undefined ? agreed.live : agreed.conflict === true
+    const isListed = conflicts ? agreed.conflict === true : agreed.live
     const sent = held.find((state) => state?.object !== undefined)?.object
     if (visible === undefined || !isListed) candidate.isListed = isListed
     else if (sent !== undefined && checkObject(sent) === 0) this.#decideBy(candidate, visible(sent))

@@ -4,7 +4,6 @@
  */
 import type { Failure } from '../../common/errors.js'
 import {
-  contextAfterWrite,
   coveredBy,
   coversContext,
   decodeObject,
@@ -39,10 +38,6 @@ export interface FirstRead {
   readonly zone?: string | undefined
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
-  /** All members read what a tombstone carries for a document (documents/deletes/tombstone.ts). */
-  readonly keepsRemains?: boolean
-  /** All members keep the record of a delete in a document (documents/deletes/deletes.ts). */
-  readonly deleteWins?: boolean
   /** As in `ReadRequest`. */
   readonly skipped?: readonly string[]
   readonly lateAfterMs?: number
@@ -200,15 +195,13 @@ export class DeleteMachine extends ReadThenWriteMachine {
     const { clock, siblings } = decodeObject(object)
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     const seen = context ?? readContext(object)
-    const endsLife = this.firstRead.deleteWins && removed.some(hasLife)
+    const endsLife = removed.some(hasLife)
     return this.#tombstone(endsLife ? withNextLife(seen, clock, removed) : seen, removed)
   }
 
   #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask {
-    const asked = { write: this.write, context }
-    const { keepsRemains, deleteWins } = this.firstRead
-    const deriver = keepsRemains ? new TombstoneWrite(asked, removed, deleteWins) : undefined
-    return { kind: 'write', write: deriver === undefined ? this.write : { ...this.write, deriver }, context }
+    const deriver = new TombstoneWrite({ write: this.write, context }, removed, true)
+    return { kind: 'write', write: { ...this.write, deriver }, context }
   }
 
   /**
@@ -245,16 +238,6 @@ function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
   return write.wallMs > latestMs ? write : { ...write, wallMs: latestMs + 1 }
 }
 
-/**
- * The context that emulates a replacing put for older owners. For a retry it covers the earlier attempt, but no
- * siblings written since.
- */
-export function contextToReplace(object: Uint8Array | undefined, operation: Uint8Array): Uint8Array {
-  if (object === undefined) return NOTHING
-  const attempt = attemptIn(object, operation)
-  return attempt === undefined ? readContext(object) : contextAfterWrite(object, attempt.dot, NOTHING)
-}
-
 function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {
   if (operation.length === 0) return undefined
   return decodeObject(object).siblings.find((sibling) => Buffer.compare(sibling.operation, operation) === 0)
@@ -284,15 +267,14 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
  */
 export class TouchMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
-    const { newest = false, keepsRemains = false } = this.firstRead
+    const { newest = false } = this.firstRead
     const { wallMs, expiryMs = 0 } = this.write
     if (object === undefined) return undefined
     const visible = visibleVersions(object, wallMs, newest)
     if (liveCount(visible) === 0) return undefined
     const touched = touchObject(withSharedExpiry(object), wallMs, expiryMs)
     const expires = (sibling: Sibling) => sibling.expiryMs !== undefined && isDocument(sibling)
-    if (!keepsRemains || !decodeObject(visible).siblings.some(expires))
-      return { kind: 'keep', object: touched }
+    if (!decodeObject(visible).siblings.some(expires)) return { kind: 'keep', object: touched }
     const write = { ...this.write, tombstone: true }
     const deriver = new TombstoneWrite({ write, context: NOTHING }, [])
     return { kind: 'write', write: { ...write, deriver }, context: NOTHING, base: touched }

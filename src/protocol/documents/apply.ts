@@ -51,10 +51,6 @@ export interface Attempt {
   /** From `nameOf`, if the client named the change. */
   readonly name: Uint8Array | undefined
   readonly wallMs: number
-  /** Objects and sets get stamps. False while a member runs 0.2.0, which would show another type than the rest. */
-  readonly stampsMarkers?: boolean
-  /** Cells get roles. False while a member runs a release before 0.5.0, for the same reason. */
-  readonly hasRoles?: boolean
 }
 
 /**
@@ -97,8 +93,6 @@ class Edit {
   readonly #document: Document
   readonly #dot: ChangeDot
   readonly #wallMs: number
-  readonly #stampsMarkers: boolean
-  readonly #hasRoles: boolean
   readonly #seen: Seen | undefined
   /** The update has a digest, so the document is what it has read. */
   readonly #isAsRead: boolean
@@ -107,16 +101,10 @@ class Edit {
   /** The replaces that have lost above the field at hand. */
   #lost: readonly ChangeDot[] = []
 
-  constructor(
-    document: Document,
-    dot: ChangeDot,
-    { change, wallMs, stampsMarkers = true, hasRoles = stampsMarkers }: Attempt,
-  ) {
+  constructor(document: Document, dot: ChangeDot, { change, wallMs }: Attempt) {
     this.#document = document
     this.#dot = dot
     this.#wallMs = Math.floor(wallMs)
-    this.#stampsMarkers = stampsMarkers
-    this.#hasRoles = hasRoles
     this.#seen = change.update?.seen === undefined ? undefined : new Seen(document, change.update.seen)
     this.#isAsRead = change.update?.digest !== undefined
   }
@@ -147,8 +135,7 @@ class Edit {
     const earlier = fieldOf(...object.cells.filter(({ role }) => role === 'whole'))
     const stamp = Math.max(this.#stampAbove(object, CELL.OBJECT), this.#stampAbove(earlier))
     const whole = { ...newCell(CELL.OBJECT, this.#dot, stamp), role: 'whole' } as const
-    const cells = this.#hasRoles ? [whole] : object.cells.filter(({ role }) => role === undefined)
-    return this.replace({ ...object, cells, fields: NO_FIELDS.with(kept) }, values, path)
+    return this.replace({ ...object, cells: [whole], fields: NO_FIELDS.with(kept) }, values, path)
   }
 
   /**
@@ -164,7 +151,7 @@ class Edit {
       else if (type !== 'missing' || found !== undefined) return field
       if (!isObject(value)) return fieldOf(newCell(CELL.VALUE, this.#dot, 0, textOf(value)))
       // A marker with the stamp 0 would count as the latest.
-      const marker = newCell(CELL.OBJECT, this.#dot, Number(this.#stampsMarkers))
+      const marker = newCell(CELL.OBJECT, this.#dot, 1)
       return this.fill(fieldOf(marker), value, found, innerPath)
     })
   }
@@ -181,7 +168,7 @@ class Edit {
     return { ...defaults, ...Object.fromEntries(fields) }
   }
 
-  /** True if a default replaces the value that was read: the client's `normalize` has tidied it. Before 0.7.0 `to` does that. */
+  /** True if a default replaces the value that was read: the client's `normalize` has tidied it. */
   #standsFor(value: Json, found: Json | undefined): boolean {
     return this.#isAsRead && found !== undefined && !isObject(found) && !isObject(value)
   }
@@ -275,7 +262,7 @@ class Edit {
     const array = newCell(CELL.VALUE, this.#dot, this.#stampAbove(field), arrayOf(wanted))
     // A dot names only one value in a field, and `replaceAll` may have used it.
     const isDotUsed = cells.some((cell) => cell.kind === CELL.VALUE && isMadeBy(cell, [this.#dot]))
-    if (this.#hasRoles && !isDotUsed) return withCell({ ...set, cells }, { ...array, role: 'order' })
+    if (!isDotUsed) return withCell({ ...set, cells }, { ...array, role: 'order' })
     return withCell({ ...set, cells: cells.filter(({ kind }) => kind !== CELL.VALUE) }, array)
   }
 
@@ -406,7 +393,7 @@ class Edit {
 
   #withMembers(field: Field, members: readonly string[], state: Field): Field {
     const isRemoval = state === EMPTY_FIELD
-    const needsNoMarker = latestValue(field)?.text.startsWith('[') && (isRemoval || !this.#stampsMarkers)
+    const needsNoMarker = latestValue(field)?.text.startsWith('[') && isRemoval
     const array = needsNoMarker ? field : this.#marked(field, CELL.PRESENT, isRemoval)
     return { ...array, members: field.members.with(members.map((member) => [member, state])) }
   }
@@ -416,12 +403,11 @@ class Edit {
    * concurrent values. A removal leaves it as it is, so that it adds nothing to a document that is deleted meanwhile.
    */
   #marked(field: Field, kind: Cell['kind'], isRemoval: boolean): Field {
-    if ((isRemoval || !this.#stampsMarkers) && field.cells.some((cell) => cell.kind === kind)) return field
+    if (isRemoval && field.cells.some((cell) => cell.kind === kind)) return field
     // The marker of a replace stays until the next replace.
     const others = field.cells.filter((cell) => cell.kind !== kind || cell.role === 'whole')
     if (others.some((cell) => cell.kind === kind && isMadeBy(cell, [this.#dot]))) return field
-    const stamp = this.#stampsMarkers ? this.#stampAbove(field, kind) : 0
-    return withCell({ ...field, cells: others }, newCell(kind, this.#dot, stamp))
+    return withCell({ ...field, cells: others }, newCell(kind, this.#dot, this.#stampAbove(field, kind)))
   }
 
   #wrongType(fault: string): RotundaError {

@@ -51,17 +51,6 @@ export interface Change {
 export const OPERATORS = ['replaceAll', 'update', 'replace', 'set', 'increment', 'remove', 'add'] as const
 type Operator = (typeof OPERATORS)[number]
 
-/** True if the change has an operator that 0.2.0 does not know. */
-export function replacesFields({ replaceAll, update, replace }: Change): boolean {
-  return (replaceAll ?? update ?? replace) !== undefined
-}
-
-/** For a node before 0.6.0. The defaults are also in `to`, so it writes them like other fields. */
-export function withoutDefaults(change: Change): Change {
-  const { defaults, ...update } = change.update!
-  return { ...change, update }
-}
-
 /** True for an update whose read had found a value. Without `seen`, only fields or an expiry show that. */
 export function hasReadDocument({ update }: Change): boolean {
   if (update === undefined) return false

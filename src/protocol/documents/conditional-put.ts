@@ -18,9 +18,9 @@ import { encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { storedLife } from './lives.js'
 import { type Content, documentIn, hasRemains, mayBeJsonObject, putOf } from './origins.js'
-import { mayHaveMissedDelete } from './updates/older-updates.js'
 import { GONE_SINCE_READ } from './updates/stale-reads.js'
 import { Seen } from './updates/update.js'
+import { mayHaveMissedDelete } from './updates/without-context.js'
 import { documentAttributes } from './versions.js'
 
 export interface ConditionalPut extends Content {
@@ -33,12 +33,6 @@ export interface ConditionalPut extends Content {
   readonly maxValueBytes: number
 }
 
-interface ReadFacts {
-  /** Every member numbers the lives that its deletes end (lives.ts). */
-  readonly hasLives: boolean
-  readonly isSloppy: boolean
-}
-
 /**
  * What to store, given the versions that a read shows now. A value that no document can hold stays as it is. Attempts that
  * find the same versions give the same bytes, by which the kernel recognises copies.
@@ -46,7 +40,7 @@ interface ReadFacts {
 export function conditionalContent(
   put: ConditionalPut,
   visible: Uint8Array | undefined,
-  { hasLives, isSloppy }: ReadFacts,
+  isSloppy: boolean,
 ): Content | Failure {
   const siblings = visible?.length ? decodeObject(visible).siblings : []
   const live = siblings.filter(({ tombstone }) => !tombstone)
@@ -67,7 +61,7 @@ export function conditionalContent(
   const read = new Seen(EMPTY_DOCUMENT, put.seen).creators
   const known = joinCreators(siblings.flatMap(creatorsIn))
   const hasNewDelete = siblings.some((one) => hasRemains(one) && !isTouch(one) && !covered.includes(one))
-  const life = hasLives && put.context.length > 0 ? storedLife(objectClock(visible!), put.context) : undefined
+  const life = put.context.length > 0 ? storedLife(objectClock(visible!), put.context) : undefined
   const isOtherLife = life
     ? life === 'later' || (life === 'unrelated' && !isSloppy)
     : mayHaveMissedDelete(read, known)

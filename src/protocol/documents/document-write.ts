@@ -42,9 +42,9 @@ import { withSharedExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
 import { beginConditional, beginWrite } from './terms.js'
 import { withTotals } from './totals.js'
-import { isGoneSinceRead, losesNothing } from './updates/older-updates.js'
 import { GONE_SINCE_READ, refusalForLife, type Stored } from './updates/stale-reads.js'
 import { Seen, seenText } from './updates/update.js'
+import { isGoneSinceRead, losesNothing } from './updates/without-context.js'
 import { documentAttributes, lastExpiryMs, newestOf, shownBytes } from './versions.js'
 
 export interface DocumentRules {
@@ -58,10 +58,6 @@ export interface DocumentRules {
   /** How many names the document remembers. */
   readonly keptNames: number
   readonly prunable: Prunable | undefined
-  /** All members read the extensions of the format: stamps of objects and sets, and how a document began. */
-  readonly hasExtensions: boolean
-  /** All members know conditional writers and the roles of cells, so they show the same JSON for them. */
-  readonly hasConditions: boolean
   /** Refuses a change for what it makes of the document. */
   readonly refusalOf?: ((changed: Document, before: Document) => Failure | undefined) | undefined
 }
@@ -204,7 +200,6 @@ export class DocumentWrite implements Deriver {
     let digest: string | undefined
     const digestNow = () => (digest ??= md5Hex(this.#shown(stored, document, applied.length > 0)))
     let conditionalTerm: number | undefined
-    const { hasExtensions: stampsMarkers, hasConditions } = this.#rules
     this.refusals.clear()
     for (const order of orders) {
       const { change, operation, wallMs, readContext } = order
@@ -229,16 +224,9 @@ export class DocumentWrite implements Deriver {
       const mayExtend = order.expiryMs !== undefined && !this.isInformed && !this.hasOwnWrites
       if (isMissing && isRemoval(change) && !mayExtend) continue
       try {
-        const isConditional =
-          hasConditions && (order.mustExist || readContext !== undefined || hasReadDocument(change))
+        const isConditional = order.mustExist || readContext !== undefined || hasReadDocument(change)
         const next = isConditional ? asConditional(order, document, begun.term, conditionalTerm) : undefined
-        const attempt = {
-          change: asReadNow(change, document),
-          name,
-          wallMs,
-          stampsMarkers,
-          hasRoles: hasConditions,
-        }
+        const attempt = { change: asReadNow(change, document), name, wallMs }
         const before = next?.document ?? document
         const changed = applyChange(order.purges ? purged(before) : before, next?.term ?? begun.term, attempt)
         const refusal = this.#rules.refusalOf?.(changed, document)
@@ -274,11 +262,8 @@ export class DocumentWrite implements Deriver {
   }
 
   #encode(changed: Document, buffer?: Buffer): Encoded {
-    const { keptNames, hasExtensions } = this.#rules
-    const document = withoutOldNames(
-      hasExtensions ? changed : { ...changed, begunMs: 0, puts: [] },
-      keptNames,
-    )
+    const { keptNames } = this.#rules
+    const document = withoutOldNames(changed, keptNames)
     const { writers, terms, names, creators } = document
     const limit = limits.documentEntries
     if (Math.max(writers.length, terms.length, names.length, creators.length) > limit)

@@ -47,7 +47,7 @@ export interface Cell {
   readonly first: number
   /**
    * `whole`: a replace has written this object (replaces.ts). `order`: this array is no value of the field, and only gives
-   * the order of its members (show.ts). Releases before 0.5.0 know no roles, and drop those of the fields that they write.
+   * the order of its members (show.ts). Cells stored before 0.5.0 have no role.
    */
   readonly role: 'whole' | 'order' | undefined
 }

@@ -80,7 +80,7 @@ function showObject(object: Field): string {
 
 /**
  * An array that was set keeps its order. Members follow: first in the order that updates have appended them in, and the
- * rest sorted. That order is stored as a copy of the whole array, which releases before 0.5.0 show as the latest value.
+ * rest sorted. That order is stored as a copy of the whole array.
  */
 export function showArray(field: Field): string {
   const value = latestValue(field)?.text

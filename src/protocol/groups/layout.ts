@@ -8,7 +8,7 @@
  *     UNUSED ──▶ CLOSED ──▶ SEALED ──▶ IN_USE
  *
  *     UNUSED   members look for such buckets in their rows and hints, and mark them
- *     CLOSED   earlier releases are barred, and members look once more
+ *     CLOSED   members look once more
  *     SEALED   members make no further marks, so whoever has heard from all has the same ones
  *     IN_USE   those marks are *kept*, and no others count
  *
@@ -50,7 +50,6 @@ export interface Layout {
 /** A node's membership, as far as placement needs it. */
 export interface LayoutSource {
   readonly state: ClusterState
-  readonly own: MemberFacts
 }
 
 const layouts = new WeakMap<ClusterState, Layout>()
@@ -78,7 +77,7 @@ export function knowsGroups({ speaks }: MemberFacts): boolean {
   return speaks !== undefined && speaks.wire.max >= FIRST_WIRE_WITH_GROUPS
 }
 
-/** True if earlier releases are barred. */
+/** True once the first write to a grouped bucket has begun. */
 export function usesGroups(state: ClusterState): boolean {
   return stageIn(state.buckets).stage >= Stage.CLOSED
 }
@@ -88,7 +87,7 @@ export function isMarked({ ungrouped }: Layout, bucket: Uint8Array): boolean {
 }
 
 export function placesByGroup(membership: LayoutSource, bucket: Uint8Array): boolean {
-  if (!isGroupedBucket(bucket) || !knowsGroups(membership.own)) return false
+  if (!isGroupedBucket(bucket)) return false
   const layout = layoutOf(membership.state)
   return (layout.stage >= Stage.SEALED || !layout.hadEarlierRelease) && !isMarked(layout, bucket)
 }

@@ -448,7 +448,6 @@ export class IdentityGuard {
     return this.#hadCompany() && got >= needed
   }
 
-  /** Builds that send no view admit any process, so they do not count. */
   #admitting(heardAfterMs = Number.NEGATIVE_INFINITY): readonly string[] {
     const links = this.#links
     return links.ids.filter((id) => {
@@ -483,7 +482,7 @@ function splitBy(hello: Hello, claim: Objection['claim']): IdentityEffect {
 
 const NO_SESSION = '0'.repeat(16)
 
-/** Tells the starts of a member apart. Builds before wire version 11 send no session. */
+/** Tells the starts of a member apart. */
 function startName({ nodeId, session, boot }: Hello): string {
   return `${nodeId} ${session ?? boot}`
 }

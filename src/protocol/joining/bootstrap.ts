@@ -41,8 +41,6 @@ import { type ClusterState, presentMembers } from '../membership/state.js'
 export interface Newcomer {
   readonly name: string
   readonly peerAddress: string
-  /** True if it can vote. Earlier builds cannot, but given a list they never found a cluster either. */
-  readonly births: boolean
 }
 
 interface BootstrapDeps {
@@ -298,12 +296,12 @@ export class Bootstrap {
     this.#isAsking = true
     const others = this.#others
     for (const id of others) {
-      if (this.#asked.has(id) || !this.#newcomers.get(id)!.births) continue
+      if (this.#asked.has(id)) continue
       this.#asked.add(id)
       this.#askedBefore.delete(id)
       this.#tell(id, 'ask', out)
     }
-    if (!others.every((id) => this.#yes.has(id) || !this.#newcomers.get(id)!.births)) return
+    if (!others.every((id) => this.#yes.has(id))) return
     this.#hasBegun = true
     out.push({ kind: 'begin' })
   }

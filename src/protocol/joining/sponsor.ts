@@ -20,7 +20,7 @@ import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
-import { type SupportedVersions, WIRE_OF } from '../../wire/versions.js'
+import type { SupportedVersions } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import { forecastLoss } from '../losses/losses.js'
 import type { Membership, MembershipEffect } from '../membership/membership.js'
@@ -48,7 +48,7 @@ import {
   withChangeWithoutTransfer,
   withFacts,
 } from '../membership/state.js'
-import { hostOf, hostsByProcess } from '../membership/table.js'
+import { hostOf } from '../membership/table.js'
 import { asFacts } from '../membership/versions.js'
 import { isBeingAdded } from '../membership/zones.js'
 
@@ -146,8 +146,6 @@ export class Sponsor {
         'refused',
         'This node was removed from the cluster; start it with an empty data directory.',
       )
-    } else if (hostsByProcess(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF.cores) {
-      decline(out, from, request, 'refused', TOO_OLD)
     } else if (this.#round !== undefined || this.#accepted !== undefined || this.#prepared !== undefined) {
       decline(out, from, request, 'later', 'Another node is joining right now.')
     } else {
@@ -323,7 +321,7 @@ export class Sponsor {
 
   /** Warns a node once if `old` has the last copy of any partition. */
   #warnsOfLoss({ from, request, view }: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): boolean {
-    if (this.#warned.has(request.nodeId) || view.speaks(from).wire.max < WIRE_OF.joinWarnings) return false
+    if (this.#warned.has(request.nodeId)) return false
     const { state, ring } = this.#membership
     const { lost } = forecastLoss(state, [old.id], view.isUp)
     if (lost === 0) return false
@@ -435,8 +433,6 @@ function isGrowing(state: ClusterState, { moving }: Ring): boolean {
   })
 }
 
-const TOO_OLD =
-  'Members of this cluster use several cores, which this version does not support: install a later one.'
 const IN_ALREADY = 'Another member has let it in, which is on its way to the disk here.'
 const EMPTY = new Uint8Array(0)
 

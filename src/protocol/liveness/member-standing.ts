@@ -152,13 +152,6 @@ export class MemberStanding extends Standing {
     if (!this.#mayBeStall && !this.isOnProbation) this.strike(nowMs - STRIKES_APART_MS)
   }
 
-  /** An earlier release answers no probe, so it comes back when its time is over. */
-  presumeWell(nowMs: number): void {
-    this.#opinions = NO_OPINIONS
-    this.#hasBrokenLink = false
-    this.answered(nowMs, true)
-  }
-
   /** The failure detector suspects it. `isPlanned`: it has said that it stops. */
   suspected(nowMs: number, isPlanned: boolean): void {
     if (!isPlanned) this.fellSilent(nowMs)

@@ -29,14 +29,14 @@ const NOTHING = new Uint8Array(0)
 
 type List = readonly string[]
 
-/** The digest for a scan's question. `takesReports`: the nodes concerned speak WIRE_OF.scansInMoves. */
-export function digestToAsk(ring: Ring, takesReports: boolean): Digest64 {
-  return takesReports && ring.table.members.length > 0 ? ring.table.digest : ring.digest
+/** The digest for a scan's question. */
+export function digestToAsk(ring: Ring): Digest64 {
+  return ring.table.members.length > 0 ? ring.table.digest : ring.digest
 }
 
 /** False if the asker must learn this ring first. */
-export function mayScan(ring: Ring, asked: Digest64, takesReports: boolean): boolean {
-  return sameDigest(asked, ring.digest) || sameDigest(asked, digestToAsk(ring, takesReports))
+export function mayScan(ring: Ring, asked: Digest64): boolean {
+  return sameDigest(asked, ring.digest) || sameDigest(asked, digestToAsk(ring))
 }
 
 /** A member's report on a scan that began under one ring and ended under another, of the same table. */

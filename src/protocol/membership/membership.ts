@@ -15,7 +15,7 @@ import { countSettings, DroppedBuckets } from '../buckets/dropped-buckets.js'
 import type { BucketProperties } from '../buckets/register.js'
 import { storedRegisters } from '../buckets/reserved-entries.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
-import { knowsGroups, layoutOf, withEarlierRelease } from '../groups/layout.js'
+import { layoutOf, withEarlierRelease } from '../groups/layout.js'
 import { ReadGate } from '../replica/read-gate.js'
 import {
   applyDelta,
@@ -166,8 +166,7 @@ export class Membership {
     const merged = mergeStates(base, state)
     if (Buffer.compare(encodeState(merged), encodeState(base)) === 0) return false
     // In the same write that may replace the last facts of an earlier release.
-    const isUpgraded = knowsGroups(this.#own) && layoutOf(base).hadEarlierRelease
-    this.#next = isUpgraded ? withEarlierRelease(merged) : merged
+    this.#next = layoutOf(base).hadEarlierRelease ? withEarlierRelease(merged) : merged
     this.#persistNext(out)
     return true
   }

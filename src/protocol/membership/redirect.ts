@@ -1,7 +1,6 @@
 /**
  * Changes that redirect a move which has not ended: a cancelled leave, and a join or a new weight while it stands still.
- * They are made of the kinds of changes that every release knows, so all compute the same table and a downgrade stays
- * possible.
+ * They are made of the ordinary kinds of changes.
  *
  * **A leave is cancelled by making it void.** A removal voids the changes of the removed author. So each leave is
  * recorded under an author of its own, an id that no node has, and to cancel it is to remove that id.

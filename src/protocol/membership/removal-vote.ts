@@ -3,8 +3,8 @@
  * majority, and lose the writes that they acknowledged. So a removal or replacement needs a majority of the members to answer, and none of
  * those that answer may still be connected to the member.
  *
- * The question is `joinPrepare` with the id of a present member. Every released build answers that with `busy` while it is connected to the
- * member, so mixed clusters can vote. A voter answers `data` if atomic keys would lose their majority (atomic/removals.ts).
+ * The question is `joinPrepare` with the id of a present member. A voter answers `busy` while it is connected to the
+ * member, and `data` if atomic keys would lose their majority (atomic/removals.ts).
  */
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'

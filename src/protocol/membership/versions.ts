@@ -3,7 +3,8 @@
  * docs/internals/protocol.md).
  *
  * The wire version is the highest that all present members support. Members that are down count too, because they may
- * return at any time. A peer never gets a version above the one in its handshake.
+ * return at any time. It is never below this build's lowest: a member that last ran an older release returns upgraded, or
+ * is refused. A peer never gets a version above the one in its handshake.
  *
  * The storage version rises in two steps, so that no row reaches a directory that is not marked for its version:
  *
@@ -11,9 +12,7 @@
  *    its minimum. Builds that cannot read v can no longer start there.
  * 2. Rows are written in v once every present member has done so.
  */
-import { FIRST, type SupportedVersions, sameRanges, WIRE_OF } from '../../wire/versions.js'
-import { usesAtomicKeys } from '../atomic/floor.js'
-import { usesGroups } from '../groups/layout.js'
+import { FIRST, type SupportedVersions } from '../../wire/versions.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 
@@ -26,18 +25,10 @@ export function speaksOf({ speaks }: Pick<MemberFacts, 'speaks'>): SupportedVers
   return speaks ?? FIRST
 }
 
-/** The `speaks` field of member facts, omitted if it is the default. `recorded`: the directory's storage version. */
-export function asFacts(speaks: SupportedVersions, recorded: number): Pick<MemberFacts, 'speaks'> {
+/** The `speaks` field of member facts. `recorded`: the directory's storage version. */
+export function asFacts(speaks: SupportedVersions, recorded: number): { readonly speaks: SupportedVersions } {
   const { wire, storage } = speaks
-  const told = { wire, storage: { min: Math.max(storage.min, recorded), max: storage.max } }
-  return sameRanges(told, FIRST) ? {} : { speaks: told }
-}
-
-/** The versions for a handshake. A cluster that uses groups or atomic keys admits no build without them. */
-export function admittedVersions(state: ClusterState, own: SupportedVersions): SupportedVersions {
-  const { min, max } = own.wire
-  const needed = usesGroups(state) ? WIRE_OF.groups : usesAtomicKeys(state) ? WIRE_OF.atomicKeys : min
-  return needed <= min || needed > max ? own : { ...own, wire: { min: needed, max } }
+  return { speaks: { wire, storage: { min: Math.max(storage.min, recorded), max: storage.max } } }
 }
 
 /** Leaves out reserved places, whose nodes negotiate versions when they join. */
@@ -54,7 +45,10 @@ export function versionsInUse(
   const others = arrived(state).map(speaksOf)
   const lowest = (of: (speaks: SupportedVersions) => number) => Math.min(of(own), ...others.map(of))
   return {
-    wire: lowest(({ wire }) => wire.max),
+    wire: Math.max(
+      own.wire.min,
+      lowest(({ wire }) => wire.max),
+    ),
     storage: Math.max(
       lowest(({ storage }) => storage.min),
       before?.storage ?? 0,

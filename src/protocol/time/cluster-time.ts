@@ -55,12 +55,10 @@ export interface Voters {
   /** The member that this process belongs to. */
   readonly self: string
   /**
-   * The members whose builds tell their clocks. Each has one vote, however many processes it has. Infinite if no majority
+   * The number of members. Each has one vote, however many processes it has. Infinite if no majority
    * can be told, so that the time is unknown.
    */
   readonly count: number
-  /** True if a member is up whose build does not tell its clock. This host's clock then counts without a second one. */
-  readonly hasOlder: boolean
 }
 
 export class ClusterTime {
@@ -192,7 +190,7 @@ export class ClusterTime {
     this.#hostOffsetMs = hostOffsetMs
     this.correctionMs = offsetMs - hostOffsetMs
     this.#heard = clocks.size
-    this.#doubt = this.#doubtAmong([...clocks.values()], informed, bounds, voters)
+    this.#doubt = this.#doubtAmong([...clocks.values()], informed, bounds)
     const isAlone = this.basis === 'unknown' && this.#doubt.low === Number.NEGATIVE_INFINITY
     this.isInDoubt = isAlone || (!median.isAgreed && areApart([...clocks.values()]))
     this.#eras = this.#eras.filter(({ untilMs }) => nowMs < untilMs)
@@ -223,15 +221,10 @@ export class ClusterTime {
   }
 
   /** Of two clocks one is right, as long as only one of the cluster's is wrong. */
-  #doubtAmong(
-    clocks: readonly Range[],
-    informed: readonly Sample[],
-    bounds: Range,
-    { hasOlder }: Voters,
-  ): Range {
+  #doubtAmong(clocks: readonly Range[], informed: readonly Sample[], bounds: Range): Range {
     const { offsetMs } = this
     const lows = clocks.map(({ low }) => low)
-    const lowest = clocks.length > 1 || hasOlder ? Math.min(...lows) : Number.NEGATIVE_INFINITY
+    const lowest = clocks.length > 1 ? Math.min(...lows) : Number.NEGATIVE_INFINITY
     const low = this.basis === 'agreed' ? offsetMs : Math.min(offsetMs, Math.max(bounds.low, lowest))
     const later = this.basis === 'unknown' ? lows : informed.map(({ cluster }) => cluster.low - CLOSE_MS)
     return { low, high: Math.max(offsetMs, ...later) }

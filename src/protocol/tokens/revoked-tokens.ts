@@ -1,7 +1,7 @@
 /**
  * Frees the places of revoked tokens. A revocation is gossiped until EVERY member has shown, by its digest, that it has
  * it. Then it is given an end in the past, which retires it (tokens.ts): it leaves the gossip, and stays on the disks
- * among the latest retired records, where it still beats an old copy of the token. Earlier builds treat it the same way.
+ * among the latest retired records, where it still beats an old copy of the token.
  */
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'

@@ -50,10 +50,7 @@ const HEAD_BYTES = 5
 const LEAST_BYTES = HASH_BYTES + 8 + 8 + 1 + 2 + 1
 /** Far more than the clock skew between members. */
 export const RETIRED_AFTER_MS = 24 * 3_600_000
-/**
- * An exact grant is encoded as a `status` grant whose prefix is the scope's first letter and the bucket. Earlier builds reject the whole set for an unknown scope,
- * but they keep this form and grant nothing for it.
- */
+/** An exact grant is stored as a `status` grant whose prefix is the scope's first letter and the bucket. */
 const EXACT_SCOPES: Readonly<Record<string, Scope>> = { r: 'read', w: 'write', a: 'admin' }
 /** Earlier builds stored prefixes that are one byte too long. */
 const STORED_PREFIX_BYTES = limits.bucketBytes + 1
@@ -102,7 +99,7 @@ export function mergeTokens(a: readonly TokenRecord[], b: readonly TokenRecord[]
   return isNew ? [...known.values()].sort((x, y) => (x.hash < y.hash ? -1 : 1)) : a
 }
 
-/** Such a grant matches no bucket, and earlier builds cannot decode it. */
+/** Such a grant matches no bucket. */
 function withoutOverlongGrants(record: TokenRecord): TokenRecord {
   const grants = record.grants.filter(({ prefix }) => Buffer.byteLength(prefix) <= limits.bucketBytes)
   return grants.length === record.grants.length ? record : { ...record, grants }

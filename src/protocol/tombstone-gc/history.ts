@@ -96,7 +96,7 @@ export class GcHistory {
     return since === undefined || (this.#last[rangeOf(rowKey)]! > since && ofBucket > since)
   }
 
-  /** Two records to be written together, since older builds know only the first; `written` is to be called when the disk has them. */
+  /** Two records to be written together; `written` is to be called when the disk has them. */
   record(): { readonly bytes: Uint8Array; readonly buckets: Uint8Array; readonly written: () => void } {
     const rounds = this.#rounds
     const written = () => {

@@ -20,7 +20,7 @@ export class Arrivals implements CopyPlan {
   /** By partition: the owners that could not scan it. */
   readonly #refusing = new Map<number, readonly string[]>()
 
-  /** `serves`: whether a peer is connected and can send whole partitions. */
+  /** `serves`: whether a peer is connected. */
   constructor(self: string, record: OwnCopies, serves: (peer: string) => boolean) {
     this.#self = self
     this.record = record

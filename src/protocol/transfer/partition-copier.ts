@@ -55,8 +55,6 @@ export interface Source {
   readonly rank: number
   /** The most lanes that this node runs, counting those of other peers, when it opens one to this peer. */
   readonly lanes: number
-  /** It runs a build that serves one page at a time, and knows no end of a run. */
-  readonly isOlder: boolean
 }
 
 export type CopierEffect =
@@ -96,8 +94,6 @@ interface Lane extends Bookmark {
   /** While a page is awaited: the time up to which the wait has been measured. */
   measuredMs: number | undefined
   staleAnswers: number
-  /** The latest request had no end of the run in it. */
-  isOlder: boolean
   merging: RangeRows | undefined
 }
 
@@ -226,11 +222,9 @@ export class PartitionCopier {
   /** Moves the cursor past a page. Each partition that it leaves is here now. */
   #pass(lane: Lane, { next, incomplete, copies }: RangeRows): void {
     const isEnd = next.length === 0
-    const ringEnd = lane.isOlder ? this.#ring.partitions : lane.end
-    const last = isEnd ? ringEnd - 1 : this.#ring.partitionOf(next)
+    const last = isEnd ? lane.end - 1 : this.#ring.partitionOf(next)
     for (; lane.partition < lane.end && lane.partition <= last; lane.partition++) {
       const { partition, peer: from } = lane
-      // Builds before wire version 13 do not say what they lack.
       const said = incomplete ? (copies?.at(partition - last - 1) ?? Copy.none) : Copy.whole
       lane.copy = Math.min(lane.copy, said) as Copy
       lane.isSound &&= !incomplete
@@ -249,15 +243,19 @@ export class PartitionCopier {
     if (lane.partition >= lane.end) this.#close(lane)
   }
 
-  #ask(lane: Lane, { nowMs, sources, page }: Chance, out: CopierEffect[]): void {
+  #ask(lane: Lane, { nowMs, page }: Chance, out: CopierEffect[]): void {
     const { id, peer: to, cursor: from, partition, end } = lane
     const ring = this.#ring
     lane.askAtMs = nowMs + ANSWER_MS
     lane.measuredMs ??= nowMs
-    lane.isOlder = sources.get(to)!.isOlder
-    const message: Message = lane.isOlder
-      ? { type: 'rangeRead', id, ring: ring.digest, from, ...page }
-      : { type: 'partitionRead', id, ring: ring.digestOfRun(partition, end), end, from, ...page }
+    const message: Message = {
+      type: 'partitionRead',
+      id,
+      ring: ring.digestOfRun(partition, end),
+      end,
+      from,
+      ...page,
+    }
     out.push({ kind: 'send', conversation: id, to, message })
   }
 
@@ -279,9 +277,8 @@ export class PartitionCopier {
 
   #freeSources({ sources, peersAtOnce }: Chance): ReadonlySet<string> {
     const busy = new Set(this.#lanes.map(({ peer }) => peer))
-    const isFree = ([peer, { lanes, isOlder }]: [string, Source]) =>
-      this.#lanes.length < Math.min(lanes, limits.copyLanes) &&
-      (busy.has(peer) ? !isOlder : busy.size < peersAtOnce)
+    const isFree = ([peer, { lanes }]: [string, Source]) =>
+      this.#lanes.length < Math.min(lanes, limits.copyLanes) && (busy.has(peer) || busy.size < peersAtOnce)
     return new Set([...sources].filter(isFree).map(([peer]) => peer))
   }
 
@@ -309,7 +306,7 @@ export class PartitionCopier {
     const takesOver = begun !== undefined && this.#isSlow(begun, chance)
     if (takesOver) end = partition + 1
     const start = takesOver ? { ...begun, peer, isCurrent: false } : begun?.peer === peer ? begun : fresh
-    const unasked = { askAtMs: 0, measuredMs: undefined, staleAnswers: 0, isOlder: false, merging: undefined }
+    const unasked = { askAtMs: 0, measuredMs: undefined, staleAnswers: 0, merging: undefined }
     this.#lanes.push({ ...start, ...unasked, end, id: this.#nextId() })
     this.#searchFrom = end
   }

@@ -5,7 +5,6 @@
 import { writtenOf } from '../../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
-import { WIRE_OF } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from './caller.js'
 import type { AskedRead } from './check/answer-check.js'
 import { engineKeyOf } from './check/final-check.js'
@@ -133,7 +132,7 @@ export class Client {
         answered: (outcome) => {
           if (outcome.status === 'error') counters.count(`read ${outcome.code}`)
           else {
-            const mayBeOld = this.#deps.world.whySloppy(sloppy, outcome, begunAtMs) ?? wasOutdated
+            const mayBeOld = this.#deps.world.whySloppy(sloppy, outcome) ?? wasOutdated
             this.#learned(key, host, outcome, { ...asked, mayBeOld })
           }
           this.#think()
@@ -182,8 +181,6 @@ export class Client {
     const withOperation = this.#prng.chance(0.5) || insists
     if (!withOperation) entry.copiesStay = 'repeat without a name'
     else if (replacesAll) entry.copiesStay = 'repeat without a context'
-    else if (world.config.mixed && world.config.oldWire < WIRE_OF.fingerprints)
-      entry.copiesStay = 'repeat at an old release'
     this.#attempt(entry, host, { context, withOperation, repeats: 0, insists })
   }
 
@@ -220,7 +217,7 @@ export class Client {
       value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,
-      isRetry: withOperation && entry.attempts > 1 && !world.config.mixed,
+      isRetry: withOperation && entry.attempts > 1,
       w: entry.w,
       sloppy: entry.sloppy,
       preferred: context?.fastest ?? '',
@@ -260,7 +257,7 @@ export class Client {
       () => `${entry.kind} ${entry.id} of ${entry.key}: ${told}`,
     )
     if (outcome?.status === 'ok') {
-      const sloppy = world.whySloppy(entry.sloppy, outcome, begunAtMs)
+      const sloppy = world.whySloppy(entry.sloppy, outcome)
       const hasReadOwners = !entry.sloppy || (sloppy === undefined && entry.attempts === 1)
       if (entry.replacesAll && hasReadOwners) coverReplaced(ledger, entry, begunAt, world.n)
       // The one node that has it may be the one that loses it, and no read waits for that node.

@@ -47,11 +47,6 @@ export class Connection {
     return this.#broken
   }
 
-  /** The highest wire version that both ends speak. */
-  get wire(): number {
-    return Math.min(this.dialler.peerHello.wireMax, this.acceptor.peerHello.wireMax)
-  }
-
   endOf(network: SimNetwork): End {
     return this.dialler.network === network ? this.dialler : this.acceptor
   }

@@ -4,7 +4,6 @@
  */
 import { checkCompatibility, refusalText } from '../../../src/io/network/handshake.js'
 import type { DialFailure, Hello } from '../../../src/ports/network.js'
-import { WIRE_OF } from '../../../src/wire/versions.js'
 import type { Connection } from './connection.js'
 import type { SimNetwork } from './network.js'
 
@@ -74,8 +73,7 @@ export class Dial {
     const refused = (): void =>
       this.#finish({ status: 'failed', reason: 'unreachable', text: 'connection refused' })
     if (acceptor === undefined) return this.#travel(false, () => process.enter('refused', refused))
-    const prove = () =>
-      this.#prove(acceptor, asReadBy(acceptor, this.#dialler.hello(acceptor.hello().nodeId)))
+    const prove = () => this.#prove(acceptor, this.#dialler.hello(acceptor.hello().nodeId))
     this.#travel(false, () => process.enter('challenge', prove))
   }
 
@@ -107,7 +105,7 @@ export class Dial {
   /** Both nodes are asked even if they are connected already, as in the real handshake. */
   #admit(acceptor: SimNetwork, hello: Hello): void {
     const isAdmitted = acceptor.sink.admits?.(hello, false) ?? true
-    const answer = asReadBy(this.#dialler, acceptor.hello(hello.nodeId, hello))
+    const answer = acceptor.hello(hello.nodeId, hello)
     if (isAdmitted && !acceptor.fabric.isConnected(acceptor, this.#dialler))
       this.#accept(acceptor, answer, hello)
     else this.#refuse(answer, 'duplicate', '', () => this.#dialler.sink.admits?.(answer, true))
@@ -166,13 +164,4 @@ export class Dial {
     this.#done = undefined
     done?.(outcome)
   }
-}
-
-/** An earlier release skips the fields that it does not know. Its stand-in would refuse a peer for them, and not say why. */
-function asReadBy(reader: SimNetwork, hello: Hello): Hello {
-  const { wireMax } = reader.hello()
-  if (wireMax >= WIRE_OF.progress) return hello
-  const { marks, ...withoutMarks } = hello
-  const { session, isEstablished, view, summary, ...oldest } = withoutMarks
-  return wireMax >= WIRE_OF.sessions ? withoutMarks : oldest
 }

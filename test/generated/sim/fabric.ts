@@ -33,8 +33,6 @@ export class Fabric {
   readonly #listeners = new Map<string, SimNetwork>()
   readonly #connections = new Set<Connection>()
   readonly #dark = new Set<string>()
-  /** By wire version: when a connection with it last ended. */
-  readonly #wireEndedMs = new Map<number, number>()
   /** Counts only those that were detected. */
   damagedFrames = 0
   /** Sees every frame that a node sends. `from`, `to`: node ids. */
@@ -132,12 +130,6 @@ export class Fabric {
     for (const link of this.#links.values()) link.linkProfile = this.#calmProfile
   }
 
-  /** The lowest wire version of any connection since then. */
-  oldestWireSince(sinceMs: number): number {
-    const ended = [...this.#wireEndedMs].flatMap(([wire, endedMs]) => (endedMs >= sinceMs ? wire : []))
-    return Math.min(...ended, ...[...this.#connections].map(({ wire }) => wire))
-  }
-
   /** These two very processes have a sound connection, or one of them is just being told of it. */
   isConnected(left: SimNetwork, right: SimNetwork): boolean {
     return this.#between(left.address, right.address).some(
@@ -215,7 +207,6 @@ export class Fabric {
 
   #unlist(connection: Connection): void {
     this.#connections.delete(connection)
-    this.#wireEndedMs.set(connection.wire, this.timeline.nowMs)
   }
 
   #tell(connection: Connection, end: End, reason: string): void {

@@ -25,14 +25,10 @@ export interface Feature {
     | 'join-leave'
     | 'watches'
   )[]
-  /** The smallest cluster, N and wire version that it makes sense in. */
+  /** The smallest cluster and N that it makes sense in. */
   readonly nodes?: number
   readonly n?: number
-  readonly wire?: number
 }
-
-/** The wire versions of the releases before this one (docs/releases/README.md). */
-export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15, 16, 17, 18] as const
 
 const OF_CLIENTS = {
   deletes: { effect: ['deletes'], weight: 1.6, draw: (prng) => ({ deletes: prng.pick([0.1, 0.3, 0.6]) }) },
@@ -65,14 +61,12 @@ const OF_CLIENTS = {
   expiry: {
     effect: ['touches acknowledged'],
     needs: ['anti-entropy'],
-    wire: 9,
     weight: 0.8,
     draw: () => ({ sessions: true }),
   },
   watches: {
     effect: ['watch event change'],
     needs: ['anti-entropy'],
-    wire: 10,
     draw: (prng) => ({
       watchers: prng.whole(2, 8),
       changeLogBytes: prng.chance(0.2) ? prng.pick([200, 1_000]) : limits.changeLogBytes,
@@ -86,14 +80,12 @@ const OF_CLIENTS = {
   groups: {
     effect: ['pages of a group listed'],
     needs: ['watches'],
-    wire: 10,
     weight: 0.7,
     draw: () => ({ groups: true }),
   },
   atomic: {
     effect: ['atomic written', 'atomic counted'],
     needs: ['anti-entropy'],
-    wire: 12,
     weight: 1.2,
     draw: (prng) => ({
       atomicClients: prng.whole(2, 8),
@@ -108,26 +100,22 @@ const OF_CLIENTS = {
   locks: {
     effect: ['locks granted'],
     needs: ['anti-entropy', 'atomic'],
-    wire: 12,
     weight: 0.7,
     draw: (prng) => ({ lockWorkers: prng.pick([2, 5, 12]) }),
   },
   'shared-keys': {
     effect: ['shared change acknowledged'],
     needs: ['anti-entropy'],
-    wire: 12,
     draw: () => ({ sharesKeys: true }),
   },
   indexes: {
     effect: ['queries with matches', 'query indexes-need-upgrade'],
     needs: ['anti-entropy'],
-    wire: 12,
     draw: () => ({ indexes: true }),
   },
   documents: {
     effect: ['changes acknowledged'],
     needs: ['anti-entropy'],
-    wire: 12,
     draw: (prng) => ({
       documentClients: prng.whole(2, 6),
       documentRequests: prng.pick([60, 120]),
@@ -195,11 +183,6 @@ const OF_NODES = {
       siteOutages: prng.pick([0, 1, 1, 2]),
     }),
   },
-  'old-wires': {
-    effect: ['starts of an old release'],
-    nodes: 2,
-    draw: (prng) => ({ mixed: true, oldWire: prng.pick([2, ...RELEASED_WIRES]) }),
-  },
 } satisfies Record<string, Feature>
 
 const OF_OPERATORS = {
@@ -232,14 +215,12 @@ const OF_OPERATORS = {
     needs: ['expiry'],
     nodes: 3,
     n: 2,
-    wire: 11,
     weight: 0.7,
     draw: (prng) => ({ absence: prng.pick(['dead', 'dead', 'dead', 'restarting'] as const) }),
   },
   islands: { effect: ['islands'], nodes: 2, weight: 0.7, draw: () => ({ islands: true }) },
   tenants: {
-    effect: ['log bucket-properties-freed', 'tenants dropped beside an old release'],
-    wire: 9,
+    effect: ['log bucket-properties-freed'],
     weight: 0.8,
     draw: (prng) => ({ tenants: prng.pick([140, 200]) }),
   },
@@ -261,11 +242,10 @@ const OF_OPERATORS = {
   cores: {
     effect: ['change cores'],
     nodes: 2,
-    wire: 8,
     weight: 0.7,
     draw: (prng) => ({ cores: prng.pick([1, 1, 2]) }),
   },
-  compact: { effect: ['log compaction-began'], needs: ['anti-entropy'], wire: 15, weight: 0.7 },
+  compact: { effect: ['log compaction-began'], needs: ['anti-entropy'], weight: 0.7 },
   backups: {
     effect: ['backups taken'],
     draw: (prng) => ({ backups: prng.whole(1, 3), passing: prng.chance(0.7) }),
@@ -273,7 +253,6 @@ const OF_OPERATORS = {
   clones: {
     effect: ['clones started'],
     nodes: 2,
-    wire: 11,
     weight: 0.7,
     draw: (prng) => ({ clones: prng.pick(['beside', 'staging'] as const) }),
   },
@@ -348,11 +327,6 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   {
     names: ['harsh-network', 'tombstone-gc'],
     why: 'tombstone GC needs the messages of a connection in order, which TCP gives and this network does not',
-  },
-  { names: ['revert', 'old-wires'], why: 'earlier releases neither tell nor remember progress' },
-  {
-    names: ['lost-tail', 'tombstone-gc', 'old-wires'],
-    why: 'earlier releases keep no GC marks, so a log that loses its end may bring a deleted value back',
   },
 ]
 

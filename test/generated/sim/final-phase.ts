@@ -455,7 +455,7 @@ export class FinalPhase {
     for (const host of waiting) {
       // The first lists the whole bucket.
       const isFirst = host === [...waiting][0]
-      const drawn = drawRange(this.#prng, host, world.config.keys)
+      const drawn = drawRange(this.#prng, world.config.keys)
       const range = isFirst ? { ...drawn, prefix: '', start: '', end: '' } : drawn
       const expected = inRange(live, range)
       this.#page(host, range, undefined, [], (keys) => {

@@ -274,9 +274,8 @@ export class IndexedBucket {
   }
 
   #common(host: SimHost, key: string) {
-    const { mixed, sloppiness } = this.#deps.world.config
-    // Beside an old release, every write that allows fallbacks would be in doubt.
-    const sloppy = !mixed && this.#prng.chance(sloppiness)
+    const { sloppiness } = this.#deps.world.config
+    const sloppy = this.#prng.chance(sloppiness)
     return {
       bucket: this.#name,
       key: Buffer.from(key),
@@ -308,6 +307,6 @@ export class IndexedBucket {
     state.ackedMs = world.timeline.nowMs
     if (!('result' in answer))
       state.spread = spreadOf(world, { bucket: this.#name, key: Buffer.from(key) }, answer)
-    state.mayBeMissed = world.whySloppy(!world.config.mixed, 'result' in answer ? {} : answer)
+    state.mayBeMissed = world.whySloppy(true, 'result' in answer ? {} : answer)
   }
 }

@@ -1,12 +1,8 @@
 /** Makes the real node on simulated ports. */
 
-import { latin1 } from '../../../src/common/encoding/bytes.js'
 import { limits } from '../../../src/common/limits.js'
 import { RotundaNode } from '../../../src/node/node.js'
-import type { Engine } from '../../../src/ports/engine.js'
-import { SPEAKS } from '../../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
-import { ROW_BOUNDS_KEY } from './check/row-bounds-check.js'
 import { siteOf } from './check/site-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
@@ -19,12 +15,7 @@ const SEEDS_AFTER_MS = 500
 /** More than a seed writes. */
 const CACHE_BYTES = 8 * 1024 * 1024
 
-export function makeNode(
-  config: Config,
-  count: (event: string) => void,
-  isUpgraded = () => false,
-): NodeMaker {
-  const builds = new Prng(`seed ${config.seed}`).split('builds')
+export function makeNode(config: Config, count: (event: string) => void): NodeMaker {
   const prng = new Prng(`seed ${config.seed}`).split('options')
   // The range cache gets a sixteenth: room for no range, or for one or two.
   const smallBytes = prng.split('cache').pick([4_096, 16_384])
@@ -38,20 +29,13 @@ export function makeNode(
     seedsAfterMs: SEEDS_AFTER_MS,
   }
   const ids = wrappingIds(config, () => count('request ids reused'))
-  let starts = 0
   return (ports, identity, join, place) => {
-    // The first use of groups bars earlier releases, so such seeds only upgrade.
-    const mayBeOld = !config.groups || starts++ < config.nodes
-    const isOld = config.mixed && builds.chance(0.4) && !isUpgraded() && mayBeOld
-    if (isOld) count('starts of an old release')
-    if (isOld) keepsNoRowBounds(ports.engine)
     return new RotundaNode(ports, {
       ...identity,
       zone: siteOf(identity.name, config.sites),
       weight: 1,
       join,
       ...(place === undefined ? {} : { place: { of: place, weight: true, zone: config.sites === 0 } }),
-      ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
       ...(!config.asShipped && cutDown),
       ...(config.transferRate > 0 && { transferRate: config.transferRate }),
       ...ids(() => ports.clock.monotonicMs()),
@@ -77,14 +61,4 @@ export function makeNode(
       watchPageBytes: config.watchPageBytes,
     })
   }
-}
-
-/** Earlier releases leave that record as it is, and write rows of any size. */
-function keepsNoRowBounds(engine: Engine): void {
-  const batch = engine.batch.bind(engine)
-  engine.batch = (operations, ...rest) =>
-    batch(
-      operations.filter(({ key }) => latin1(key) !== ROW_BOUNDS_KEY),
-      ...rest,
-    )
 }

@@ -104,11 +104,7 @@ export class Simulation {
 
   constructor(config: Config, keepTranscript = false) {
     this.#config = config
-    const make = makeNode(
-      config,
-      (event) => this.#counters.count(event),
-      () => this.#world.isUpgraded,
-    )
+    const make = makeNode(config, (event) => this.#counters.count(event))
     this.#prng = new Prng(`seed ${config.seed}`)
     this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepTranscript))
     const asked = config.unbudgeted ? WITHOUT_BUDGET : undefined
@@ -394,7 +390,6 @@ function describe(config: Config): string {
   const { nodes, n, copies, partitions, durability, clients, writes, keys, names, faults } = config
   const features = [...names].filter((name) => !faults.has(name as Fault))
   const cluster = `${nodes} nodes, N=${[n, ...copies].join(', then ')}, Q=${partitions}, ${durability}`
-  const old = config.mixed ? `, some on wire ${config.oldWire}` : ''
   const load = `${clients} clients, ${writes} writes on ${keys} keys`
-  return `${cluster}${old}; ${load}; features: ${features.sort().join(',') || 'none'}; faults: ${[...faults].join(',') || 'none'}`
+  return `${cluster}; ${load}; features: ${features.sort().join(',') || 'none'}; faults: ${[...faults].join(',') || 'none'}`
 }

@@ -5,11 +5,10 @@
  */
 import { limits } from '../../../src/common/limits.js'
 import type { Durability } from '../../../src/node/storage/index.js'
-import { WIRE_OF } from '../../../src/wire/versions.js'
 import { clusterOf, drawPlan, type Plan } from './chains/plan.js'
 import type { Limits } from './drawn-limits.js'
 import { DISASTERS, FAULTS, type Fault, NETWORK_FAULTS } from './faults.js'
-import { areExcluded, FEATURES, NAMES, type Name, RELEASED_WIRES, withNeeds } from './features.js'
+import { areExcluded, FEATURES, NAMES, type Name, withNeeds } from './features.js'
 import { Prng } from './prng.js'
 
 const ATOMIC_RACES = [
@@ -115,9 +114,6 @@ export interface Config {
   readonly backups: number
   /** Backups and restores reach members through other members. */
   readonly passing: boolean
-  /** Each start of a node speaks either the present wire version or `oldWire`, that of a release. */
-  readonly mixed: boolean
-  readonly oldWire: number
   /** Share of puts without an operation id that are sent again, as by a proxy that lost the answer. */
   readonly repeats: number
   /** Share of one key's puts without a context that replace all versions. */
@@ -245,8 +241,6 @@ const NO_FEATURES = {
   copies: [],
   backups: 0,
   passing: false,
-  mixed: false,
-  oldWire: RELEASED_WIRES[0],
   cores: 0,
   sessions: false,
   clocksApartMs: 0,
@@ -430,9 +424,9 @@ function drawOptions(prng: Prng, faults: number) {
 /** Options that depend on several features. */
 function fitted(config: Config, prng: Prng): Partial<Config> {
   const { names, largeValues, changes, cores, death, copies, asShipped } = config
-  const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
+  const needed = Math.max(1, ...[...names].map((name) => FEATURES[name].n ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
-  const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
+  const leastN = Math.max(needed, losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
   // A member can only leave if more than the largest N are there. Those with several processes may leave by themselves.
   const leavers = config.cancels ? 1 + cores : Number(config.smallDisks)
   const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length) + leavers)
@@ -440,15 +434,10 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const grows = changes + cores + copies.length > 0 || death
   const n = Math.max(leastN, grows ? Math.min(config.n, nodes - leavers) : config.n)
   const otherNs = copies.filter((other) => other !== n && other >= leastN && other <= nodes - leavers)
-  // Features are refused while a member runs a release that lacks them.
-  const oldWire = RELEASED_WIRES.find((wire) => wire >= Math.max(config.oldWire, least('wire')))
-  const isBeforeFingerprints = config.mixed && oldWire !== undefined && oldWire < WIRE_OF.fingerprints
   return {
     nodes,
     n,
     copies: otherNs.slice(0, prng.pick([1, 1, 2])),
-    ...(oldWire === undefined ? { mixed: false } : { oldWire }),
-    ...(isBeforeFingerprints && { insists: 0 }),
     // A window holds at least one of the largest frames, as the real one does.
     ...(largeValues && { dataWindowBytes: 16 * 1024 * 1024 }),
     // At the lowest rate, megabytes of siblings would outlast the final phase.

@@ -2,7 +2,6 @@
 
 import type { StartFailure } from '../../../src/node/options.js'
 import type { Found } from '../../../src/node/requests.js'
-import { WIRE_OF } from '../../../src/wire/versions.js'
 import { BUCKET } from './caller.js'
 import { AckCheck } from './check/ack-check.js'
 import { isAtomic } from './check/atomic-check.js'
@@ -102,8 +101,6 @@ export class World {
   hasLostJoin = false
   /** A member was asked to change its zone, or has taken a place in another. */
   hasOtherZones = false
-  /** No further start runs an earlier release. */
-  isUpgraded = false
   /** The operator's changes of the cluster that await their answers. */
   changesAsked = 0
   /** Replaces the operator, who would start the node again. */
@@ -364,19 +361,17 @@ export class World {
   }
 
   /** Why a fallback may have counted for this answer. It goes by the mark, which it checks. */
-  whySloppy(wasAllowed: boolean, { sloppy }: Pick<Found, 'sloppy'>, begunMs = 0): Excuse | undefined {
+  whySloppy(wasAllowed: boolean, { sloppy }: Pick<Found, 'sloppy'>): Excuse | undefined {
     const hasFallbacks = wasAllowed && this.#hasFallbacks
     if (sloppy && !hasFallbacks)
       this.#violations.add('A5', 'an answer is marked sloppy, and no fallback could count')
-    if (sloppy) return 'sloppy'
-    const mayLoseMark = hasFallbacks && this.fabric.oldestWireSince(begunMs) < WIRE_OF.sloppyAnswers
-    return mayLoseMark ? 'unmarked by an old release' : undefined
+    return sloppy ? 'sloppy' : undefined
   }
 
   /** Why the quorum behind this answer may have no owner in common with another one. */
-  whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Pick<Found, 'sloppy'>, begunMs = 0): Excuse | undefined {
+  whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Pick<Found, 'sloppy'>): Excuse | undefined {
     return (
-      this.whySloppy(wasSloppyAllowed, answer, begunMs) ??
+      this.whySloppy(wasSloppyAllowed, answer) ??
       (this.copies.mayMissWrite() ? 'lost from memory' : undefined)
     )
   }
@@ -390,12 +385,6 @@ export class World {
   /** Rows are acknowledged from memory. */
   get isBuffered(): boolean {
     return this.config.durability === 'buffered' || this.config.durability === 'memory'
-  }
-
-  /** Restarts all nodes with this release. */
-  upgrade(): void {
-    this.isUpgraded = true
-    for (const host of this.hosts) host.stop(() => this.startLater(host, 1))
   }
 
   /** Cuts these hosts off from all others in both directions, or reconnects them. */

@@ -285,10 +285,12 @@ test.serial(
     const db = await connect(`slow.test:${server.port}`, { direct: false, timeoutMs: 3_000 })
     await db.close()
     const peer = connectPeer(`slow.test:${server.port}`, false, 100)
-    await new Promise((resolve) => {
+    const { text } = await new Promise<{ text: string }>((resolve) => {
       peer.onEnd = resolve
     })
-    t.deepEqual([peer.isReached, lookups], [true, 1])
+    // The clients' port has answered, and refuses the path of peers.
+    t.regex(text, /404/)
+    t.is(lookups, 1)
   },
 )
 

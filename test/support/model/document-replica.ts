@@ -132,8 +132,6 @@ export class DocumentReplica {
       ttlMs: undefined,
       keptNames: limits.documentOperations,
       prunable: undefined,
-      hasExtensions: true,
-      hasConditions: more.hasExtensions ?? this.#rules.hasExtensions ?? true,
       ...this.#rules,
       ...more,
     }
@@ -188,10 +186,11 @@ export class DocumentReplica {
     }
     const { newest = false } = this.#rules
     const visible = this.row.length === 0 ? undefined : visibleVersions(this.object, this.nowMs++, newest)
-    const content = conditionalContent({ ...write, ...read, maxValueBytes: limits.valueBytes }, visible, {
-      hasLives: true,
-      isSloppy: false,
-    })
+    const content = conditionalContent(
+      { ...write, ...read, maxValueBytes: limits.valueBytes },
+      visible,
+      false,
+    )
     if ('status' in content) return content
     this.#apply({ ...write, value: content.value, attributes: content.attributes }, read.context)
     return undefined
@@ -202,6 +201,11 @@ export class DocumentReplica {
     const operation = { operation: Buffer.from(name), operationIsClients: name !== '' }
     const outcome = this.#run(DeleteMachine, { ...operation, tombstone: true, context }, read)
     return typeof outcome === 'boolean' ? undefined : outcome
+  }
+
+  /** A delete as releases up to 0.2.0 stored it: its tombstone carries nothing of the document. */
+  deleteWithoutRemains(): void {
+    this.#apply({ ...this.#fields(), wallMs: this.nowMs++, tombstone: true }, readContext(this.object))
   }
 
   /** One that removes nothing, with any attributes. */
@@ -220,14 +224,9 @@ export class DocumentReplica {
     fields: object,
     read: Uint8Array,
   ): boolean | Failure {
-    const { newest = false, hasExtensions = true, hasConditions: deleteWins = hasExtensions } = this.#rules
+    const { newest = false } = this.#rules
     const write = { ...this.#fields(), wallMs: this.nowMs++, ...fields } as CoordinatedWrite
-    const machine = new Machine(write, {} as WritePlan, {
-      r: 1,
-      newest,
-      keepsRemains: hasExtensions,
-      deleteWins,
-    })
+    const machine = new Machine(write, {} as WritePlan, { r: 1, newest })
     const task = (machine as unknown as Deciding).task(read.length === 0 ? undefined : read)
     if (task === undefined) return false
     if ('status' in task) return task

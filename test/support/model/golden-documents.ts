@@ -9,9 +9,8 @@ export const GOLDEN_CHANGES: readonly Change[] = [
   { set: { items: { eggs: null } } },
 ]
 
-/** Without `hasExtensions` they are written as by 0.2.0. */
-export function goldenReplicas(hasExtensions = true): DocumentReplica[] {
-  const [a, b] = ['a', 'b'].map((name) => new DocumentReplica(name, { keptNames: 2, hasExtensions })) as [
+export function goldenReplicas(): DocumentReplica[] {
+  const [a, b] = ['a', 'b'].map((name) => new DocumentReplica(name, { keptNames: 2 })) as [
     DocumentReplica,
     DocumentReplica,
   ]

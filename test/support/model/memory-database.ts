@@ -382,9 +382,7 @@ export class MemoryDatabase implements Database {
   }
 
   setPace({ pace }: PaceRequest, done: Done<PaceSet>): void {
-    setImmediate(() =>
-      done({ status: 'ok', pace, untilMs: undefined, afterwards: undefined, notFollowing: [] }),
-    )
+    setImmediate(() => done({ status: 'ok', pace, untilMs: undefined, afterwards: undefined }))
   }
 
   cluster(): ClusterView {

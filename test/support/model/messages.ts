@@ -123,10 +123,6 @@ const ofKey = {
   digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
 }
 const leftMs = fc.option(u32, { nil: undefined })
-const timesAndLeaves: { leftMs: typeof leftMs; leaves: fc.Arbitrary<Buffer | undefined> }[] = [
-  { leftMs, leaves: fc.constant(undefined) },
-  { leftMs: u32, leaves: bytes(16, 16) },
-]
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
 
 const failing = fc.option(fc.record({ self: fc.boolean(), you: fc.boolean() }, { noNullPrototype: true }), {
@@ -165,7 +161,6 @@ export const message = fc.oneof(
     object: fc.constant(NOTHING),
     state: bytes(200),
   }),
-  of('replicaRead', { leftMs: u32, ring, rowKey, digest: bytes(16, 16), leaves: bytes(16, 16) }),
   of('forwardRead', { leftMs: u32, r: fc.nat(255), strict: fc.boolean(), rowKey }),
   of('forwardReadDone', { outcome: fc.oneof(failure, read) }),
   of('forwardWrite', {
@@ -193,7 +188,6 @@ export const message = fc.oneof(
       .map((more) => ({ ...write, ...more })),
   ),
   of('forwardWriteDone', { outcome: fc.oneof(failure, written) }),
-  of('rangeRead', { ring, maxRows: u32, maxBytes: u32, from: bytes(50) }),
   of('partitionRead', { ring, maxRows: u32, maxBytes: u32, end: u32, from: bytes(50) }),
   of('rangeRows', {
     status,
@@ -215,11 +209,7 @@ export const message = fc.oneof(
     object: fc.constant(NOTHING),
     state: fc.constant(NOTHING),
   }),
-  ...timesAndLeaves.map((last) =>
-    of('listKeys', { ...last, ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
-  ),
-  of('listBuckets', { limit: u32, from: bytes(100), to: bytes(100) }),
-  of('bucketPage', { incomplete: fc.boolean(), names: fc.array(bytes(60, 1), { maxLength: 5 }) }),
+  of('listKeys', { leftMs, ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
   of('keyPage', {
     status,
     incomplete: fc.boolean(),
@@ -227,17 +217,15 @@ export const message = fc.oneof(
     state: bytes(40),
     keys: fc.array(keyState, { maxLength: 5 }),
   }),
-  ...timesAndLeaves.map((last) =>
-    of('listRange', {
-      ...last,
-      ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
-      ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
-      skipped: fc.array(
-        bytes(16, 16).map((id) => Buffer.from(id).toString('hex')),
-        { maxLength: 3 },
-      ),
-    }),
-  ),
+  of('listRange', {
+    leftMs,
+    ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
+    ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
+    skipped: fc.array(
+      bytes(16, 16).map((id) => Buffer.from(id).toString('hex')),
+      { maxLength: 3 },
+    ),
+  }),
   of('listIndex', {
     leftMs,
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(1_500), after: bytes(100), field: shortText },

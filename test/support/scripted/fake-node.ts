@@ -33,7 +33,6 @@ import type { KeyMerge } from '../../../src/protocol/replica/key-operation.js'
 import { ReadGate } from '../../../src/protocol/replica/read-gate.js'
 import { ReplicaStatus } from '../../../src/wire/bytes.js'
 import type { Message } from '../../../src/wire/messages.js'
-import { SPEAKS } from '../../../src/wire/versions.js'
 import { Timeline } from '../../unit/node/storage/scripted-engine.js'
 
 export const [A, B, C, D, E] = [...'abcde'].map((letter) => letter.repeat(32)) as [
@@ -164,8 +163,6 @@ export class FakeNode {
   readonly reads = new InFlightTracker()
   readonly throttle = new StreamThrottle(this.membership as never, 0, undefined)
   readonly down = new Set<string>()
-  /** Default: the present version. */
-  readonly wires = new Map<string, number>()
   readonly messages: Sent[] = []
   readonly logged: string[] = []
   readonly writes: { operations: readonly WriteOperation[]; done(fault?: StorageFault): void }[] = []
@@ -183,7 +180,6 @@ export class FakeNode {
   isDurable = true
   #lastId = 0
 
-  readonly wireWith = (peer: string) => this.wires.get(peer) ?? SPEAKS.wire.max
   readonly reply = (to: string, message: Message) => void this.messages.push({ ...message, to } as Sent)
   readonly perform = (effect: Effect) => effect.kind === 'send' && this.reply(effect.to, effect.message)
   readonly nextId = () => ++this.#lastId

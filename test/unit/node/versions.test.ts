@@ -11,7 +11,11 @@ import {
   versionsInUse,
 } from '../../../src/protocol/membership/versions.js'
 import { WireError } from '../../../src/wire/bytes.js'
-import { FIRST, highestCommon, mismatch, type SupportedVersions } from '../../../src/wire/versions.js'
+import { FIRST, highestCommon, mismatch, SPEAKS, type SupportedVersions } from '../../../src/wire/versions.js'
+import type { SimHost } from '../../generated/sim/host.js'
+import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
+
+type Three = [SimHost, SimHost, SimHost]
 
 function speaks(
   wire: readonly [number, number],
@@ -60,6 +64,52 @@ test('the wire version in use is the highest that all members speak, counting th
   t.is(versionsInUse(stateOf([own, speaks([2, 3]), undefined]), own, both).wire, 2)
 })
 
+test('a member that last ran an unsupported release does not lower the wire version', (t) => {
+  t.is(versionsInUse(stateOf([SPEAKS, speaks([2, 15]), undefined]), SPEAKS).wire, SPEAKS.wire.min)
+})
+
+const OLD = { build: '0.5.0', speaks: speaks([2, 15]) }
+const WAY_FORWARD =
+  'runs Rotunda 0.5.0, and this release links with 0.10.0 or later. Upgrade every member to 0.10.0 first, or stop all members and start them with this release'
+
+test('a node ends its start if one running member has an unsupported release, and that release starts again', (t) => {
+  const cluster = ScriptedCluster.formed(3, OLD)
+  const [n1, n2, n3] = cluster.hosts as Three
+  cluster.write(n1, 'put', 'k')
+  cluster.kill([n1, n3])
+  cluster.options = {}
+  cluster.start([n1])
+  cluster.wait(3_000)
+  t.deepEqual(
+    cluster.ended.map(({ message }) => message),
+    [`n2 ${WAY_FORWARD}. This node has stopped, and its data is unchanged.`],
+  )
+  cluster.options = OLD
+  cluster.start([n1, n3])
+  cluster.settle()
+  t.like(n2.node!.cluster().versions, { wire: 15 })
+})
+
+test('after all members were stopped, a node serves alone, and goes on when an unsupported one returns', (t) => {
+  const cluster = ScriptedCluster.formed(3, OLD)
+  const [n1, n2, n3] = cluster.hosts as Three
+  cluster.kill(cluster.hosts)
+  cluster.options = {}
+  for (const host of [n1, n2]) {
+    cluster.start([host])
+    cluster.wait(3_000)
+  }
+  cluster.options = OLD
+  cluster.start([n3])
+  cluster.wait(3_000)
+  t.deepEqual(
+    cluster.hosts.map(({ node }) => node?.cluster().versions.wire),
+    [SPEAKS.wire.min, SPEAKS.wire.min, undefined],
+  )
+  t.like(n1.node!.cluster().refused, [{ name: 'n3', reason: `n3 ${WAY_FORWARD}` }])
+  cluster.write(n1, 'put', 'k', 'quorum')
+})
+
 test('a replacement that has not joined yet does not hold the version back', (t) => {
   const own = speaks([1, 3], [2, 2])
   const { facts, ...rest } = stateOf([own, own, undefined])
@@ -88,7 +138,6 @@ test('a node that most others refuse counts as the incompatible one, unless a pe
 })
 
 test('facts without new fields keep their old encoding, and new fields survive encoding and merging', (t) => {
-  t.deepEqual(asFacts(FIRST, 1), {})
   t.deepEqual(asFacts(speaks([1, 2], [1, 2]), 2), { speaks: speaks([1, 2], [2, 2]) })
   const silent = stateOf([undefined, undefined])
   t.is(encodeState(silent)[0], 3)

@@ -27,11 +27,7 @@ function cluster(durability: Config['durability'] = 'fsync', exchangeEveryMs = 0
   const prng = new Prng('copies')
   const timeline = new Timeline(prng.split('timeline'), new Trace(false))
   const violations = new Violations(() => 0)
-  const make = makeNode(
-    config,
-    () => {},
-    () => false,
-  )
+  const make = makeNode(config, () => {})
   const ledger = new Ledger()
   const book = new RowBook(ledger, violations)
   const world = new World(config, timeline, prng, make, book, violations, new Counters())

@@ -3,11 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { DRAWN, NOT_DRAWN } from '../../generated/sim/drawn-limits.js'
-import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../generated/sim/features.js'
+import { areExcluded, NAMES, type Name } from '../../generated/sim/features.js'
 import { directedSeeds, PAIRS, PairCounts, tookEffect } from '../../generated/sim/pairs.js'
 import { seedsFrom } from '../../generated/sim/seed-ranges.js'
 import { configure } from '../../generated/sim/swarm.js'
-import { RELEASES } from '../../real/releases/table.js'
 
 /** As in a full run of .ci/run. */
 const CI_SEEDS = [...seedsFrom(1, 250)]
@@ -73,19 +72,6 @@ test('a name that is asked for comes with what it needs, in a cluster that fits'
     t.true(config.nodes >= 3 && config.n >= 2 && config.sessions && config.gcEveryMs === 0)
     t.is(configure(seed, { with: ['memory'] }).durability, 'memory')
   }
-})
-
-test('old nodes speak the wire of a release that has the features of the seed', (t) => {
-  t.deepEqual(
-    [...RELEASED_WIRES],
-    [...new Set(RELEASES.map(({ wire }) => wire))].filter((wire) => wire < RELEASES.at(-1)!.wire),
-  )
-  const wiresWith = (...names: Name[]) => {
-    const wires = CI_SEEDS.map((seed) => configure(seed, { only: ['old-wires', ...names] }).oldWire)
-    return [...new Set(wires)].sort((one, other) => one - other)
-  }
-  t.deepEqual(wiresWith(), [...RELEASED_WIRES])
-  t.deepEqual(wiresWith('watches'), [10, 12, 13, 14, 15, 16, 17, 18])
 })
 
 test('a pair counts only for a run in which both took effect and all checks were on', (t) => {

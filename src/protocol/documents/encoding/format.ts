@@ -19,7 +19,7 @@ import { Output, readAmount } from './output.js'
 const VERSION = 1
 /** Numbers of changes and times stay far below this, so adding to them is exact. */
 const MAX_NUMBER = 2 ** 52
-/** The state of a put. Releases before 0.5.0 take all above 0 for removed. */
+/** The state of a put. */
 const PUT_DELETED = 2
 
 export interface Encoded {
@@ -176,7 +176,7 @@ function readBeginning(reader: Reader | undefined): { begunMs: number; puts: Put
   return { begunMs, puts }
 }
 
-/** Marks the conditional ones among `writers` and `puts`. Releases before 0.5.0 skip this part, and drop it when they write. */
+/** Marks the conditional ones among `writers` and `puts`. Documents stored before 0.5.0 lack this part. */
 function readDeleteRecord(reader: Reader | undefined, writers: Writer[], puts: Put[]): Creator[] {
   const creators: Creator[] = []
   if (reader === undefined || reader.left === 0) return creators
@@ -211,7 +211,6 @@ export interface Skip {
   readonly to: number
 }
 
-/** Readers of 0.2.0 ignore attributes of a version other than 1. */
 const CARRIED_VERSION = 2
 const SKIP_BYTES = 2 * HASH_BYTES
 const CARRIES_NOTHING: Carried = { skips: [], remains: new Uint8Array(0) }

@@ -119,9 +119,9 @@ export class Seen {
    * So of two updates the one must stay that has read more, and not the one that was written later.
    */
   readonly stamp: number
-  /** When the document that was read began. Undefined if a node of 0.3.0 has answered the read. */
+  /** When the document that was read began. Undefined in a `seen` that an application has kept from 0.3.0. */
   readonly begunMs: number | undefined
-  /** Those of the document that was read. Empty if a node before 0.5.0 has answered the read. */
+  /** Those of the document that was read. Empty in a `seen` from before 0.5.0. */
   readonly creators: readonly Creator[]
   readonly #document: Document
   readonly #numbers: ReadonlyMap<number, number>

@@ -131,9 +131,9 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description: 'Each owner coordinates the updates with rerun that it gets, so they merge.',
     patches: [
       {
-        file: 'src/node/requests/coordinator.js',
-        find: 'else if (write.isOrdered && write.zone === this.zoneFor(write.w))',
-        replace: 'else if (false)',
+        file: 'src/node/requests/write-route.js',
+        find: 'if (!write.isOrdered)',
+        replace: 'if (true)',
       },
     ],
     test: {

@@ -90,7 +90,7 @@ export const GROUP_CANARIES: readonly Canary[] = [
     'Members refuse pages while they have heard of different cutovers.',
     QUORUMS,
     'pages and watches go on while members have heard of different cutovers',
-    { file: CUTOVERS, find: 'takesReports &&', replace: 'false &&' },
+    { file: CUTOVERS, find: 'return ring.table.members.length > 0 ?', replace: 'return false ?' },
   ),
   tested('scan-counts-former-owners', 'A page rests on old owners that have all cut over.', QUORUMS, COUNTS, {
     file: CUTOVERS,

@@ -160,8 +160,8 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'a member that keeps pausing',
       {
         file: 'src/node/health/health-probes.js',
-        find: 'const isTold = (self || you) &&',
-        replace: 'const isTold = false &&',
+        find: 'failing: self || you ?',
+        replace: 'failing: false ?',
       },
     ),
     {
@@ -375,9 +375,9 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       focus: APART,
       patches: [
         {
-          file: 'src/node/requests/forward-handler.js',
-          find: 'return sloppy === true &&',
-          replace: 'return false &&',
+          file: 'src/wire/messages.js',
+          find: 'const IS_SLOPPY = 4;',
+          replace: 'const IS_SLOPPY = 0;',
         },
       ],
     },

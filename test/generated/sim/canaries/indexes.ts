@@ -230,7 +230,7 @@ export const INDEX_CANARIES: readonly Canary[] = [
   {
     name: 'index-trusted-after-downgrade',
     description: 'An index is used again after an earlier release has written rows without entries.',
-    test: { file: RACES, title: 'a query finds what an earlier release has written meanwhile' },
+    test: { file: RACES, title: 'a query finds what a release without indexes has written meanwhile' },
     patches: [
       {
         file: BUILDS,

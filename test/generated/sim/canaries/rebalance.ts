@@ -262,9 +262,9 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/requests/forwarder.js',
-        find: 'const body = forwardBody(write, context);',
+        find: 'this.#forward(forwardBody(write),',
         replace:
-          'const body = forwardBody(write, context); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1;',
+          'const body = forwardBody(write); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1; this.#forward(body,',
       },
     ],
   },

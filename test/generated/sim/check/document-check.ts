@@ -106,10 +106,6 @@ export interface DocumentRead {
 }
 
 export interface DocumentKind {
-  /** No node runs a release whose deletes and touches lose against concurrent changes. */
-  readonly isUpgraded: boolean
-  /** No node runs a release whose deletes lose against updates, and whose replaces mix. */
-  readonly hasConditions: boolean
   /** Its expiries come within the run, so changes go with them. */
   readonly isShortLived: boolean
 }
@@ -181,7 +177,6 @@ export class DocumentCheck {
 
   /** A read of a majority of the owners that began then. `latestClockMs` is the furthest that any node's clock has come. */
   keepsTouches(shown: Shown, begunMs: number, latestClockMs: number, where: string): void {
-    if (!this.kind.isUpgraded) return
     const sinceMs = Math.max(...this.#shortenedMs, ...this.#removals.map(({ endedMs }) => endedMs))
     for (const touch of this.#touches) {
       if (touch.begunMs <= sinceMs || touch.ackedMs >= begunMs || touch.expiryMs <= latestClockMs) continue
@@ -314,7 +309,6 @@ export class DocumentCheck {
   }
 
   #whyMayOutlast({ attempts }: SentChange): Excuse | undefined {
-    if (!this.kind.hasConditions) return 'condition at an old release'
     return attempts > 1 ? 'repeated change' : undefined
   }
 
@@ -323,7 +317,7 @@ export class DocumentCheck {
     const { position, desired = {} } = shown
     if (position !== undefined && `${position}` !== `${positionOf(position[1]! - 2)}`)
       this.#wrong(where, `has the position [${position}], which nobody wrote`)
-    for (const object of this.kind.hasConditions ? [shown, desired] : []) {
+    for (const object of [shown, desired]) {
       const parts = Object.entries(object).filter(([name]) => name.startsWith('part '))
       if (parts.length > 0 && `${parts}` !== `${Object.entries(wholeOf(parts[0]![1]))}`)
         this.#wrong(where, `has a mixture of replaces: ${parts.join('; ')}`)
@@ -349,7 +343,6 @@ export class DocumentCheck {
 
   /** What a delete or a `set` had certainly seen stays gone, whatever was changed at the same moment. */
   #whyMayShow(change: SentChange, removal: Removal, read: DocumentRead): Excuse | undefined {
-    if (!this.kind.isUpgraded) return 'delete at an old release'
     if (this.#mayHaveExpired(change, read)) return 'expired'
     if (change.attempts > 1) return 'repeated change'
     const { begunMs, mayBeMissed, spread } = removal

@@ -10,7 +10,6 @@ export const EXCUSES = {
   'lost from memory': '`buffered` or `memory`, after a crash',
   'on one disk': '**With `w=one`** the write is on a single disk',
   'outdated node': 'Two kinds of node may answer `r=one` with old data',
-  'unmarked by an old release': 'an answer may lack the mark *sloppy*',
   'being deleted': 'A delete that is in progress, or that failed, may hide',
   'replaced without a context': '`replace=true`, and a `DELETE` without a context',
   expired: 'A value that has expired is missing',
@@ -20,25 +19,14 @@ export const EXCUSES = {
   'repeat after tombstone GC': 'The key was deleted between the attempts',
   'repeat beyond the names in a context': 'had seen more than 24 recent writes with idempotency keys',
   'repeat on a node that was down': 'was down while the key got more than 256 further writes',
-  'repeat at an old release': 'a retry may leave a sibling',
   'own earlier write': "A client's own earlier value may show as a sibling",
   'repeated change': 'if the document is deleted between them',
   'change beside a delete': '**A deleted document may come back**',
-  'delete at an old release': 'a change may undo a delete',
   'delete wins': 'A delete wins over a concurrent `update`',
   'read before a pruning': 'it is also refused if its read is over an hour old',
-  'condition at an old release': 'conditional changes are merged field by field',
   "site's only copy": "a site's only copy",
   'changed during the query': '**A key whose term changes during a query**',
   'concurrent increments': '**After concurrent increments of the indexed field**',
 } as const
 
 export type Excuse = keyof typeof EXCUSES
-
-/** The words with which docs/operate/upgrading.md gives the details and the release. */
-export const IN_UPGRADE_NOTES: Readonly<Record<Extract<Excuse, `${string} old release`>, string>> = {
-  'unmarked by an old release': 'An answer may lack the mark `Rotunda-Sloppy`',
-  'repeat at an old release': 'The copy of a failed attempt is not recognised',
-  'delete at an old release': 'A concurrent change undoes a delete, even without a put',
-  'condition at an old release': 'Such writes are merged field by field',
-}

@@ -3,7 +3,6 @@
  * that a member has becomes readable. Lost keys are reported by all members, and no loss is reported that was none.
  */
 
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import type { ClientWorld } from '../caller.js'
 import type { RunUntil } from '../final-phase.js'
 import { insist, type Request } from '../resting-keys.js'
@@ -35,8 +34,7 @@ export class RepairCheck {
       if (losesData(world.config)) this.#checkRows()
       return this.#checkNoLoss()
     }
-    const isWhole =
-      this.#within(REPAIR_MS, () => world.isWhole() || !this.#areAllUp()) || this.#healsByUpgrade()
+    const isWhole = this.#within(REPAIR_MS, () => world.isWhole() || !this.#areAllUp())
     // Other checks say why a node does not come back. Without a fault budget it need not.
     if (violations.any || !this.#areAllUp()) return
     if (!isWhole) return violations.add('repairs', `all members are up, but ${world.whyNotHealthy()}`)
@@ -59,16 +57,6 @@ export class RepairCheck {
         )
       })
     )
-  }
-
-  /** A member of 0.2.0 cannot tell a damaged row from a busy disk, so a move waits for a row that two owners have lost. */
-  #healsByUpgrade(): boolean {
-    const { world } = this.#deps
-    const { mixed, oldWire } = world.config
-    const damaged = world.hosts.flatMap(({ disk }) => [...disk.damaged.keys()])
-    if (!mixed || oldWire >= WIRE_OF.diskLosses || new Set(damaged).size === damaged.length) return false
-    world.upgrade()
-    return this.#within(REPAIR_MS, () => world.isWhole())
   }
 
   /** The keys that clients have worked on, of which some member has an intact row. */
@@ -133,8 +121,6 @@ export class RepairCheck {
   /** One disk lost data at most, or none. A clone takes writes that its original never gets. */
   #checkNoLoss(): void {
     const { world, violations } = this.#deps
-    // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
-    const mayWarn = (world.config.mixed && losesData(world.config)) || world.hasLostJoin
     // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
     const { counts } = this.#deps.counters
     const mayLackWrite = world.copies.mayHaveLostWrite() && counts.has('log storage-row-unreadable')
@@ -148,18 +134,18 @@ export class RepairCheck {
     const mayBeDamaged =
       mayLackWrite || world.config.clones !== 'none' ? Number.POSITIVE_INFINITY : givenUp * splitInto
     for (const { name, byDisks, byDamage } of this.#reports())
-      if ((byDisks > 0 && !mayWarn) || byDamage > mayBeDamaged)
+      if ((byDisks > 0 && !world.hasLostJoin) || byDamage > mayBeDamaged)
         violations.add(
           'losses',
           `${name} reports ${byDisks} lost and ${byDamage} damaged partitions, and none is`,
         )
   }
 
-  /** Old releases report no loss by disks. Nor does any node where a crash may take acknowledged writes. */
+  /** No node reports a loss by disks where a crash may take acknowledged writes. */
   #tellsOfLosses(): boolean {
-    const { mixed, durability, faults } = this.#deps.world.config
+    const { durability, faults } = this.#deps.world.config
     const losesLogs = ['lost-tail', 'old-copy', 'power-cut', 'blackout'] as const
-    return !mixed && (durability === 'fsync' || !losesLogs.some((fault) => faults.has(fault)))
+    return durability === 'fsync' || !losesLogs.some((fault) => faults.has(fault))
   }
 
   /** For each running node, in partitions of the present ring. */

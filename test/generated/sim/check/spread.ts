@@ -16,7 +16,6 @@ import { hintedRow } from './copies.js'
 import type { Excuse } from './excuses.js'
 
 const NEVER = Number.POSITIVE_INFINITY
-const UNTIL_DELIVERED: readonly (Excuse | undefined)[] = ['sloppy', 'unmarked by an old release']
 
 type Cluster = Pick<World, 'allHosts' | 'config' | 'copies' | 'rows' | 'timeline'>
 
@@ -87,7 +86,7 @@ export class Spread {
     if (isEverywhere) return mayBeOld === 'lost from memory' ? undefined : mayBeOld
     if (mayBeOld !== undefined) return mayBeOld
     if (ofWrite === 'on one disk' && !this.#cluster.copies.hasAnyLostSince(0)) return undefined
-    return this.#deliveredMs <= begunMs && UNTIL_DELIVERED.includes(ofWrite) ? undefined : ofWrite
+    return this.#deliveredMs <= begunMs && ofWrite === 'sloppy' ? undefined : ofWrite
   }
 
   #isOn(nodeId: string): boolean {

@@ -55,10 +55,8 @@ export class TimeCheck {
 
   /** No lease that ends later may have ended. */
   get latestMs(): number {
-    const { allHosts, timeline, config } = this.#world
+    const { allHosts, timeline } = this.#world
     const shownMs = Math.max(...allHosts.map(({ clock }) => clock.latestWallMs))
-    // An older release goes by its own clock.
-    if (config.mixed) return shownMs
     this.note()
     return Math.min(shownMs, timeline.nowMs + this.#highMs + this.#allowanceMs)
   }
@@ -70,8 +68,7 @@ export class TimeCheck {
 
   /** True if every lease is stamped with a second clock in view. */
   get isWitnessed(): boolean {
-    const { config, replicationFactors } = this.#world
-    return !config.mixed && replicationFactors.least >= 2
+    return this.#world.replicationFactors.least >= 2
   }
 
   /** True if a node has been unsure of the time since then, and may have ended leases late. */
@@ -115,7 +112,7 @@ export class TimeCheck {
       if (node === undefined) return []
       const { time, members, isTrusted } = node.clock
       if (isTrusted || members === 1) return [clock.wallMs()]
-      return [clock.monotonicMs() + time.offsetMs, ...(config.mixed ? [clock.wallMs()] : [])]
+      return [clock.monotonicMs() + time.offsetMs]
     })
     const [lowMs, highMs] = [Math.min(...times) - timeline.nowMs, Math.max(...times) - timeline.nowMs]
     const last = this.#offsets.at(-1)

@@ -134,8 +134,7 @@ export class Holdings {
   readonly #mayTellLate: boolean
 
   constructor({ hosts, allHosts, config }: World, bucket: string) {
-    const sharesTime =
-      !config.ownClocks && !config.mixed && hosts.every(({ node }) => node?.clock.time.basis !== 'unknown')
+    const sharesTime = !config.ownClocks && hosts.every(({ node }) => node?.clock.time.basis !== 'unknown')
     this.#mayTellLate =
       config.faults.has('clock-drift') ||
       (!sharesTime &&
@@ -146,10 +145,7 @@ export class Holdings {
     const ring = node?.ring()
     const isNewest = node?.bucket(Buffer.from(bucket))?.newest === true
     const engineKeys = [...new Set(hosts.flatMap(({ disk }) => disk.keys()))]
-    // An earlier release may have kept the bucket from being grouped, but then all of it.
-    const byGroup =
-      bucket.endsWith('@grouped') &&
-      !(config.mixed && engineKeys.every((engineKey) => isPlacedByKey(engineKey, bucket)))
+    const byGroup = bucket.endsWith('@grouped')
     for (const engineKey of engineKeys) {
       const name = rowNameOf(engineKey)
       if (name?.bucket !== bucket) continue
@@ -207,12 +203,6 @@ const RANGES = 65_536
 
 function rangeOf(engineKey: string): number {
   return engineKey.charCodeAt(1) * 256 + engineKey.charCodeAt(2)
-}
-
-/** Also true of all that is no row of this bucket. */
-function isPlacedByKey(engineKey: string, bucket: string): boolean {
-  const name = rowNameOf(engineKey)
-  return name?.bucket !== bucket || rangeOf(engineKey) === partitionOfKey(bucket, name.key, RANGES)
 }
 
 export function isInRange({ prefix, exact }: Range, key: string): boolean {

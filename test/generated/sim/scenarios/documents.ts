@@ -5,7 +5,6 @@ import { limits } from '../../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { isBeyondRepair, readable } from '../check/copies.js'
 import {
@@ -59,7 +58,6 @@ const KINDS = [
   'note',
 ] as const
 
-/** Their operators came with wire version 13. */
 const REPLACING_KINDS = ['replace', 'move', 'append'] as const
 
 interface Quorum {
@@ -98,15 +96,12 @@ export class DocumentScenario {
       !config.faults.has('clock-drift')
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
-    const isUpgraded = !config.mixed || config.oldWire >= WIRE_OF.documentRemovals
-    const hasConditions = !config.mixed || config.oldWire >= WIRE_OF.documentConditions
-    const kind = { isUpgraded, hasConditions, isShortLived: false }
     this.#documents = Array.from(
       { length: config.keys },
-      (_, at) => new DocumentCheck(`d${at}`, deps.violations, kind),
+      (_, at) => new DocumentCheck(`d${at}`, deps.violations, { isShortLived: false }),
     )
     if (config.sessions)
-      this.#documents.push(new DocumentCheck('short', deps.violations, { ...kind, isShortLived: true }))
+      this.#documents.push(new DocumentCheck('short', deps.violations, { isShortLived: true }))
   }
 
   get isDone(): boolean {
@@ -116,8 +111,7 @@ export class DocumentScenario {
   start(): void {
     const { config } = this.#deps.world
     for (let client = 0; client < config.documentClients; client++) this.#goOn()
-    if (!config.mixed)
-      new LifeStories(this.#deps, this.#prng.split('lives'), this.#ask.bind(this), () => this.isDone).next()
+    new LifeStories(this.#deps, this.#prng.split('lives'), this.#ask.bind(this), () => this.isDone).next()
   }
 
   stop(): void {
@@ -207,10 +201,9 @@ export class DocumentScenario {
 
   #someChange(document: DocumentCheck): void {
     const prng = this.#prng
-    const { isUpgraded } = document.kind
     const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
-    const sets = this.#keepsAll && isUpgraded && prng.chance(this.#deps.world.config.replaces / 15)
-    const kinds: readonly SentChange['kind'][] = isUpgraded && prng.chance(0.3) ? REPLACING_KINDS : KINDS
+    const sets = this.#keepsAll && prng.chance(this.#deps.world.config.replaces / 15)
+    const kinds: readonly SentChange['kind'][] = prng.chance(0.3) ? REPLACING_KINDS : KINDS
     const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(kinds)
     if (kind === 'move' || kind === 'append')
       this.#afterRead(document, (read) =>
@@ -244,7 +237,7 @@ export class DocumentScenario {
 
   /** A removal, or an update that only removes, of a field that no document has. It must not create one. */
   #removeNothing(document: DocumentCheck): void {
-    const isUpdate = document.kind.isUpgraded && this.#prng.chance(0.5)
+    const isUpdate = this.#prng.chance(0.5)
     const change = isUpdate ? { update: { from: { none: 1 }, to: {} } } : { set: { none: null } }
     const fields = {
       ...nameOf(document),
@@ -376,7 +369,7 @@ export class DocumentScenario {
         counters.count('changes acknowledged')
         if (change.read !== undefined) counters.count('documents updated')
         shortened?.(world.timeline.nowMs)
-        const mayBeOld = this.#whyMayMiss(quorum, outcome, begunMs)
+        const mayBeOld = this.#whyMayMiss(quorum, outcome)
         if (change.attempts === 1) change.spread = spreadOf(world, nameOf(document), outcome)
         if (quorum.w !== 1) change.spread?.acknowledged(begunMs)
         // A sloppy attempt that got no answer may be the one that was applied.
@@ -407,8 +400,8 @@ export class DocumentScenario {
     else if (mayBeOld === undefined) document.refusedUpdate(change, where)
   }
 
-  #whyMayMiss({ w, sloppy }: Quorum, written: Written, begunMs: number): Excuse | undefined {
-    const excuse = this.#deps.world.whyQuorumsMiss(sloppy, written, begunMs)
+  #whyMayMiss({ w, sloppy }: Quorum, written: Written): Excuse | undefined {
+    const excuse = this.#deps.world.whyQuorumsMiss(sloppy, written)
     return w === 1 ? 'small quorums' : excuse
   }
 
@@ -422,7 +415,7 @@ export class DocumentScenario {
     if (outcome?.status !== 'ok') return
     removal.ackedMs = this.#deps.world.timeline.nowMs
     removal.endedMs = Math.min(removal.endedMs, removal.ackedMs)
-    removal.mayBeMissed = this.#whyMayMiss(quorum, outcome, removal.begunMs)
+    removal.mayBeMissed = this.#whyMayMiss(quorum, outcome)
     removal.spread = spreadOf(this.#deps.world, nameOf(document), outcome)
   }
 
@@ -442,7 +435,7 @@ export class DocumentScenario {
       (outcome) => {
         if (outcome?.status !== 'ok') return done(false)
         const shown = this.#shown(document, outcome, what)
-        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome, begunMs)
+        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome)
         const read = {
           log: shown.log,
           begunMs,

@@ -111,11 +111,6 @@ export class ExpiryScenario {
       return !this.#deps.violations.any
     }
     runUntil(world.timeline.nowMs + SETTLE_MS, () => false)
-    // Older releases do not tell their clocks. A node without a majority of the newer ones cannot follow the step below.
-    if (world.config.mixed && others.some(({ node }) => node?.clock.time.basis === 'carried')) {
-      absence.end()
-      return !this.#deps.violations.any
-    }
     world.setClocks(0)
     this.#sessions = []
     this.#left = CALM_REQUESTS
@@ -204,14 +199,14 @@ export class ExpiryScenario {
       removed?.(written)
       const hasSeenAll =
         isAlone && session.removals === removals && !session.values.some(({ isSloppy }) => isSloppy)
-      if (hasSeenAll && this.#deps.world.whyQuorumsMiss(turn.sloppy, written, turn.begunMs) === undefined)
+      if (hasSeenAll && this.#deps.world.whyQuorumsMiss(turn.sloppy, written) === undefined)
         value.mayBeReplaced = false
     })
   }
 
   #promise({ session, sloppy, begunMs }: Turn, written: Written, value: Value, expiryMs: number): void {
     const { world } = this.#deps
-    if (world.whySloppy(sloppy, written, begunMs) === undefined) {
+    if (world.whySloppy(sloppy, written) === undefined) {
       value.promisedMs = Math.max(value.promisedMs, expiryMs)
       return
     }
@@ -226,14 +221,14 @@ export class ExpiryScenario {
   }
 
   /** A delete or a replacing put begins. Call the result when it is acknowledged. */
-  #removing({ session, sloppy, begunMs }: Turn): (written: Written) => void {
+  #removing({ session, sloppy }: Turn): (written: Written) => void {
     session.removers++
     session.removals++
     for (const value of session.values) value.mayBeReplaced = true
     const seen = session.values.filter(({ promisedMs }) => promisedMs > 0)
     return (written) => {
       session.removers--
-      if (this.#deps.world.whySloppy(sloppy, written, begunMs) !== undefined) return
+      if (this.#deps.world.whySloppy(sloppy, written) !== undefined) return
       for (const value of seen) value.isReplaced = true
     }
   }
@@ -250,7 +245,7 @@ export class ExpiryScenario {
       for (const [value, shownExpiryMs] of judge(
         written.object,
         wallMs,
-        world.whyQuorumsMiss(sloppy, written, sentMs),
+        world.whyQuorumsMiss(sloppy, written),
       )) {
         counters.count('touches acknowledged')
         if (shownExpiryMs < expiryMs)
@@ -268,7 +263,7 @@ export class ExpiryScenario {
     })
   }
 
-  #get({ host, session, sloppy, begunMs, next }: Turn): void {
+  #get({ host, session, sloppy, next }: Turn): void {
     const judge = this.#check.reading(session)
     this.#caller.ask<Found>(
       {
@@ -277,7 +272,7 @@ export class ExpiryScenario {
         timeoutMs: TIMEOUT_MS,
         answered: (outcome) => {
           if (outcome.status === 'ok')
-            judge(outcome.object, host.timeMs(), this.#deps.world.whyQuorumsMiss(sloppy, outcome, begunMs))
+            judge(outcome.object, host.timeMs(), this.#deps.world.whyQuorumsMiss(sloppy, outcome))
           next()
         },
         silence: next,

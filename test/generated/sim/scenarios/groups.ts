@@ -23,7 +23,7 @@ export function listGroups(
   const list = (): void => {
     const host = prng.pick(world.hosts)
     if (host.state !== 'up') return again()
-    const drawn = drawRange(prng, host, 1)
+    const drawn = drawRange(prng, 1)
     const bounds =
       drawn.start === ''
         ? { prefix: prng.pick(GROUP_PREFIXES), end: '' }

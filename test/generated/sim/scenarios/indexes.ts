@@ -85,7 +85,6 @@ export class IndexScenario {
     const keys = this.#buckets.flatMap((bucket) =>
       [...bucket.check.states.keys()].map((key) => ({ bucket, key })),
     )
-    if (world.config.mixed) this.#upgrade(runUntil)
     // No value is then about to expire, on any node.
     world.setClocks(PATIENCE_MS)
     this.#changeAll(runUntil, 'create')
@@ -226,12 +225,6 @@ export class IndexScenario {
     this.#each(runUntil, `a ${kind} of an index fails`, this.#indexes, (index, done) =>
       this.#change(index, kind, (isRecorded) => isRecorded && done()),
     )
-  }
-
-  #upgrade(runUntil: RunUntil): void {
-    const { world } = this.#deps
-    world.upgrade()
-    this.#await(runUntil, () => (world.isWhole() ? [] : [world.whyNotHealthy()]))
   }
 
   /** Asks for each item until it is done. */

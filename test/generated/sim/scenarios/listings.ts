@@ -4,7 +4,6 @@
  */
 
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { AskedRead } from '../check/answer-check.js'
 import type { SimHost } from '../host.js'
@@ -22,11 +21,9 @@ export interface SimRange {
 
 const THINK_MS = 150
 
-/** A range that this node takes, near the names of the keys. */
-export function drawRange(prng: Prng, host: SimHost, keys: number): SimRange {
+/** A range near the names of the keys. */
+export function drawRange(prng: Prng, keys: number): SimRange {
   const prefix = prng.pick(['', '', 'k', 'k1'])
-  if ((host.node?.cluster().versions.wire ?? 0) < WIRE_OF.ranges)
-    return { prefix, start: '', end: '', reverse: false, values: false }
   const bound = () => (prng.chance(0.5) ? '' : `k${prng.below(keys + 1)}${prng.pick(['', '', '!'])}`)
   return { prefix, start: bound(), end: bound(), reverse: prng.chance(0.5), values: prng.chance(0.7) }
 }
@@ -76,7 +73,7 @@ export class ListingScenario {
       if (this.#isStopped) return
       const host = this.#prng.pick(world.hosts)
       if (host.state !== 'up' || host.node?.health().ready !== true) this.#think(range, after)
-      else this.#page(host, range ?? drawRange(this.#prng, host, world.config.keys), after)
+      else this.#page(host, range ?? drawRange(this.#prng, world.config.keys), after)
     })
   }
 

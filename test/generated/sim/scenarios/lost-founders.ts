@@ -24,7 +24,7 @@ const WRITE = {
 export function loseFounders(deps: ClientWorld, prng: Prng, runUntil: RunUntil): void {
   const { world, counters, violations } = deps
   const { hosts, timeline, config } = world
-  if (hosts.length < 3 || config.cores > 0 || config.mixed || config.clones !== 'none') return
+  if (hosts.length < 3 || config.cores > 0 || config.clones !== 'none') return
   const within = (done: () => boolean) => runUntil(timeline.nowMs + PATIENCE_MS, done)
   const founders = hosts.slice(0, prng.whole(2, hosts.length - 1))
   const list = founders.map(({ identity }) => identity.peerAddress)

@@ -145,7 +145,7 @@ export class SharedKeyScenario {
         if (live.some(({ expiryMs = NEVER }) => expiryMs <= host.timeMs()))
           violations.add('expiry', `${where} shows a value after its end`)
         const latestWallMs = Math.max(...world.allHosts.map(({ clock }) => clock.latestWallMs))
-        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome, begunMs)
+        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome)
         const read = { shown, begunMs, latestWallMs, mayBeOld, isFinal: r === 'all' }
         key.read(read, where)
         if (r === 'quorum') key.falsify(read)
@@ -214,7 +214,7 @@ export class SharedKeyScenario {
         if (outcome?.status === 'error') write.isRefused = writtenOf(outcome) === 'no'
         if (outcome?.status === 'ok') {
           write.ackedMs = world.timeline.nowMs
-          write.mayBeMissed = world.whyQuorumsMiss(sloppy, outcome, write.begunMs)
+          write.mayBeMissed = world.whyQuorumsMiss(sloppy, outcome)
           write.spread = spreadOf(world, nameOf(key), outcome)
           write.spread?.acknowledged(write.begunMs)
           counters.count(`shared ${kind} acknowledged`)

@@ -161,7 +161,7 @@ export class SiteScenario {
         const host = prng.pick(hosts)
         const beginning = this.#beginning(host)
         this.#write(host, counter.key, { w: 'local', sloppy, number }, (written) => {
-          counter.isOpen = written !== undefined && !world.whySloppy(sloppy, written, beginning.begunMs)
+          counter.isOpen = written !== undefined && !world.whySloppy(sloppy, written)
           if (counter.isOpen)
             counter.last = { ...beginning, number, spread: spreadOf(world, nameOf(counter.key), written!) }
           this.#read(prng.pick(hosts), counter, next)
@@ -231,7 +231,7 @@ export class SiteScenario {
       (found) => {
         if (found === undefined || last?.zone !== zone || this.#mayHaveOtherZones(last)) return done()
         const acknowledged = last.number
-        const mayBeOld = world.whySloppy(sloppy, found, begunMs) ?? wasOutdated
+        const mayBeOld = world.whySloppy(sloppy, found) ?? wasOutdated
         const read = { begunMs, mayBeOld, isBelowMajority: true }
         const excuse = whyMayMiss(last.spread, read, this.#whyLost(host, key, last))
         const judge = (shown: number) => {

@@ -1,5 +1,3 @@
-/** Tenants come and go: their buckets get properties through any node, and most are dropped again and freed. */
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { ClientWorld } from '../caller.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
@@ -67,9 +65,6 @@ export class TenantScenario {
           const hasWarned = isAlone || outcome.warning !== undefined
           if (at === 0) this.#scheduler.later(this.#prng.between(0, 500), () => step(1, hasWarned))
           else tenant.ended = hasWarned ? 'alone' : 'confirmed'
-          // Nothing may be freed then.
-          if (properties === undefined && node.cluster().versions.wire < SPEAKS.wire.max)
-            this.#deps.counters.count('tenants dropped beside an old release')
         }),
       )
     }

@@ -23,7 +23,6 @@ import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-t
 import type { TreeNodes } from '../../../../src/wire/anti-entropy.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { putRow } from '../../../support/model/objects.js'
 import {
   A,
@@ -254,17 +253,12 @@ test('ExchangeResponder drops rows that wait for the transfer rate until the pee
   t.deepEqual([node.logged, ask('rows')], [['drained'], undefined])
 })
 
-test('ExchangeResponder tells only a peer that understands it that a partition is being copied', (t) => {
-  for (const [wire, byte] of [
-    [WIRE_OF.partitionReads, 0xff],
-    [WIRE_OF.partitionReads - 1, 0],
-  ] as const) {
-    const { node, ask } = exchanging(({ wires }) => wires.set(B, wire), {
-      isCopying: (partition: number) => partition === 1,
-    })
-    ask('roots')
-    t.like(node.messages[0], { roots: Buffer.alloc(32).fill(byte, 16) })
-  }
+test('ExchangeResponder tells that a partition is being copied', (t) => {
+  const { node, ask } = exchanging(AS_IS, {
+    isCopying: (partition: number) => partition === 1,
+  })
+  ask('roots')
+  t.like(node.messages[0], { roots: Buffer.alloc(32).fill(0xff, 16) })
 })
 
 test("AntiEntropy takes a peer's comparison for a sync only if the roots are the same", (t) => {

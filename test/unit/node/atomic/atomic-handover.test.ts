@@ -9,7 +9,6 @@ import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { endOfBlock } from '../../../../src/protocol/atomic/streak.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -184,21 +183,15 @@ test('a count that the spare owner has missed outlasts the loss of its coordinat
   t.is(stage.ask(stage.b).count, count + 1)
 })
 
-test('no prepare is skipped while a member runs 0.2.0, nor after a restart or a long rest', (t) => {
+test('no prepare is skipped after a restart or a long rest', (t) => {
   const stage = new Stage()
   const { cluster, a, c } = stage
   const twice = () => [0, 1].map(() => stage.phasesOf(() => stage.ask(a)))
-  const restartWith = (max: number) => {
-    cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } }
-    cluster.kill([c])
-    cluster.start([c])
-    cluster.settle()
-    cluster.wait(2_000)
-  }
   stage.ask(a)
-  restartWith(12)
-  t.deepEqual(twice(), [TWO_TRIPS, TWO_TRIPS])
-  restartWith(13)
+  cluster.kill([c])
+  cluster.start([c])
+  cluster.settle()
+  cluster.wait(2_000)
   t.deepEqual(twice(), [TWO_TRIPS, ONE_TRIP])
   cluster.wait(limits.streakMs + 1_000)
   t.deepEqual(twice(), [TWO_TRIPS, ONE_TRIP])
@@ -474,22 +467,21 @@ test('the row of a key keeps only the receipts of writes in flight', (t) => {
   t.true(bytes < 400, `${bytes} bytes`)
 })
 
-for (const max of [12, 13])
-  test(`no increment fails or goes to an owner that stops cleanly (wire ${max})`, (t) => {
-    const stage = new Stage({ speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } })
-    const { cluster, a, b, c } = stage
-    const outcomes: Outcome[][] = []
-    let late = 0
-    for (let ms = 0; ms < 700; ms += 2) {
-      if (ms === 50) a.stop(() => {})
-      if (ms === 70) cluster.filter(({ type }, _, to) => type === 'forwardAtomic' && to === a && ++late < 0)
-      outcomes.push(stage.begin(b), stage.begin(c))
-      cluster.wait(2)
-    }
-    cluster.until('answered', () => outcomes.every(({ length }) => length > 0))
-    t.is(new Set(outcomes.map(([outcome]) => outcome!.count).filter(Boolean)).size, outcomes.length)
-    t.deepEqual([late, a.state], [0, 'off'])
-  })
+test('no increment fails or goes to an owner that stops cleanly', (t) => {
+  const stage = new Stage()
+  const { cluster, a, b, c } = stage
+  const outcomes: Outcome[][] = []
+  let late = 0
+  for (let ms = 0; ms < 700; ms += 2) {
+    if (ms === 50) a.stop(() => {})
+    if (ms === 70) cluster.filter(({ type }, _, to) => type === 'forwardAtomic' && to === a && ++late < 0)
+    outcomes.push(stage.begin(b), stage.begin(c))
+    cluster.wait(2)
+  }
+  cluster.until('answered', () => outcomes.every(({ length }) => length > 0))
+  t.is(new Set(outcomes.map(([outcome]) => outcome!.count).filter(Boolean)).size, outcomes.length)
+  t.deepEqual([late, a.state], [0, 'off'])
+})
 
 test('a burst of increments shares writes up to a bound, and keeps out neither a reset nor other requests', (t) => {
   const stage = new Stage()

@@ -10,7 +10,6 @@ import { ANNOUNCED, floorOf, IN_USE } from '../../../../src/protocol/atomic/floo
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { WireError } from '../../../../src/wire/bytes.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { A, AS_IS, B, C, D, FakeNode, type Twist } from '../../../support/scripted/fake-node.js'
 import { begin, KEY } from '../../protocol/state-machines.js'
 
@@ -39,8 +38,6 @@ function serving(owners = [B, C, D], more = {}) {
       ...parts,
       forwards,
       raiseFloor,
-      wireInUse: () => node.wireWith(A),
-      refusedForUpgrade() {},
       ...more,
     }),
   )
@@ -61,32 +58,21 @@ function serving(owners = [B, C, D], more = {}) {
   return { node, keys, startupMembers, answers, ask, end }
 }
 
-test('AtomicKeys forwards to the first able owner ahead of it, with a ticket if all know tickets', (t) => {
+test('AtomicKeys forwards to the first able owner ahead of it, with a ticket for a write', (t) => {
   const cases: [string[], AtomicOperation, Twist, string][] = [
     [[B, A, C], INCREMENT, AS_IS, 'b:increment+ticket'],
     [[B, A, C], GET, AS_IS, 'round'],
     [[B, A, C], INCREMENT, ({ down }) => down.add(B), 'round'],
     [[B, C, D], GET, ({ down }) => down.add(B).add(C), 'd:get'],
     [[B, C, D], GET, ({ peers }) => Object.assign(peers, { isStopping: (id: string) => id === B }), 'c:get'],
-    [[B, C, D], RENEW, ({ wires }) => wires.set(B, WIRE_OF.locks - 1), 'c:lock'],
-    [[B, C, D], RENEW, ({ wires }) => wires.set(A, WIRE_OF.streaks).set(B, WIRE_OF.locks), 'b:lock+ticket'],
-    [[B, C, D], INCREMENT, ({ wires }) => wires.set(A, WIRE_OF.atomicKeys), 'b:increment'],
-    [[B, C, D], INCREMENT, ({ wires, down }) => wires.set(D, 1) && down.add(D), 'b:increment+ticket'],
+    [[B, C, D], RENEW, AS_IS, 'b:lock+ticket'],
+    [[B, C, D], INCREMENT, ({ down }) => down.add(D), 'b:increment+ticket'],
   ]
   for (const [owners, operation, twist, expected] of cases) {
     const { node, ask, end } = serving(owners)
     twist(node)
     ask(operation)
     t.is(end(), expected, String(twist))
-  }
-})
-
-test('AtomicKeys refuses requests while a member or an owner is too old', (t) => {
-  for (const id of [A, C]) {
-    const { node, ask, answers } = serving()
-    node.wires.set(id, WIRE_OF.atomicKeys - 1)
-    ask(GET)
-    t.deepEqual(answers, ['NOT_READY'])
   }
 })
 
@@ -112,18 +98,12 @@ test('AtomicKeys sends a write again only if it was certainly not applied', (t) 
   }
 })
 
-test('AtomicKeys makes no inquiry after the deadline, or of an owner without receipts', (t) => {
-  const twists: Twist[] = [
-    ({ timeline }) => timeline.advance(5_000),
-    ({ wires }) => wires.set(C, WIRE_OF.streaks - 1),
-  ]
-  for (const twist of twists) {
-    const { node, ask, end, answers } = serving()
-    ask(INCREMENT)
-    twist(node)
-    end(failed('TIMEOUT'))
-    t.deepEqual([answers, node.begun], [['TIMEOUT?'], []])
-  }
+test('AtomicKeys makes no inquiry after the deadline', (t) => {
+  const { node, ask, end, answers } = serving()
+  ask(INCREMENT)
+  node.timeline.advance(5_000)
+  end(failed('TIMEOUT'))
+  t.deepEqual([answers, node.begun], [['TIMEOUT?'], []])
 })
 
 test('AtomicKeys takes the first certain answer about an overdue write', (t) => {
@@ -222,21 +202,9 @@ test('AtomicKeys runs a forwarded request itself, once, and says that a refused 
 
 test('AtomicKeys lets a restore go on only when its floor is adopted', (t) => {
   const { node, keys } = serving()
-  node.wires.set(A, WIRE_OF.atomicKeys)
   t.true(keys.advanceFloor(50))
   t.false(serving([A], { raiseFloor() {} }).keys.advanceFloor(50))
   node.membership.state = { ...node.membership.state, buckets: [] }
   t.false(keys.advanceFloor(50))
   t.is(floorOf(node.membership.state), ANNOUNCED)
-  node.wires.set(A, WIRE_OF.atomicKeys - 1)
-  t.like(keys.advanceFloor(50), { code: 'NOT_READY' })
-})
-
-test('AtomicKeys goes on waiting for an overdue write that has no ticket', (t) => {
-  const { node, keys, ask, answers } = serving()
-  node.wires.set(C, WIRE_OF.streaks - 1)
-  ask(INCREMENT)
-  begin(node.begun[0]!.machine)
-  for (let tick = 0; tick < 41; tick++) node.tick(keys, 50)
-  t.deepEqual([answers, node.begun.length], [[], 1])
 })

@@ -101,7 +101,6 @@ function majoritySide(...states: [ClusterState, ClusterState, ClusterState]) {
     const { membership, sponsor } = nodes[at]!
     const questions: [string, JoinPrepare][] = []
     const changes = new MembershipChanges({
-      wireInUse: () => 15,
       moveBlockers: () => [],
       shortageOf: () => undefined,
       ...{ membership, clock, removals: sponsor.removals, log: { info() {} }, confirm() {} },

@@ -12,7 +12,6 @@ import { encodeAccepted, encodePromise } from '../../../../src/protocol/atomic/r
 import type { LocalFault } from '../../../../src/protocol/effects.js'
 import type { AtomicAsk } from '../../../../src/wire/atomic.js'
 import { ReplicaStatus, WireError } from '../../../../src/wire/bytes.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf } from '../../../support/model/objects.js'
 import {
   AS_IS,
@@ -158,8 +157,6 @@ test('Adoptions allows a refill only from a peer that has saved the present star
   }
   t.true(adoptions.mayRefillFrom(B))
   node.membership.setFloor(ANNOUNCED)
-  node.wires.set(B, WIRE_OF.atomicKeys).set(C, WIRE_OF.atomicKeys - 1)
-  t.deepEqual([adoptions.mayRefillFrom(C), adoptions.knowsOfAtomicKeys(C)], [true, false])
   t.deepEqual([...hears(0, 0), ...hears(1, 1)], [false, false, false, false])
   t.deepEqual(node.told(), ['b:adoptionAsk'])
   t.deepEqual(hears(1, 0, ANNOUNCED), [true, true])

@@ -1,16 +1,25 @@
 /** The first use of groups, and the buckets that earlier releases have stored under a grouped name. */
+import { mock } from 'node:test'
 import test from 'ava'
 import { ungroupedBuckets } from '../../../../src/diagnostics/storage/groups.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import type { Explained, Restored } from '../../../../src/node/administration.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
+import { GroupsFirstUse } from '../../../../src/node/groups/first-use.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, problemsOf, ScriptedBucket } from './grouped-cluster.js'
 
-const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: WIRE_OF.groups - 1 } } }
+const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: 15 } } }
 const KEYS = keysOf('ann/')
+
+/** Writes as a release before 0.6.0, which holds no write and places each key by itself. */
+function writeUngrouped(bucket: ScriptedBucket, host: SimHost, keys: readonly string[]): void {
+  const mustHold = mock.method(GroupsFirstUse.prototype, 'mustHold', () => false)
+  bucket.write(host, keys)
+  mustHold.mock.restore()
+}
 
 function formed(options = {}) {
   const cluster = ScriptedCluster.formed(3, options)
@@ -25,7 +34,7 @@ function formed(options = {}) {
   return { cluster, restart, n1, n2, n3, old, fresh }
 }
 
-test('the first grouped write of a new cluster needs a majority, and bars earlier releases', (t) => {
+test('the first grouped write of a new cluster needs a majority', (t) => {
   const { cluster, restart, n1, n2, n3, fresh } = formed()
   cluster.kill([n2, n3])
   cluster.wait(1_000)
@@ -34,23 +43,18 @@ test('the first grouped write of a new cluster needs a majority, and bars earlie
   })
   restart([n2])
   fresh.write(n1, KEYS)
-  restart([n3], EARLIER)
-  t.regex(cluster.ended[0]!.message, /n3 is too old/)
   t.deepEqual(fresh.list(n2, 'ann/'), KEYS)
 })
 
 test('a bucket of an earlier release stays whole and writable, and new ones are grouped', (t) => {
   const { cluster, restart, n1, n2, n3, old, fresh } = formed(EARLIER)
-  old.write(n1, KEYS)
+  writeUngrouped(old, n1, KEYS)
   restart(cluster.hosts)
   const watches = [fresh.watch(n2, 'ann/'), fresh.watch(n2, 'ann/1', { exact: true })]
   cluster.kill([n3])
   for (const watch of watches) watch.take()
   old.write(n1, ['ann/2'])
   t.throws(() => fresh.write(n1, ['ann/1']), { message: /QUORUM_UNMET/ })
-  // Neither has barred a downgrade.
-  restart([n3], EARLIER)
-  t.deepEqual(old.list(n3, 'ann/'), [...KEYS, 'ann/2'])
   restart([n3])
   fresh.write(n1, ['ann/1'])
   for (const watch of watches) t.true(watch.take().includes('ann/1'))
@@ -71,16 +75,17 @@ test('the first grouped write of an upgraded cluster needs every member, since a
   t.throws(() => fresh.write(n1, ['ann/1']), { message: /QUORUM_UNMET/ })
 })
 
-test('buckets that either release writes during an upgrade stay ungrouped', (t) => {
-  const { cluster, restart, n1, n3, old, fresh } = formed()
-  const other = new ScriptedBucket(cluster, 'other@grouped')
-  restart([n3], EARLIER)
-  old.write(n3, KEYS)
-  other.write(n1, KEYS)
-  t.deepEqual([old.list(n1), other.list(n3)], [KEYS, KEYS])
+test('an old bucket is writable while a member that last ran an earlier release is down', (t) => {
+  const { cluster, restart, n1, n2, n3, old, fresh } = formed(EARLIER)
+  writeUngrouped(old, n1, KEYS)
+  cluster.kill([n3])
+  restart([n1, n2])
+  old.write(n1, ['ann/2'])
+  t.deepEqual(old.list(n2, 'ann/'), [...KEYS, 'ann/2'])
+  t.throws(() => fresh.write(n1, ['ann/1']), { message: /QUORUM_UNMET/ })
   restart([n3])
-  fresh.write(n3, KEYS)
-  t.deepEqual([old.list(n1, 'ann/'), other.list(n3, 'ann/')], [KEYS, KEYS])
+  fresh.write(n1, ['ann/1'])
+  t.deepEqual(old.list(n3, 'ann/'), [...KEYS, 'ann/2'])
 })
 
 test('an old bucket is found if only a hint has it', (t) => {
@@ -88,7 +93,7 @@ test('an old bucket is found if only a hint has it', (t) => {
   const { owners, others } = old.explain(n1, 'ann/1')
   cluster.kill(owners)
   cluster.wait(5_000)
-  old.write(others[0]!, ['ann/1'])
+  writeUngrouped(old, others[0]!, ['ann/1'])
   cluster.filter((message) => 'rowKey' in message && Buffer.from(message.rowKey).includes(old.bucket))
   restart(cluster.hosts)
   fresh.write(n1, ['ann/1'])
@@ -102,7 +107,7 @@ test.serial('no bucket is grouped if the old ones are too many to name', (t) => 
   t.teardown(imposeLimits({ ungroupedBuckets: 1 }))
   const { cluster, restart, n1, fresh } = formed(EARLIER)
   const buckets = [...'abc'].map((name) => new ScriptedBucket(cluster, `${name.repeat(247)}@grouped`))
-  for (const bucket of buckets) bucket.write(n1, ['ann/1'])
+  for (const bucket of buckets) writeUngrouped(bucket, n1, ['ann/1'])
   restart(cluster.hosts)
   fresh.write(n1, ['ann/1'])
   t.is(fresh.explain(n1, 'ann/1').group, undefined)

@@ -1,6 +1,5 @@
 /** The readiness probe of Kubernetes. `npm run verdicts -- --probes` draws fresh states. */
 import test from 'ava'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { trickle } from '../../../generated/verdicts/calls.js'
 import { judgeProbes, judgeService } from '../../../generated/verdicts/probes.js'
@@ -10,10 +9,8 @@ import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const OPTIONS = { partitions: 4, minFreeBytes: FLOOR_BYTES }
 
-function podsOf(size: number, wire = SPEAKS.wire.max) {
-  const speaks = { ...SPEAKS, wire: { ...SPEAKS.wire, max: wire } }
-  const cluster = ScriptedCluster.formed(size, { ...OPTIONS, speaks })
-  cluster.options = OPTIONS
+function podsOf(size: number) {
+  const cluster = ScriptedCluster.formed(size, OPTIONS)
   cluster.wait(2_000)
   const failingAfter = (ms: number) => {
     cluster.wait(ms)
@@ -92,24 +89,20 @@ test('one member of each half of a split cluster fails the readiness probe', (t)
   t.regex(failingAfter(6_000).join(), /^n[12],n[34]$/)
 })
 
-for (const [rollout, wire] of [
-  ['a rollout', SPEAKS.wire.max],
-  ['an upgrade from 0.8.0', 17],
-] as const)
-  test(`in ${rollout}, a new pod is not ready until it reaches the one before`, (t) => {
-    const { cluster, failingAfter, hosts } = podsOf(3, wire)
-    const [, second, third] = hosts
-    stop(cluster, third)
-    cluster.start([third])
-    t.deepEqual(failingAfter(3_000), [])
-    stop(cluster, second)
-    cluster.cut([second], [third])
-    cluster.start([second])
-    for (let ms = 0; ms < 30_000; ms += 100) t.is(failingAfter(100)[0], 'n2')
-    t.deepEqual(failingAfter(0), ['n2'])
-    cluster.cut([second], [third], false)
-    t.deepEqual(failingAfter(15_000), [])
-  })
+test('in a rollout, a new pod is not ready until it reaches the one before', (t) => {
+  const { cluster, failingAfter, hosts } = podsOf(3)
+  const [, second, third] = hosts
+  stop(cluster, third)
+  cluster.start([third])
+  t.deepEqual(failingAfter(3_000), [])
+  stop(cluster, second)
+  cluster.cut([second], [third])
+  cluster.start([second])
+  for (let ms = 0; ms < 30_000; ms += 100) t.is(failingAfter(100)[0], 'n2')
+  t.deepEqual(failingAfter(0), ['n2'])
+  cluster.cut([second], [third], false)
+  t.deepEqual(failingAfter(15_000), [])
+})
 
 test('after a cold start, the readiness probe does not wait for a member that none reaches', (t) => {
   const { cluster, failingAfter, hosts } = podsOf(3)

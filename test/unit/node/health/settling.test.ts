@@ -41,7 +41,7 @@ function clusterOf(...others: string[]): ClusterState {
 function processOf(name: string, state = clusterOf('b', 'c')) {
   const self = idOf(name)
   const membership = { self, state, ring: new Ring(state), own: factsOf(state, self)!, confirmed: true }
-  const wires = new Map<string, number>()
+  const linked = new Set<string>()
   const world = {
     unready: [] as string[],
     damage: [] as string[],
@@ -51,9 +51,9 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
   }
   const peers = {
     get ids() {
-      return [...wires.keys()]
+      return [...linked]
     },
-    isUp: (id: string) => wires.has(id),
+    isUp: (id: string) => linked.has(id),
     isStranger: () => false,
   }
   const settling = new Settling({
@@ -64,15 +64,14 @@ function processOf(name: string, state = clusterOf('b', 'c')) {
     takesRows: () => !world.isFull,
     hasOnlyCrashed: () => false,
     hasHintsFor: (id) => id === idOf(world.hintsFor),
-    wireWith: (id) => wires.get(id)!,
     send: (_, message) => world.sent.push(message),
   })
-  const connect = (peer: string, wire = 13) => {
-    wires.set(idOf(peer), wire)
+  const connect = (peer: string) => {
+    linked.add(idOf(peer))
     settling.peerUp(idOf(peer))
   }
   const lose = (peer: string) => {
-    wires.delete(idOf(peer))
+    linked.delete(idOf(peer))
     settling.peerReports.forget(idOf(peer))
   }
   const hear = (peer: string, said: Partial<SettlingReport> = {}) =>
@@ -104,7 +103,6 @@ test('after a start a node waits for the hints of the members that it reaches, a
   settling.tick()
   connect('b')
   connect('c')
-  connect('d', 12)
   world.unready = []
   t.regex(why(), /missed, from b, c$/, 'silence does not mean that there are none')
   hear('b', { hasHints: true })
@@ -121,7 +119,6 @@ test('a node tells a new peer of its hints, and when they are replayed', (t) => 
   const { settling, world, connect } = processOf('a')
   world.hintsFor = 'b'
   connect('b')
-  connect('c', 12)
   settling.tick()
   world.hintsFor = ''
   settling.tick()

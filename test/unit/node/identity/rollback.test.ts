@@ -9,7 +9,6 @@ import type { Durability } from '../../../../src/node/storage/index.js'
 import type { IdentityFacts } from '../../../../src/protocol/identity/handshake-cases.js'
 import { adviceFor, NO_PROGRESS, type OtherCopy } from '../../../../src/protocol/identity/rollback.js'
 import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import type { Prng } from '../../../generated/sim/prng.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -408,21 +407,6 @@ test('a cluster whose machines are all reverted together serves its earlier stat
   cluster.settle()
   t.deepEqual(cluster.logged('old-copy-refused'), [])
   t.deepEqual(shown(cluster, cluster.hosts[0]!), [...GONE, ...KEPT])
-})
-
-test('a member that lost its disk while it ran 0.2.0 is no old copy after the upgrade', (t) => {
-  const cluster = ScriptedCluster.formed(3)
-  const [n1] = cluster.hosts as Three
-  deletedSince(cluster, [])
-  for (const max of [12, SPEAKS.wire.max]) {
-    cluster.kill([n1])
-    if (max === 12) n1.disk.wipe()
-    cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } }
-    cluster.start([n1])
-    cluster.wait(1_000)
-    cluster.settle()
-  }
-  t.deepEqual(cluster.logged('old-copy-refused'), [])
 })
 
 test('a staging copy that calls with later marks does not stop a member', (t) => {

@@ -3,7 +3,6 @@ import test from 'ava'
 import type { Recorded } from '../../../../src/node/administration.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure } from '../../../../src/node/requests.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import type { Prng } from '../../../generated/sim/prng.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -60,12 +59,6 @@ const NO_CONFIRMATION: Record<string, (cluster: ScriptedCluster, others: readonl
   },
   'wait for their disks': (_, others) => {
     for (const { disk } of others) disk.slowMs = 10_000
-  },
-  'run an earlier release': (cluster, others) => {
-    cluster.kill(others)
-    cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: 12 } } }
-    cluster.start(others)
-    cluster.settle()
   },
 }
 

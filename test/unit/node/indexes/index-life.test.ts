@@ -6,7 +6,6 @@ import type { IndexesListed, Recorded } from '../../../../src/node/administratio
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
 import { equalTo } from '../../../../src/protocol/indexes/terms.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { isOwner } from '../../../generated/sim/check/copies.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -114,26 +113,6 @@ test('a refilled member and a new one get the index, and moved rows leave no ent
   cluster.settle()
   isExact(t)
   t.is(matches('open', 'all', n4), 12)
-})
-
-test('an index is built anew after an older release has written rows', (t) => {
-  const { cluster, n3, set, change, matches, create, restart, isExact } = orders()
-  create()
-  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: 14 } } })
-  set('k1', 'paid')
-  cluster.wait(1_000)
-  t.is(matches('paid'), 'indexes-need-upgrade')
-  t.like(change('create'), { code: 'NOT_READY', reason: 'indexes-need-upgrade' })
-  restart(n3)
-  isExact(t)
-  t.is(matches('paid', 'all'), 1)
-})
-
-test('beside a member of an older release, an index can be dropped and not created', (t) => {
-  const { n3, change, create, restart } = orders()
-  create()
-  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.indexes - 1 } } })
-  t.deepEqual([change('drop').status, change('create').status], ['ok', 'error'])
 })
 
 test('a table repair that loses entries of intact rows leads to a new build', (t) => {

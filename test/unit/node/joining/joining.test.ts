@@ -19,12 +19,12 @@ import {
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
 import type { JoinAnswer, JoinRequest } from '../../../../src/wire/messages.js'
-import { FIRST, SPEAKS } from '../../../../src/wire/versions.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 
 const idOf = (number: number) => number.toString(16).padStart(32, '0')
 const [N1, N2, N3, N4] = [idOf(1), idOf(2), idOf(3), idOf(4)]
 const PLACE = idOf(9)
-const VIEW: SponsorView = { empty: true, wallMs: 1, isUp: () => true, speaks: () => FIRST }
+const VIEW: SponsorView = { empty: true, wallMs: 1, isUp: () => true, speaks: () => SPEAKS }
 
 /** Every start has a session of its own. */
 function factsOf(id: string, name: string, session = id.slice(16)): MemberFacts {
@@ -215,7 +215,6 @@ test('what one start was given twice it gives up once, and another host of that 
 /** The change service of a node that is connected to `there`. */
 function changesAt(membership: Membership, there: readonly string[], told: unknown[] = []) {
   return new MembershipChanges({
-    wireInUse: () => 15,
     moveBlockers: () => [],
     shortageOf: () => undefined,
     membership,
@@ -403,18 +402,18 @@ test('a node that starts with --replace waits for a majority', (t) => {
   )
 })
 
-test('a node that would replace the last copy of a partition is warned once, if it knows warnings', (t) => {
+test('a node that would replace the last copy of a partition is warned once', (t) => {
   const request: JoinRequest = {
     ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n4', address: 'n4:1', peerAddress: 'n4:2' },
     ...{ zone: '', weight: 1, boot: 1, incarnation: 'f'.repeat(16) },
     place: { of: 'n3', weight: true, zone: true },
   }
-  const answers = (n: number, speaks = SPEAKS) => {
+  const answers = (n: number) => {
     const empty: ClusterState = { birth: { ...birth, n }, changes: [], facts: [], buckets: [] }
     const state = THREE.facts.reduce((before, facts) => joined(before, facts), empty)
     const sponsor = new Sponsor(new Membership(state, state.facts[0]!))
     const out: MembershipEffect[] = []
-    const view = { ...VIEW, isUp: (id: string) => id === N2, speaks: () => speaks }
+    const view = { ...VIEW, isUp: (id: string) => id === N2 }
     for (const nowMs of [0, 1]) sponsor.request('x', request, view, nowMs, out)
     return out.flatMap((effect) => (effect.kind === 'tell' ? effect.message : []))
   }
@@ -423,5 +422,4 @@ test('a node that would replace the last copy of a partition is warned once, if 
   t.regex((warning as JoinAnswer).reason, /^n3 has the last copy of [23] of 8 partitions/)
   t.like(question, { type: 'joinPrepare', nodeId: N3 })
   t.like(answers(2)[0], { type: 'joinPrepare' })
-  t.like(answers(1, FIRST)[0], { type: 'joinPrepare' })
 })

@@ -3,7 +3,6 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Listed } from '../../../../src/node/requests.js'
 import { StorageGuard } from '../../../../src/node/storage/index.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -81,18 +80,6 @@ test.serial('a listing that cannot fill its page in time returns shorter ones, a
     pages.flatMap(({ keys }) => keys.map((key) => `${Buffer.from(key)}`)),
     KEYS,
   )
-})
-
-test.serial('members of earlier releases are not told the time that is left', (t) => {
-  const wire = { ...SPEAKS.wire, max: WIRE_OF.listDeadlines - 1 }
-  const old = ScriptedCluster.formed(2, { speaks: { ...SPEAKS, wire } })
-  const told: unknown[] = []
-  old.filter((message) => {
-    if (message.type === 'listKeys') told.push(message.leftMs)
-    return false
-  })
-  old.ask<Listed>(old.hosts[0]!, (node, deadlineMs, done) => node.list({ ...RANGE, deadlineMs }, done))
-  t.deepEqual(told, [undefined])
 })
 
 test.serial('a listing that the members refuse for its ring asks again after growing pauses', (t) => {

@@ -1,7 +1,6 @@
 /** Listings, the list of buckets, watches and the removal of expired values in scripted clusters, with members away. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { NO_RANGES } from '../../../../src/common/needs-upgrade.js'
 import { decodeObject } from '../../../../src/kernel/index.js'
 import type {
   BucketsFound,
@@ -11,7 +10,6 @@ import type {
   Written,
 } from '../../../../src/node/requests.js'
 import { Patience } from '../../../../src/protocol/tombstone-gc/attendance.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
@@ -230,22 +228,6 @@ test('a bucket is known to be live also if its members begin with different keys
   for (const host of cluster.hosts) t.deepEqual(buckets(cluster, host), ['b'])
   cluster.write(n1, 'delete', KEYS[0]!)
   for (const host of cluster.hosts) t.deepEqual(buckets(cluster, host), ['b?'])
-})
-
-test('with a member of the last release, prefixes are listed and ranges are refused', (t) => {
-  const cluster = new ScriptedCluster(3)
-  const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]
-  cluster.start([n1, n2])
-  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } }
-  cluster.start([n3])
-  cluster.settle()
-  filled(cluster)
-  const sent = new Set<string>()
-  cluster.filter(({ type }) => sent.add(type) && false)
-  t.deepEqual([list(cluster, n1), buckets(cluster, n1)], [KEYS, ['b?']])
-  for (const more of [{ start: BUCKET }, { end: BUCKET }, { reverse: true }, { values: true }])
-    t.is(list(cluster, n1, more), NO_RANGES.message)
-  t.deepEqual([...sent].filter((type) => type.startsWith('list')).sort(), ['listBuckets', 'listKeys'])
 })
 
 /** How many of the keys still have a value on this host's disk. */

@@ -1,13 +1,15 @@
 /** Races of listings and indexes with commits, crashes and damage, which seeds seldom produce. */
+import { mock } from 'node:test'
 import test from 'ava'
 import type { Recorded } from '../../../../src/node/administration.js'
+import { IndexBuilder } from '../../../../src/node/indexes/index-builder.js'
 import { KeyLister, type KeyListerDeps } from '../../../../src/node/listing/key-lister.js'
 import { RECORDS } from '../../../../src/node/records.js'
+import { IndexBuilds } from '../../../../src/node/replica/index-builds.js'
 import type { Listed } from '../../../../src/node/requests.js'
 import type { IndexPage } from '../../../../src/node/storage/index.js'
 import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { entryFaults, INDEXED } from '../../../generated/sim/check/index-check.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { openGate } from '../../../support/scripted/fake-node.js'
@@ -75,13 +77,17 @@ test('a build files the key of a commit that was queued before it', (t) => {
   t.is(query(), 'a,b')
 })
 
-test('a query finds what an earlier release has written meanwhile', (t) => {
-  const { cluster, host, set, create, query, restart } = formed(1)
+test.serial('a query finds what a release without indexes has written meanwhile', (t) => {
+  const { host, set, create, query, restart } = formed(1)
   create()
-  cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF.indexes - 1 } } }
+  // Such a release files no entries, and leaves the record of the builds as it is.
+  const mocks = [
+    mock.method(IndexBuilds, 'resume', () => new IndexBuilds()),
+    mock.method(IndexBuilder.prototype, 'define', () => {}),
+  ]
   restart(host)
   set('a', 'x')
-  cluster.options = {}
+  for (const one of mocks) one.mock.restore()
   restart(host)
   t.is(query(), 'a')
 })
@@ -152,7 +158,6 @@ test('a page does not count if its scan began during a refill', (t) => {
     guard: { scanIndex },
     membership,
     reply,
-    wireWith: () => 0,
   }
   const { listKeys } = new KeyLister(deps as unknown as KeyListerDeps).handlers
   listKeys!('n1', { type: 'listKeys', id: 1, ring, bucket, prefix: none, after: none, limit: 1 })

@@ -22,7 +22,6 @@ import {
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
 import type { JoinPrepare, JoinPrepared } from '../../../../src/wire/messages.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { idOf } from '../../../support/model/moving-cluster.js'
 
 type Request = Partial<ChangeRequest> | Partial<ClusterChangeRequest>
@@ -53,7 +52,6 @@ function node(state = FIVE, up = [2, 3, 4], isConfirmed = true) {
   const world = {
     up,
     nowMs: 0,
-    wire: WIRE_OF.cancelledLeaves,
     blockers: [] as string[],
     shortage: undefined as string | undefined,
   }
@@ -64,7 +62,6 @@ function node(state = FIVE, up = [2, 3, 4], isConfirmed = true) {
   const changes = new MembershipChanges({
     ...{ membership, peers, removals: new AgreedRemovals(), log: { info() {} }, confirm() {} },
     clock: { wallMs: () => 1, monotonicMs: () => world.nowMs },
-    wireInUse: () => world.wire,
     moveBlockers: () => world.blockers,
     shortageOf: () => world.shortage,
     newId: () => idOf(99),
@@ -208,9 +205,6 @@ test('a change whose data does not fit needs force and then warns, but a cancel 
   save()
   t.regex((outcomes.pop() as Changed).warning!, /n4 lacks 1 GB/)
   t.is(membership.ring.table.hosts.length, 3)
-  world.wire--
-  t.not(ask({ ...leave, cancel: true }), 'ok')
-  world.wire++
   begin({ ...leave, cancel: true })
   save()
   t.like(outcomes, [{ status: 'ok', warning: undefined }])

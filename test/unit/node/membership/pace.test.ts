@@ -5,7 +5,6 @@ import { PACES } from '../../../../src/common/status/terms.js'
 import type { PaceSet } from '../../../../src/node/administration.js'
 import { decodePace, encodePace, paceAt, withPace } from '../../../../src/protocol/background/pace-setting.js'
 import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import type { Prng } from '../../../generated/sim/prng.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -13,8 +12,6 @@ import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 const { decode: decodeRegister, encode: encodeRegister, withEntry } = CLUSTER_REGISTER
 
 type Three = readonly [SimHost, SimHost, SimHost]
-
-const OLDER = { ...SPEAKS, wire: { min: 2, max: 13 } }
 
 function set(cluster: ScriptedCluster, host: SimHost, pace: Pace, forMs = 0) {
   return cluster.ask<PaceSet>(host, (node, deadlineMs, done) =>
@@ -33,7 +30,7 @@ test('a pace reaches all members: those that are up, that were down, that lost t
   const [n1, n2, n3, n4] = cluster.hosts as [...Three, SimHost]
   t.is(paces([n1, n2, n3]), 'normal normal normal')
   cluster.kill([n3])
-  t.like(set(cluster, n1, 'urgent'), { status: 'ok', pace: 'urgent', warning: undefined, notFollowing: [] })
+  t.like(set(cluster, n1, 'urgent'), { status: 'ok', pace: 'urgent', warning: undefined })
   cluster.wait(300)
   t.is(paces([n1, n2]), 'urgent urgent')
   cluster.start([n3])
@@ -118,23 +115,6 @@ test('the answer to a request that has lost to another names the pace that won',
   t.like(set(cluster, n2, 'gentle'), { pace: 'gentle' })
   cluster.wait(500)
   t.like(first, { status: 'ok', pace: 'gentle' })
-})
-
-test('an older build is sent no register, is named, and follows once it is upgraded', (t) => {
-  const cluster = ScriptedCluster.formed(3)
-  const [n1, , n3] = cluster.hosts as Three
-  const restart = (speaks: typeof SPEAKS) => {
-    cluster.kill([n3])
-    cluster.options = { speaks }
-    cluster.start([n3])
-    cluster.wait(5_000)
-  }
-  restart(OLDER)
-  t.like(set(cluster, n1, 'urgent'), { warning: undefined, notFollowing: ['n3'] })
-  cluster.wait(10_000)
-  t.is(paces(cluster.hosts), 'urgent urgent normal')
-  restart(SPEAKS)
-  t.is(paces(cluster.hosts), 'urgent urgent urgent')
 })
 
 test("a later build's entry is saved, kept beside a new pace, and passed on", (t) => {

@@ -4,7 +4,6 @@ import { limits } from '../../../../src/common/limits.js'
 import { RegisterService } from '../../../../src/node/membership/register-service.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { World } from '../storage/storage-world.js'
 
 /** Its peers are a, b and one of an older release. It has not read its record yet. */
@@ -16,9 +15,8 @@ function node(disk?: World['disk'], clusterId = 'one', durability: 'fsync' | 'os
     clock: world.timeline.clock,
     guard: world.guard,
     membership: { state: { birth: { clusterId } } as ClusterState },
-    peers: { ids: ['a', 'b', 'old'] },
+    peers: { ids: ['a', 'b'] },
     send: (to, message) => sent.push([to, message]),
-    wireWith: (peer) => WIRE_OF.register - Number(peer === 'old'),
   })
   const [outcomes, changes]: [string[], string[]] = [[], []]
   service.onChange = (register) =>
@@ -109,8 +107,8 @@ test('a register that has entries goes to one member in turn, and to each that c
   set('x')
   told()
   for (const nowMs of [0, 1_999, 2_000, 4_000]) service.tick(nowMs)
-  t.is(told(), 'ab')
-  for (const peer of ['b', 'old', 'joining']) service.peerUp(peer)
+  t.is(told(), 'aba')
+  for (const peer of ['b', 'joining']) service.peerUp(peer)
   t.is(told(), 'b')
 })
 

@@ -27,7 +27,6 @@ function pair() {
   const state = {
     nowMs: 0,
     isConnected: true,
-    wire: 3,
     grants: true,
     spent: 0,
     /** Bytes that n2 can send before its window is full. */
@@ -53,7 +52,6 @@ function pair() {
           state.spent += units
         },
       },
-      wireWith: () => state.wire,
       conversations: { nextId: () => ++ids },
       perform: ({ message }: Effect & { kind: 'send' }) =>
         sent.push({ to: peer, message: message as ProxyMessage }),
@@ -122,10 +120,8 @@ test('a failure of the member is returned unchanged', (t) => {
 
 test('a request for an unreachable member fails at once, and nothing is sent', (t) => {
   const { ask, state, sent } = pair()
-  state.wire = 2
-  t.like(ask(VIEW)[0]!, { code: 'NOT_PASSED_ON' })
-  t.regex((ask(VIEW)[0] as Failure).message!, /^n2 runs a build/)
   state.isConnected = false
+  t.like(ask(VIEW)[0]!, { code: 'NOT_PASSED_ON' })
   t.regex((ask(VIEW)[0] as Failure).message!, /^n2 cannot be reached/)
   t.regex((ask(VIEW, 1_000, 'n9')[0] as Failure).message!, /knows no member/)
   t.deepEqual(sent, [])
@@ -222,13 +218,13 @@ test('an answer is sent again until its deadline if client traffic fills the win
   t.deepEqual([codes(first), codes(second)], [[], [5_000]])
 })
 
-test('requests beyond the limit for one member are refused, and so are those too large for a frame', (t) => {
+test('requests beyond the limit for one member are refused, and so are those too large for a message', (t) => {
   const { ask, asked, deliver } = pair()
   const begun = Array.from({ length: limits.proxiedAtOnce }, () => ask(PAGE))
   t.deepEqual(codes(ask(PAGE)), ['OVERLOADED'])
-  t.deepEqual(codes(ask(rows(limits.peerDataFrameBytes))), ['NOT_PASSED_ON'])
+  t.deepEqual(codes(ask(rows(limits.peerMessageBytes + 1))), ['NOT_PASSED_ON'])
   deliver()
-  asked[0]!.done(ok(limits.peerDataFrameBytes))
+  asked[0]!.done(ok(limits.peerMessageBytes + 1))
   deliver()
   t.deepEqual(codes(begun[0]!), ['NOT_PASSED_ON'])
   t.deepEqual(codes(ask(PAGE)), [])

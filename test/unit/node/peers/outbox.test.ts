@@ -206,17 +206,17 @@ test('an answer that does not fit is sent without its value, and a read repair i
   t.is(outbox.repairsLeftOut, 1)
 })
 
-test('a request is answered even if its object is too large for any frame', (t) => {
+test('a request is answered even if its object is too large for any message', (t) => {
   const { post, world, outbox } = scene()
-  post(row(1, limits.peerDataFrameBytes))
-  post(write(2, limits.peerDataFrameBytes), 2)
+  post(row(1, limits.peerMessageBytes + 1))
+  post(write(2, limits.peerMessageBytes + 1), 2)
   outbox.flush()
   t.deepEqual(world.unsent, [2])
   t.like(world.frames[0]?.messages[0], { type: 'replicaRow', id: 1, status: ReplicaStatus.unavailable })
   const outcome = {
     status: 'ok',
     known: true,
-    object: Buffer.alloc(limits.peerDataFrameBytes),
+    object: Buffer.alloc(limits.peerMessageBytes + 1),
     fastest: 'n',
   } as const
   post({ type: 'forwardReadDone', id: 3, outcome })

@@ -12,7 +12,6 @@ import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import { B, C, FakeNode, keyIn } from '../../../support/scripted/fake-node.js'
 import { Disk } from '../storage/scripted-engine.js'
@@ -31,8 +30,8 @@ class Node {
   readonly cleanup: Cleanup
   readonly transferred: StateMachine[] = []
   holders: readonly string[] = OTHERS
-  /** That of the owners. By default they cannot prove by their trees what they have. */
-  wire = 13
+  /** By default its trees prove nothing, so it sends each row to the owners. */
+  hasWholeTrees = false
 
   constructor(disk = new Disk()) {
     this.world = new World(disk)
@@ -56,6 +55,8 @@ class Node {
       hintEffect: quiet,
       wake: quiet,
     })
+    const leavesOutRows = this.trees.leavesOutRows.bind(this.trees)
+    this.trees.leavesOutRows = (partition) => !this.hasWholeTrees || leavesOutRows(partition)
     const holders = () => this.holders
     const ring = {
       partitions: PARTITIONS,
@@ -81,8 +82,6 @@ class Node {
       replica: this.replica,
       trees: this.trees,
       governor: new Governor(0, limits.background),
-      wireWith: () => this.wire,
-      isConnected: () => true,
     } as unknown as CleanupDeps)
   }
 
@@ -180,10 +179,10 @@ test('a row that this node owns stays, and makes it look for nothing', (t) => {
   t.is(node.transferred.length, 0)
 })
 
-/** A node with one unowned row, whose owners can compare trees. */
+/** A node with one unowned row, whose trees cover all its rows. */
 function withRow(): Node {
   const node = new Node()
-  node.wire = 14
+  node.hasWholeTrees = true
   node.merge()
   node.world.timeline.run()
   node.commit()
@@ -258,7 +257,8 @@ test('a partition whose page keeps failing leaves turns to the others, and is tr
   const row = putRow(new Uint8Array(0), 'x', { value: 'v' })
   node.ring.setOwners([B], [C])
   for (const partition of [0, 1]) node.trees.committed(keyIn(partition), undefined, row)
-  const cleanup = new Cleanup(node.deps({ isConnected: () => true, wireWith: () => 13 }))
+  node.trees.leavesOutRows = () => true
+  const cleanup = new Cleanup(node.deps({}))
   const tried = Array.from({ length: 4 }, () => {
     node.tick(cleanup, 1_000)
     const partition = node.ring.partitionOf(node.scans[0]!.range.from)
@@ -274,7 +274,7 @@ test('the removal of an expired value keeps the proof of its partition, unless i
   const expired = objectOf('x', { value: 'of k', expiryMs: 5 })
   const comparedAfter = (left: Uint8Array) => {
     const node = new Node()
-    node.wire = WIRE_OF.partitionReads
+    node.hasWholeTrees = true
     node.merge('x', { expiryMs: 5 })
     node.ticks()
     node.compare(2)

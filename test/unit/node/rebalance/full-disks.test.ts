@@ -4,7 +4,6 @@ import type { Changed, ChangeRequest, Planned } from '../../../../src/node/admin
 import type { Series } from '../../../../src/node/metrics.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
@@ -195,15 +194,6 @@ test('a member of two processes stays with both after a cancel, and leaves with 
   change(LEAVE)
   cluster.until('both have left', () => cluster.ended.filter(({ kind }) => kind === 'left').length === 2)
   t.true(hasAll())
-})
-
-test('a cancel is refused while a member runs an older release', (t) => {
-  const { cluster, n2, change } = stalledLeave()
-  cluster.kill([n2])
-  cluster.options = { ...cluster.options, speaks: { ...SPEAKS, wire: { min: 2, max: 14 } } }
-  cluster.start([n2])
-  cluster.wait(3_000)
-  t.like(change(CANCEL), { code: 'BAD_PARAM', reason: 'cancel-needs-upgrade' })
 })
 
 test('a node that joins during a stalled leave takes the partitions of the leaver', (t) => {

@@ -5,7 +5,6 @@ import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
 import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { Copy } from '../../../../src/wire/scans.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { B, C, FakeNode } from '../../../support/scripted/fake-node.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -61,14 +60,11 @@ test("a member's refill is that of all its processes, and ends with the slowest"
 })
 
 /** Empties n3 of a cluster whose transfer rate makes the refill take many seconds. */
-function refilling(olderHost?: number) {
+function refilling() {
   const options = { transferRate: 2_000 }
   const cluster = new ScriptedCluster(3)
-  for (const [at, host] of cluster.hosts.entries()) {
-    const speaks = at === olderHost ? { ...SPEAKS, wire: { min: 2, max: 13 } } : SPEAKS
-    cluster.options = { ...options, speaks }
-    cluster.start([host])
-  }
+  cluster.options = options
+  for (const host of cluster.hosts) cluster.start([host])
   cluster.settle()
   const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]
   for (let key = 0; key < 600; key++) cluster.write(n1, 'put', `key ${key}`)
@@ -97,10 +93,9 @@ test('every member sees a refill advance, with a time left that comes true', (t)
   t.is(n3.node!.measurements().get('refill_done_ratio'), 1)
 })
 
-test('an older build is told no progress, and that of a node that is down is not shown', (t) => {
-  const { cluster, n1, n2, n3, seenBy } = refilling(1)
+test('the progress of a node that is down is not shown', (t) => {
+  const { cluster, n1, n3, seenBy } = refilling()
   cluster.until('n1 sees progress', () => (seenBy(n1)?.done ?? 0) > 0)
-  t.is(seenBy(n2), undefined)
   cluster.kill([n3])
   cluster.wait(1_000)
   t.is(seenBy(n1), undefined)
@@ -132,6 +127,6 @@ test('a report ends with its refill, its connection or its time, and the meter b
     t.is(progress.of(B), undefined)
   }
   node.tick(progress)
-  node.wires.set(B, WIRE_OF.refillProgress).set(C, WIRE_OF.refillProgress - 1)
+  node.down.add(C)
   t.deepEqual([progress.isCopying(B), progress.isCopying(C), node.logged.length], [true, false, 1])
 })

@@ -79,7 +79,7 @@ test('an incomplete row keeps a page of a watch from counting only if the member
       membership: { self: 'self', own, ring, gate: openGate(), state: { facts: [] } },
       changeLogBytes: 1_000,
       watchPageKeys: 10,
-      speaks: () => true,
+      isConnected: () => true,
       reply: (_to: string, answer: WatchRows) => answers.push(answer),
     }
     const publisher = new Publisher(deps as unknown as PublisherDeps, { own, report, hasRows: true } as never)

@@ -117,7 +117,7 @@ test('what a clean stop has saved counts only for the very next start', (t) => {
       [resumed.tally.keys, resumed.countedPlaces, resumed.record(9) !== undefined],
       more ? [0, 0, false] : [1, 65_536, true],
     )
-    t.is(UnseenRanges.resume(new UnseenRanges(true).record(7, false), report).unseen, more ? 65_536 : 0)
+    t.is(UnseenRanges.resume(new UnseenRanges(true).record(7), report).unseen, more ? 65_536 : 0)
   }
 })
 

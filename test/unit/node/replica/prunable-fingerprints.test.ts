@@ -1,8 +1,6 @@
 import test from 'ava'
-import { limits } from '../../../../src/common/limits.js'
 import { PrunableFingerprints } from '../../../../src/node/replica/prunable-fingerprints.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 
 const AFTER_MS = 60_000
 const WALL_MS = 1_800_000_000_000
@@ -14,22 +12,11 @@ function world() {
   const peers = { isUp: (id: string) => !away.has(id) } as ConstructorParameters<
     typeof PrunableFingerprints
   >[0]['peers']
-  const versions: { wire: number } = { wire: WIRE_OF.fingerprints }
-  const wireInUse = () => versions.wire
   return {
     away,
-    versions,
-    prunable: new PrunableFingerprints({ membership, peers, wireInUse, afterMs: AFTER_MS }),
+    prunable: new PrunableFingerprints({ membership, peers, afterMs: AFTER_MS }),
   }
 }
-
-test('versions carry no fingerprints until all members support them', (t) => {
-  const { prunable, versions } = world()
-  versions.wire = WIRE_OF.fingerprints - 1
-  t.is(prunable.at(WALL_MS), undefined)
-  versions.wire = WIRE_OF.fingerprints
-  t.is(prunable.at(WALL_MS)?.table.length, limits.prunableBytes)
-})
 
 test('old versions count as replicated everywhere only after all members have been up for a while', (t) => {
   const { prunable, away } = world()

@@ -150,7 +150,7 @@ test('a downgrade ignores the index, and the next upgrade removes its stale entr
   // The earlier release collects one tombstone, and records the range of the other.
   old.drop('key 30')
   old.unseen.defer(rowKeyOf('key 12'))
-  old.tombstones.record = (commit) => old.unseen.record(commit, false)
+  old.tombstones.record = (commit) => old.unseen.record(commit).with(0, 1)
   const disk = old.stop()
   t.true(hasEntries(disk))
   const again = new Node(disk)

@@ -3,7 +3,6 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf } from '../../../../src/kernel/index.js'
 import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf } from '../../../support/model/objects.js'
 import {
   A,
@@ -112,22 +111,11 @@ test('ReplicaHandler passes a write on only to the named owners that can take it
     handler.write(D, { ...WRITE, onward: 0b100 })
     return node.told()
   }
-  t.deepEqual(
-    told(({ wires }) => wires.set(C, WIRE_OF.sites)),
-    ['c:replicaWrite'],
-  )
-  t.deepEqual(
-    told(({ wires }) => wires.set(C, WIRE_OF.sites - 1)),
-    [],
-  )
+  t.deepEqual(told(AS_IS), ['c:replicaWrite'])
   t.deepEqual(told(having({ isCongested: true })), [])
 })
 
 test('ReplicaHandler tells a reader what it has, and whether that can be trusted', (t) => {
-  const damagedAt =
-    (wire: number): Twist =>
-    (node) =>
-      withRow({ known: false, isDamaged: true })(node) && node.wires.set(B, wire)
   const cases: [Twist, Uint8Array, string, object?][] = [
     [AS_IS, NOTHING, 'missing', { incomplete: false, damaged: undefined }],
     [AS_IS, digestOf(VALUE), 'missing'],
@@ -142,8 +130,7 @@ test('ReplicaHandler tells a reader what it has, and whether that can be trusted
     [withRow({ object: LARGE }), digestOf(VALUE), 'metadata'],
     [withRow({ object: LARGE }), NOTHING, 'ok'],
     [INCOMPLETE, NOTHING, 'missing', { incomplete: true }],
-    [damagedAt(WIRE_OF.diskLosses), NOTHING, 'unknown', { damaged: true }],
-    [damagedAt(WIRE_OF.diskLosses - 1), NOTHING, 'unknown', { damaged: undefined }],
+    [withRow({ known: false, isDamaged: true }), NOTHING, 'unknown', { damaged: true }],
     [having({ isFlooded: true }), NOTHING, 'overloaded'],
     [having({ isCongested: true }), NOTHING, 'missing'],
   ]

@@ -3,7 +3,6 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
-import { NO_CREATE_OPTION, NO_DOCUMENTS, NO_REPLACE } from '../../../../src/common/needs-upgrade.js'
 import { fingerprintBytes, readContext } from '../../../../src/kernel/index.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import { Coordinator } from '../../../../src/node/requests/coordinator.js'
@@ -14,7 +13,6 @@ import { FULL_OF_EXPIRED } from '../../../../src/protocol/coordinator/write-outc
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { SPEAKS, WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, valuesOf } from '../../../support/model/objects.js'
 import {
   A,
@@ -57,14 +55,11 @@ const FORWARD = {
 } as const
 const FORWARD_READ = { type: 'forwardRead', id: 1, leftMs: 100, r: 0, strict: false, rowKey: KEY } as const
 
-function routing(twist = AS_IS, wire = SPEAKS.wire.max) {
+function routing(twist = AS_IS) {
   const node = new FakeNode()
   Object.assign(node.ring, { zones: Zones.of([]) })
   twist(node)
-  const membershipService = {
-    holdsWrites: false,
-    versions: { inUse: { wire }, wireWith: node.wireWith },
-  }
+  const membershipService = { holdsWrites: false }
   const services = { membershipService, startupMembers: { isTooSmall: false }, prunable: { at() {} } }
   const coordinator = new Coordinator(node.deps({ node: services, durability: 'fsync' }))
   const answers: (Found | Failure)[] = []
@@ -78,9 +73,6 @@ function routing(twist = AS_IS, wire = SPEAKS.wire.max) {
   return { node, services, coordinator, handler, answers, done, put, way, forwarded }
 }
 
-const ownerOn =
-  (wire: number): Twist =>
-  (node) => [NO_OWNER(node), node.wires.set(C, wire)]
 const FULL: Twist = ({ conversations }) =>
   Object.assign(conversations, { unanswered: limits.requestsInFlight })
 
@@ -89,14 +81,12 @@ test('Coordinator refuses, runs or forwards a write', (t) => {
     down.add(B).add(C),
     Object.assign(ring, { members: [A, B, C, D] }),
   ]
-  const cases: [Twist, Partial<WriteRequest>, string, number?][] = [
-    [AS_IS, {}, 'WriteMachine', WIRE_OF.expiry - 1],
+  const cases: [Twist, Partial<WriteRequest>, string][] = [
+    [AS_IS, {}, 'WriteMachine'],
     [AS_IS, { kind: 'replace' }, 'ReplaceMachine'],
     [AS_IS, { kind: 'replace', context: NOTHING }, 'WriteMachine'],
     [({ membership }) => membership.buckets.set('b', { newest: true }), {}, 'ReplaceMachine'],
     [AS_IS, { w: 4 }, 'BAD_PARAM'],
-    [AS_IS, { expiryMs: 5 }, 'BAD_PARAM', WIRE_OF.expiry - 1],
-    [AS_IS, { w: 'zones' }, 'BAD_PARAM', WIRE_OF.sites - 1],
     [({ ring }) => Object.assign(ring, { n: 1, hasZones: true }), { w: 'zones' }, 'BAD_PARAM'],
     [({ ring }) => Object.assign(ring, { n: 1, hasZones: true }), {}, 'WriteMachine'],
     [({ ring }) => ring.setOwners([A]), { w: 'zones' }, 'WriteMachine'],
@@ -108,13 +98,11 @@ test('Coordinator refuses, runs or forwards a write', (t) => {
     [ownersDown, {}, 'WriteMachine'],
     [ownersDown, { sloppy: false }, 'QUORUM_UNMET'],
     [({ down }) => down.add(B), { w: 'all' }, 'QUORUM_UNMET'],
-    [ownerOn(1), {}, 'ForwardMachine'],
-    [ownerOn(WIRE_OF.expiry), { expiryMs: 5 }, 'ForwardMachine'],
-    [ownerOn(WIRE_OF.expiry - 1), { expiryMs: 5 }, 'BAD_PARAM'],
-    [ownerOn(WIRE_OF.sites - 1), { w: 'zones' }, 'BAD_PARAM'],
+    [NO_OWNER, {}, 'ForwardMachine'],
+    [NO_OWNER, { expiryMs: 5 }, 'ForwardMachine'],
   ]
-  for (const [at, [twist, fields, expected, wire]] of cases.entries()) {
-    const { put, way } = routing(twist, wire)
+  for (const [at, [twist, fields, expected]] of cases.entries()) {
+    const { put, way } = routing(twist)
     put(fields)
     t.is(way(), expected, `case ${at}`)
   }
@@ -126,29 +114,11 @@ test('Coordinator refuses, runs or forwards a read', (t) => {
     [AS_IS, 4, 'BAD_PARAM'],
     [FULL, 1, 'OVERLOADED'],
     [NO_OWNER, 1, 'ForwardMachine'],
-    [ownerOn(WIRE_OF.sites - 1), 'local', 'BAD_PARAM'],
   ] as const
   for (const [twist, r, expected] of cases) {
     const { coordinator, done, way } = routing(twist)
     coordinator.get({ ...NAME, r }, done)
     t.is(way(), expected)
-  }
-})
-
-test('Coordinator refuses a change that a member or an owner is too old for', (t) => {
-  const plain = { ...PUT, change: checkChange({ set: { a: 1 } }), maxValueBytes: 100 }
-  const cases = [
-    [plain, WIRE_OF.documents, NO_DOCUMENTS],
-    [{ ...plain, change: checkChange({ replace: { a: {} } }) }, WIRE_OF.documentRemovals, NO_REPLACE],
-    [{ ...plain, mustExist: true }, WIRE_OF.documentConditions, NO_CREATE_OPTION],
-  ] as const
-  for (const [request, wire, refusal] of cases) {
-    const scenes = [routing(ownerOn(wire)), routing(ownerOn(wire - 1)), routing(NO_OWNER, wire - 1)]
-    for (const { coordinator, done } of scenes) coordinator.changeDocument(request, done)
-    t.deepEqual(
-      scenes.map(({ answers }) => answers),
-      [[], [{ status: 'error', ...refusal }], [{ status: 'error', ...refusal }]],
-    )
   }
 })
 
@@ -184,18 +154,6 @@ test('Coordinator stands in for unreached owners only in a sloppy quorum, or as 
     node.begun[0]!.done({ status: 'unreached', failure: OVERLOADED })
     t.deepEqual([way(), node.counts.coordinatedAsFallback], [expected, node.begun.length - 1])
   }
-})
-
-test('Coordinator reads before a replacing put that an owner is too old for', (t) => {
-  const { node, put, answers, forwarded } = routing(ownerOn(WIRE_OF.replacing - 1))
-  const object = objectOf('x', {})
-  put({ kind: 'replace' })
-  put({ kind: 'replace' })
-  node.begun[0]!.done(OVERLOADED)
-  node.begun[1]!.done({ ...OK, object, sloppy: true })
-  t.like(forwarded(), { kind: 'put', context: readContext(object) })
-  node.begun[2]!.done(OK)
-  t.deepEqual(answers, [OVERLOADED, { ...OK, sloppy: true }])
 })
 
 test('Coordinator holds a bounded number of writes during a join, until their deadlines', (t) => {
@@ -274,17 +232,22 @@ test('ForwardHandler forwards nothing again, and bounds what it runs', (t) => {
   }
 })
 
-test('ForwardHandler answers in terms that the sender knows', (t) => {
+test('ForwardHandler answers with the outcome of the write', (t) => {
   const changed = { status: 'error', code: 'DOCUMENT_CHANGED' }
   const cases = [
-    [WIRE_OF.staleReads, changed, changed],
-    [WIRE_OF.staleReads - 1, changed, { code: 'WRONG_TYPE' }],
-    [WIRE_OF.staleReads - 1, OVERLOADED, OVERLOADED],
-    [WIRE_OF.staleReads, { ...OK, expiryMs: 5 }, { known: false, expiryMs: 5 }],
-    [WIRE_OF.staleReads, { ...OK, object: KEY }, { known: true, object: KEY }],
+    [changed, changed],
+    [OVERLOADED, OVERLOADED],
+    [
+      { ...OK, expiryMs: 5 },
+      { known: false, expiryMs: 5 },
+    ],
+    [
+      { ...OK, object: KEY },
+      { known: true, object: KEY },
+    ],
   ] as const
-  for (const [wire, result, expected] of cases) {
-    const { node, handler } = routing(({ wires }) => wires.set(B, wire))
+  for (const [result, expected] of cases) {
+    const { node, handler } = routing()
     handler.write(B, FORWARD)
     node.begun[0]!.done(result)
     t.like(node.messages[0], { outcome: expected })
@@ -338,19 +301,14 @@ test('Coordinator shows no expired value, and in a cache only the newest', (t) =
   }
 })
 
-test('Forwarder names an unnamed write, and strips fingerprints only for older owners', (t) => {
+test('Forwarder names an unnamed write, and passes its context on whole', (t) => {
   const prunable = { beforeMs: 0, table: Buffer.alloc(limits.prunableBytes) }
   const object = objectOf('x', { operation: 'first', prunable })
   const context = readContext(object)
   t.true(fingerprintBytes(context) > 0)
-  for (const [wire, at] of [
-    [WIRE_OF.fingerprints, 0],
-    [WIRE_OF.fingerprints - 1, fingerprintBytes(context)],
-  ] as const) {
-    const { put, forwarded } = routing(ownerOn(wire))
-    put({ context })
-    t.like(forwarded(), { context: context.subarray(at), operation: { length: 9 } })
-  }
+  const { put, forwarded } = routing(NO_OWNER)
+  put({ context })
+  t.like(forwarded(), { context, operation: { length: 9 } })
 })
 
 test('Forwarder asks nobody while all owners are down', (t) => {

@@ -69,14 +69,3 @@ test('a write that one owner acknowledges is marked only if it read fallbacks fi
   t.is(write(cluster, hosts[0]!, { kind: 'put', w: 'one' }), undefined)
   t.is(write(cluster, hosts[0]!, { kind: 'replace', w: 'one' }), true)
 })
-
-test('an owner sends no mark to a node of wire version 13, which could not read it', (t) => {
-  const { cluster, hosts } = withOwnersDown(2)
-  const old = hosts.at(-1)!
-  cluster.kill([old])
-  cluster.options = { speaks: { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } } }
-  cluster.start([old])
-  cluster.until('ready', () => old.node?.health().ready === true)
-  cluster.wait(10_000)
-  t.is(write(cluster, old, { kind: 'put' }), undefined)
-})

@@ -6,7 +6,6 @@ import { SpareOwners } from '../../../../src/node/requests/spare-owners.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { ReplicaWrite } from '../../../../src/wire/messages.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 
 function fakeTime() {
   const timers = new Set<{ dueMs: number; run: () => void }>()
@@ -34,7 +33,7 @@ const OWNERS = { owners: ['a', 'b', 'c'], others: [] } as unknown as Placement
 /** The coordinator is `a`. It has just made some quick writes. */
 function coordinator() {
   const time = fakeTime()
-  const world = { down: '', far: '', old: '', stats: { commits: 0 }, hurried: [] as string[] }
+  const world = { down: '', far: '', stats: { commits: 0 }, hurried: [] as string[] }
   const spareOwners = new SpareOwners({
     ...time,
     self: 'a',
@@ -45,7 +44,6 @@ function coordinator() {
       isUp: (id) => id !== world.down,
       near: (ids) => ids.filter((id) => id !== world.far),
     },
-    wireWith: (id) => WIRE_OF.spareOwners - Number(id === world.old),
     reply: (to, { type }) => world.hurried.push(`${type} ${to}`),
   })
   const begin = (needed = 2, placement = OWNERS) =>
@@ -77,7 +75,7 @@ test('a distant owner is always the spare one', (t) => {
 })
 
 test('no owner is spare when one is down or old, or while the partition moves', (t) => {
-  for (const change of [{ down: 'b' }, { old: 'c' }]) {
+  for (const change of [{ down: 'b' }]) {
     const { write, world } = coordinator()
     Object.assign(world, change)
     t.deepEqual([write(), write()], ['', ''], JSON.stringify(change))

@@ -4,7 +4,6 @@ import type { Changed, Compacting, CompactRequest } from '../../../../src/node/a
 import type { Found, Written } from '../../../../src/node/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { write } from './writes.js'
@@ -189,15 +188,11 @@ test('compaction without a majority ends, and says what it could not wait for', 
   )
 })
 
-test('compaction can be cancelled, and is refused for a wrong name or beside an earlier release', (t) => {
+test('compaction can be cancelled, and is refused for a wrong name', (t) => {
   const cluster = ScriptedCluster.formed(2, {}, 1)
   expireSecret(cluster)
   ask(cluster, 'compaction')
   ask(cluster, 'cancellation')
   t.deepEqual(outcome(cluster), ['n1 was told to stop compacting'])
   t.like(ask(cluster, 'compaction', ['n1', 'n9']), { message: 'No member is named n9; nothing was done.' })
-  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 14 } } }
-  cluster.start(cluster.hosts.slice(1))
-  cluster.settle()
-  t.like(ask(cluster, 'compaction', ['n1']), { code: 'NOT_READY' })
 })

@@ -4,7 +4,6 @@ import { applyWrite, makeRowKey } from '../../../../src/kernel/index.js'
 import type { Usage } from '../../../../src/node/administration.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
 import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import { NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { write } from './writes.js'
 
@@ -61,17 +60,6 @@ test('rows are counted again after a crash, beside writes', (t) => {
   cluster.settle()
   for (let key = 0; key < 100; key++) write(cluster, `small/${key}`, undefined)
   t.like(usage(cluster), { buckets: [FILES, { keys: 500, bytes: 5_000 }], coverage: 1 })
-})
-
-test('usage names a member of an earlier release, and the others count its keys', (t) => {
-  const cluster = ScriptedCluster.formed(3, {}, 2)
-  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 14 } } }
-  cluster.start([cluster.hosts[2]!])
-  cluster.settle()
-  write(cluster, 'a/k', 'value', { w: 'all' })
-  const { buckets, members } = usage(cluster)
-  t.deepEqual(buckets, [{ name: 'a', keys: 1, bytes: 5 }])
-  t.is(members[2]!.problem, 'n3 runs a release before 0.5.0')
 })
 
 test('BucketTally finds a large bucket that comes after 100,000 small ones, also once saved', (t) => {

@@ -7,7 +7,6 @@ import { PageReceiver } from '../../../../src/node/streaming/page-receiver.js'
 import { PageSender } from '../../../../src/node/streaming/page-sender.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
-import { WIRE_OF } from '../../../../src/wire/versions.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import {
   A,
@@ -53,7 +52,7 @@ test('PageSender reads a bounded range, and sends the rows that the peer holds',
   const { node } = sending(({ ring }) => ring.setOwners([A, C], [A, B]))
   const rows = [0, 1].map((partition) => ({ rowKey: keyIn(partition), row: ROW }))
   t.deepEqual(node.scanned({ rows, next: keyIn(1, 2) }), {
-    from: Uint8Array.of(128, 0),
+    from: keyIn(0),
     maxRows: 5,
     maxBytes: 1_000,
   })
@@ -76,10 +75,9 @@ test('PageSender tells how much it may lack of each partition', (t) => {
   const cases: [Twist, Partial<ScanPage>, number[] | undefined][] = [
     [INCOMPLETE, {}, [whole, none]],
     [INCOMPLETE, { next: keyIn(0, 2) }, [whole]],
-    [({ wires }) => wires.set(B, WIRE_OF.diskLosses), { damaged: true }, [part, part]],
+    [AS_IS, { damaged: true }, [part, part]],
     [AS_IS, { damaged: true, rows: beside('unreadable') }, [whole, part]],
     [AS_IS, { rows: beside(overwritten) }, [whole, part]],
-    [({ wires }) => wires.set(B, WIRE_OF.diskLosses - 1), { damaged: true }, undefined],
   ]
   for (const [twist, page, copies] of cases) {
     const { node } = sending(twist)
@@ -181,11 +179,10 @@ test('PageReceiver asks again for a page that it could not store', (t) => {
   }
 })
 
-test('PageReceiver copies from an owner that is up, complete and new enough', (t) => {
+test('PageReceiver copies from an owner that is up and complete', (t) => {
   const twists: Twist[] = [
     ({ down }) => down.add(B),
     ({ membership }) => membership.setFacts(B, { incomplete: true }),
-    ({ wires }) => wires.set(B, WIRE_OF.partitionReads - 1).set(C, WIRE_OF.partitionReads),
   ]
   for (const twist of twists) t.deepEqual(receiving(twist).node.told(), ['c:partitionRead'])
   t.deepEqual(receiving(FENCED).node.told(), [])
@@ -203,7 +200,6 @@ test('PageReceiver leaves a partition that no owner can scan to the exchanges', 
 test('PageReceiver refills without room for moves, and only from the peers that the plan allows', (t) => {
   const { node, room, receiver } = receiving(FENCED)
   node.guard.state = 'open'
-  node.wires.set(C, WIRE_OF.partitionReads - 1)
   room.bytes = 0
   receiver.refillBy({
     wantedFrom: () => [B, C],
@@ -213,5 +209,5 @@ test('PageReceiver refills without room for moves, and only from the peers that 
     idle() {},
   })
   node.tick(receiver)
-  t.deepEqual(node.told(), ['c:rangeRead'])
+  t.deepEqual(new Set(node.told()), new Set(['c:partitionRead']))
 })

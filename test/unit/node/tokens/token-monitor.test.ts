@@ -2,7 +2,6 @@
 import test from 'ava'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import { idOf, type TokenRecord } from '../../../../src/protocol/tokens/tokens.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
@@ -67,18 +66,6 @@ test('a token costs one write for each hour in which it is used', (t) => {
   const before = commits()
   for (let use = 0; use < 50; use++, cluster.wait(300)) monitorOf(n1).lastUses.mark(shop)
   t.is(commits() - before, 1)
-})
-
-test('a member of an earlier release is sent no uses, and counts as unheard', (t) => {
-  const { cluster, n1, n2, add } = setUp(2)
-  const shop = add('shop')
-  cluster.kill([n2])
-  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 17 } } }
-  cluster.start([n2])
-  cluster.settle()
-  monitorOf(n1).lastUses.mark(shop)
-  cluster.wait(15_000)
-  t.deepEqual([monitorOf(n2).lastUses.hourOf(shop), monitorOf(n1).lastUses.unheard], [undefined, ['n2']])
 })
 
 test('a use by a clock far ahead hides no real one', (t) => {

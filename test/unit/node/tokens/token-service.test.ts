@@ -12,7 +12,6 @@ import {
   type TokenRecord,
 } from '../../../../src/protocol/tokens/tokens.js'
 import type { Message } from '../../../../src/wire/messages.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 
 const YEAR_MS = 365 * 24 * 3_600_000
 const TODAY_MS = 50 * YEAR_MS
@@ -37,7 +36,6 @@ class Members {
   /** Their messages are lost, but they count as up. */
   readonly silent = new Set<string>()
   wallMs = TODAY_MS
-  wire = SPEAKS.wire.max
   readonly #ids: readonly string[]
   readonly #services = new Map<string, TokenService>()
   readonly #sent: [from: string, to: string, message: Message][] = []
@@ -109,8 +107,6 @@ class Members {
       outbox: { post: (to, _channel, message) => this.#sent.push([self, to, message]) > 0 },
       others: () => this.#ids.filter((id) => id !== self),
       wake: ignore,
-      wireWith: () => this.wire,
-      wireInUse: () => this.wire,
     }
   }
 }
@@ -197,13 +193,6 @@ test('no token is lost to a prefix of 256 bytes that an earlier build stored', (
   members.restart()
   members.run()
   for (const live of members.live) t.deepEqual(live, [token(1), { ...odd, grants: grants('write') }])
-})
-
-test('with members of earlier builds, tokens can be made, but not with a scope for an exact bucket', (t) => {
-  const members = new Members('a', 'b')
-  members.wire = 8
-  t.regex(members.ask({ b: token(1, { grants: grants('read=a') }) })[0]!, /once all members are upgraded/)
-  t.deepEqual(members.ask({ b: token(1) }), ['ok'])
 })
 
 const many = (count: number, more: Partial<TokenRecord> = {}) =>

@@ -60,8 +60,6 @@ function collecting(hasExpired: boolean, twist = AS_IS, more = {}) {
     node.deps({
       ...times,
       begun: new GcHistory('0'.repeat(16), true, 1),
-      hasExpiry: () => true,
-      hasRemovals: () => true,
       ...more,
     }),
   )
@@ -106,9 +104,6 @@ test('TombstoneGc needs all members for tombstones, and all but one for expired 
   const cases: [Twist, string, string, object?][] = [
     [AS_IS, 'abc', 'abc'],
     [AS_IS, '', '', { everyMs: 0 }],
-    [AS_IS, 'abc', '', { hasExpiry: () => false }],
-    [AS_IS, 'abc', 'abc', { hasRemovals: () => false }],
-    [B_DOWN, '', '', { hasRemovals: () => false }],
     [B_DOWN, '', 'ac'],
     [B_REFILLS, '', 'ac'],
     [({ down }) => down.add(B).add(C), '', ''],

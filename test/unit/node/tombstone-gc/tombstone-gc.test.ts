@@ -26,7 +26,6 @@ function coordinator() {
   }))
   const deps = {
     governor,
-    hasRemovals: () => true,
     trees: { stale: 0 },
     everyMs: 10,
     afterMs: 0,

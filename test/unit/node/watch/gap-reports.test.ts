@@ -13,7 +13,6 @@ test('a watch that is not ready gets the report that was asked for last', (t) =>
       askAboutGap: (_of: string, _asked: string[], done: (all: unknown[]) => void) =>
         answer.push(() => done([])),
     },
-    lacksHistory: () => false,
   } as unknown as GapReportsDeps)
   const askedMs = (isHurried: boolean) => reports.on('a', ['a', 'b'], isHurried)?.askedMs
 

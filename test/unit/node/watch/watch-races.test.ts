@@ -61,7 +61,7 @@ function world(watchQueueKeys: number = limits.watchQueueKeys) {
       },
     },
     watchQueueKeys,
-    hasWatches: () => true,
+    isConnected: () => true,
     reply: (to: string, { type, id }: Message) => {
       if (type === 'watchSubscribe') asked.subscriptions++
       subscriptions.set(to, { id, number: 0 })

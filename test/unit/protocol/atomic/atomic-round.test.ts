@@ -45,7 +45,6 @@ class Script {
       voters: holders.filter((id) => !down.includes(id)),
       floor: 2,
       lateAfterMs: 10,
-      hasStreaks: true,
     }
     this.request = { operation, id: undefined, proposals: [], deadlineMs: 5_000 }
     const context = {

@@ -15,7 +15,6 @@ import { ExplainMachine, type ReplicaAnswer } from '../../../../src/protocol/coo
 import { ForwardMachine, remoteFailure } from '../../../../src/protocol/coordinator/forward.js'
 import { ReadMachine } from '../../../../src/protocol/coordinator/read.js'
 import {
-  contextToReplace,
   DeleteMachine,
   MakeRoomMachine,
   ReadThenWriteMachine,
@@ -354,14 +353,6 @@ test('replace: a repeat is not written again if another replica has the first at
   t.is(liveCovered(since, written.context), 0, 'and not from what it has not seen')
 })
 
-test('replace: with older owners, a repeat replaces only its own first attempt', (t) => {
-  const first = putRow(NOTHING, 'x', { value: 'v', operation: 'op-1' })
-  const object = rowObject(putRow(first, 'y', { value: 'written since' }))
-  const covered = (operation: string) => liveCovered(object, contextToReplace(object, Buffer.from(operation)))
-  t.deepEqual(['op-1', 'op-2', ''].map(covered), [1, 2, 2])
-  t.is(contextToReplace(undefined, Buffer.from('op-1')).length, 0)
-})
-
 test('read: does not wait for a slow local disk', (t) => {
   const machine = reading(2, PLACEMENT)
   begin(machine)
@@ -697,10 +688,9 @@ test('a put makes room only among expired versions, and a touch extends only liv
       kind: 'write'
     }
     t.deepEqual([valuesOf(made.base), made.context], [newest ? [] : ['live'], KEY])
-    const touched = after(
-      new TouchMachine(write, PLAN, { r: 1, newest, keepsRemains: true }),
-      row(object),
-    ).find((one) => one.kind === 'merge')
+    const touched = after(new TouchMachine(write, PLAN, { r: 1, newest }), row(object)).find(
+      (one) => one.kind === 'merge',
+    )
     t.deepEqual(
       touched && decodeObject(touched.object).siblings.map(({ expiryMs }) => expiryMs),
       newest ? undefined : [30, 5],

@@ -89,12 +89,8 @@ test('a value is taken from one owner only if the others vouch for it', (t) => {
 
 test('a listing of conflicts examines as many keys as its limit, and trusts only marks that all agree on', (t) => {
   const keys = [...held('a', { conflict: false }), ...held('bc', { conflict: true })]
-  const listed = (areMarked: boolean, y = keys) =>
-    told(played({ x: keys, y }, { conflicts: { areMarked }, limit: 2 }).out)
-  t.deepEqual(
-    [listed(true), listed(false), listed(true, held('abc', { conflict: false }))],
-    ['b, next b', 'read-key', 'read-key'],
-  )
+  const listed = (y = keys) => told(played({ x: keys, y }, { conflicts: true, limit: 2 }).out)
+  t.deepEqual([listed(), listed(held('abc', { conflict: false }))], ['b, next b', 'read-key'])
 })
 
 test('a key is read unless enough owners hold it alike, and a failed read ends the listing once', (t) => {

@@ -126,7 +126,7 @@ test('a sloppy read proves a delete only if it shows one that has seen the docum
   const { a } = pair([create])
   const put = { ...a.read, wallMs: 1 } as never
   const codeAfter = (visible: Uint8Array | undefined, isSloppy: boolean) =>
-    Object(conditionalContent(put, visible, { hasLives: true, isSloppy })).code
+    Object(conditionalContent(put, visible, isSloppy)).code
   play(a, [remove])
   t.is(codeAfter(undefined, true), 'QUORUM_UNMET')
   t.is(codeAfter(undefined, false), 'DOCUMENT_CHANGED')
@@ -143,14 +143,9 @@ test('a replica that is behind proves no delete if the majority cannot be read',
     } satisfies Parameters<typeof putUpdate>[0]
     const put = { w: 'one', context: a.read.context, update: a.read, wallMs: 1, value: Buffer.from('text') }
     let outcome: unknown
-    putUpdate(
-      keys,
-      () => Number.POSITIVE_INFINITY,
-      { ...put, attributes: a.versions[0]!.attributes } as never,
-      (one) => {
-        outcome = one
-      },
-    )
+    putUpdate(keys, { ...put, attributes: a.versions[0]!.attributes } as never, (one) => {
+      outcome = one
+    })
     return outcome
   }
   for (const code of ['TIMEOUT', 'QUORUM_UNMET']) {

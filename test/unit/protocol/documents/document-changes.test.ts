@@ -8,6 +8,7 @@ import { DOCUMENT_TYPE } from '../../../../src/protocol/documents/origins.js'
 import { showDocuments, showsConflict, visibleVersions } from '../../../../src/protocol/documents/versions.js'
 import { sized } from '../../../support/full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { storedObject } from '../../../support/model/stored-documents.js'
 
 /** Two replicas that share a first change. */
 function pair(first = {}, rules = {}) {
@@ -240,12 +241,12 @@ test('increments count towards a concurrent number, and are hidden by any other 
 })
 
 test('in what 0.2.0 wrote an object is still shown before a set, and a set before a value', (t) => {
-  const { a, b, joined } = pair({}, { hasExtensions: false })
-  a.change({ set: { p: {} }, add: { q: [1] } })
-  b.change({ add: { p: [1] }, set: { q: 'text' } })
-  t.deepEqual(joined(), { p: {}, q: [1] })
-  a.write([{ change: { set: { other: 1 } } }], { hasExtensions: true })
-  t.deepEqual(joined(), { p: {}, q: [1], other: 1 })
+  const a = new DocumentReplica('a')
+  a.merge(storedObject('0.2.0: set p {}, add q'))
+  a.merge(storedObject('0.2.0: add p, set q text'))
+  t.deepEqual(a.json, { p: {}, q: [1] })
+  a.change({ set: { other: 1 } })
+  t.deepEqual(a.json, { p: {}, q: [1], other: 1 })
 })
 
 test('a value from a slow clock is later than those that it replaced', (t) => {

@@ -7,9 +7,10 @@ import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'
 import { goldenReplicas } from '../../../support/model/golden-documents.js'
 
-const { versions, joined } = JSON.parse(readFileSync('test/vectors/documents.json', 'utf8')) as {
+const { versions, joined, written } = JSON.parse(readFileSync('test/vectors/documents.json', 'utf8')) as {
   versions: { bytes: string; json: string }[]
   joined: string
+  written: string[]
 }
 const decoded = versions.map(({ bytes }) => decodeDocument(Buffer.from(bytes, 'hex')))
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -23,13 +24,15 @@ test('stored versions show their JSON, alone and joined', (t) => {
 })
 
 test('the same changes give the same bytes', (t) => {
-  const frozen = versions.map(({ bytes }) => bytes)
   t.deepEqual(
-    goldenReplicas(false).map((replica) => hex(replica.versions[0]!.value)),
-    frozen,
+    goldenReplicas().map((replica) => hex(replica.versions[0]!.value)),
+    written,
   )
+})
+
+test('versions of 0.2.0 are encoded as they were stored', (t) => {
   t.deepEqual(
     decoded.map((document) => hex(encodeDocument(document).value)),
-    frozen,
+    versions.map(({ bytes }) => bytes),
   )
 })

@@ -12,7 +12,7 @@ import { DocumentReplica, exchange, START_MS } from '../../../support/model/docu
 const NOTHING = new Uint8Array(0)
 const RULES = {
   ...{ node: 1, nowMs: START_MS + 100, newest: false, ttlMs: undefined, prunable: undefined },
-  ...{ keptNames: limits.documentOperations, hasExtensions: true, hasConditions: true },
+  keptNames: limits.documentOperations,
 }
 
 test('a coordinator is informed by a majority, and knows its own writes only by the quorum of a local read', (t) => {

@@ -57,14 +57,14 @@ test('a repeat is refused after a put since its first attempt, but not after an 
 
 test('a repeat does not bring back a document that was deleted since its first attempt', (t) => {
   const [since, earlier] = [new DocumentReplica('a'), new DocumentReplica('b')]
-  const byOlderBuild = new DocumentReplica('c', { hasExtensions: false })
+  const byOlderBuild = new DocumentReplica('c')
   // The tombstone knows the name, so the repeat is answered as applied.
   t.deepEqual(
     repeated(since, true, () => since.delete()),
     [undefined, undefined, undefined],
   )
   t.deepEqual(
-    repeated(byOlderBuild, true, () => byOlderBuild.delete()),
+    repeated(byOlderBuild, true, () => byOlderBuild.deleteWithoutRemains()),
     ['REPEAT_TOO_LATE', undefined, undefined],
   )
   change(earlier, 1)

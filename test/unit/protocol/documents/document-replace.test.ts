@@ -13,6 +13,7 @@ import { parseExact, stringifyExact } from '../../../../src/protocol/documents/e
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
 import { cases } from '../../../support/full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { STORED_NAMES, storedObject } from '../../../support/model/stored-documents.js'
 
 const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
 
@@ -342,15 +343,17 @@ test('an update without a rival gives exactly its array', (t) => {
   const step = fc.tuple(
     fc.constantFrom('append', 'append', 'remove', 'rewrite'),
     fc.array(fc.nat(4), { maxLength: 3 }),
-    fc.boolean(),
   )
-  const property = fc.property(fc.array(step), (steps) => {
-    const { a } = pair({})
-    let list: number[] = []
-    for (const [does, given, hasConditions] of steps) {
+  const stored = fc.constantFrom(undefined, ...STORED_NAMES.filter((name) => name.includes('lists')))
+  const property = fc.property(stored, fc.array(step), (name, steps) => {
+    const a = new DocumentReplica('a')
+    if (name === undefined) a.change({})
+    else a.merge(storedObject(name))
+    let { list = [] } = a.json as { list?: number[] }
+    for (const [does, given] of steps) {
       if (does === 'remove') list = list.filter((element) => !given.includes(element))
       else list = does === 'append' ? [...list, ...given] : given
-      a.write([{ change: listUpdate(a, () => list) }], { hasConditions })
+      a.write([{ change: listUpdate(a, () => list) }])
       assert.deepEqual(a.json, { list })
     }
   })

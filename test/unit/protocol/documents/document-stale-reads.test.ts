@@ -6,6 +6,7 @@ import type { Failure, Written } from '../../../../src/node/requests.js'
 import type { Change, JsonObject } from '../../../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { storedObject } from '../../../support/model/stored-documents.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const USER = { email: 'a@example.com', plan: 'free', tags: ['new', 'trial'] }
@@ -201,7 +202,7 @@ test('create: false is refused if the document is deleted, expired or unknown', 
 const BEGINNINGS: Record<string, (replica: DocumentReplica) => unknown> = {
   'a set': (replica) => replica.change({ replaceAll: USER }),
   'a put': (replica) => replica.put(JSON.stringify(USER)),
-  '0.4.0': (replica) => replica.write([{ change: { set: USER } }], { hasConditions: false }),
+  '0.4.0': (replica) => replica.merge(storedObject('0.4.0: a user')),
   'a change after a delete': (replica) => [
     replica.change(VISIT),
     replica.delete(),

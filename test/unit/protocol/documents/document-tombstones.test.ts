@@ -9,6 +9,7 @@ import { splitDocument } from '../../../../src/protocol/documents/split.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'
+import { storedObject } from '../../../support/model/stored-documents.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const TELEVISION = { increment: { items: { television: 1 } }, set: { coupon: 'used' } }
@@ -116,8 +117,7 @@ test('the same JSON that is put again after a delete is not taken for the delete
 
 test('a delete removes a document that 0.2.0 began from a put', (t) => {
   const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
-  a.put('{"coupon":"used"}')
-  a.write([{ change: TELEVISION }], { hasExtensions: false })
+  a.merge(storedObject('0.2.0: a put, then a television'))
   exchange(a, b)
   a.delete()
   b.change(GUM)
@@ -233,11 +233,14 @@ test('a touch keeps a document that has expired and begun anew on a node that wa
   t.deepEqual(joined(), { items: { television: 1, gum: 1 }, coupon: 'used', anew: 1 })
 })
 
-for (const hasExtensions of [true, false])
-  test(`a restored document that began from a put merges with a newer one${hasExtensions ? '' : ', also from 0.2.0'}`, (t) => {
-    const [lost, rebuilt] = [new DocumentReplica('a', { hasExtensions }), new DocumentReplica('b')]
-    lost.put('{"n":5,"name":"Ada"}')
-    lost.change({ increment: { n: 1 } })
+for (const isOld of [false, true])
+  test(`a restored document that began from a put merges with a newer one${isOld ? ', also from 0.2.0' : ''}`, (t) => {
+    const [lost, rebuilt] = [new DocumentReplica('a'), new DocumentReplica('b')]
+    if (isOld) lost.merge(storedObject('0.2.0: a put, then an increment'))
+    else {
+      lost.put('{"n":5,"name":"Ada"}')
+      lost.change({ increment: { n: 1 } })
+    }
     rebuilt.nowMs += MINUTE_MS
     rebuilt.change({ increment: { n: 10 } })
     for (const n of [16, 17]) {

@@ -14,11 +14,11 @@ class Nodes {
   readonly begun: string[] = []
   readonly #newcomers = new Map<string, Newcomer>()
 
-  enter(name: string, list: readonly string[], more: { unfit?: string; births?: boolean } = {}): Bootstrap {
+  enter(name: string, list: readonly string[], more: { unfit?: string } = {}): Bootstrap {
     const address = `${name}:1`
-    const { unfit, births = true } = more
+    const { unfit } = more
     const birth = new Bootstrap({ self: name, ownAddress: address, list, unfit })
-    this.#newcomers.set(name, { name, peerAddress: address, births })
+    this.#newcomers.set(name, { name, peerAddress: address })
     this.births.set(name, birth)
     return birth
   }
@@ -137,18 +137,6 @@ test('a node that is only told whom to join begins nothing, and holds nobody up'
   room.enter('a', ALL)
   room.connect('a', 'b', 'c')
   t.deepEqual(room.begun, ['a'])
-})
-
-test('an earlier build cannot be asked, and begins nothing where it has a list', (t) => {
-  const room = new Nodes()
-  room.enter('a', ALL, { births: false })
-  for (const name of ['b', 'c']) room.enter(name, ALL)
-  room.connect('b', 'c')
-  room.tick(0)
-  t.deepEqual(room.begun, [])
-  room.run('b', (birth, out) => birth.newcomerUp('a', { name: 'a', peerAddress: 'a:1', births: false }, out))
-  room.run('c', (birth, out) => birth.newcomerUp('a', { name: 'a', peerAddress: 'a:1', births: false }, out))
-  t.deepEqual(room.begun, ['b'])
 })
 
 test('a directory that lost its database begins nothing, and lets others', (t) => {

@@ -25,7 +25,7 @@ class Refill {
   readonly copier: PartitionCopier
   rebuild!: Rebuild
   peers = ['b', 'c', 'd']
-  source = { lanes: 1, isOlder: false }
+  source = { lanes: 1 }
   rankOf = (peer: string) => this.peers.indexOf(peer)
   peersAtOnce = 2
   nowMs = 0
@@ -165,7 +165,7 @@ test('a restart keeps the partitions that a majority has covered', (t) => {
 
 test('lanes are spread over equal sources, cover different partitions, and are bounded', (t) => {
   const refill = new Refill({ partitions: 64, mayCompare: true })
-  refill.source = { lanes: 100, isOlder: false }
+  refill.source = { lanes: 100 }
   refill.rankOf = () => 0
   const asks = refill.asks()
   t.is(asks.map(({ to }) => to).join(''), 'bcbcbcbc')
@@ -178,27 +178,11 @@ test('lanes are spread over equal sources, cover different partitions, and are b
 
 test('all lanes go to one source if only one is allowed at a time', (t) => {
   const refill = new Refill({ partitions: 64, mayCompare: true })
-  Object.assign(refill, { source: { lanes: 3, isOlder: false }, rankOf: () => 0, peersAtOnce: 1 })
+  Object.assign(refill, { source: { lanes: 3 }, rankOf: () => 0, peersAtOnce: 1 })
   t.deepEqual(
     refill.asks().map(({ to }) => to),
     ['b', 'b', 'b'],
   )
-})
-
-test('an older build gets one request at a time, and its page may pass the end of the run', (t) => {
-  const refill = new Refill({ partitions: 32, mayCompare: true })
-  refill.source = { lanes: 8, isOlder: true }
-  const asks = refill.asks()
-  t.deepEqual(
-    asks.map(({ type, to }) => `${type} ${to}`),
-    ['rangeRead b'],
-  )
-  refill.answer(asks[0]!, {
-    ...midway(3 * 8),
-    incomplete: true,
-    copies: Uint8Array.of(whole, part, none, none),
-  })
-  t.deepEqual([...refill.copies.from(0).subarray(0, 3)], [whole, part, none])
 })
 
 test('a page that was not stored is asked for again, and a late or repeated answer counts once', (t) => {

@@ -5,7 +5,6 @@ import type { NodeOptions } from '../../../../src/node/options.js'
 import type { AtomicDone } from '../../../../src/node/requests.js'
 import { ClusterTime } from '../../../../src/protocol/time/cluster-time.js'
 import { ABSENT } from '../../../../src/wire/atomic-operation.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
@@ -230,25 +229,6 @@ test('a window that a single node began a year ahead ends in its time', (t) => {
   stage.holdsLeases(t, host, () => t.deepEqual(stage.take(host), []))
 })
 
-test('members of 0.2.0 have no vote, and the first upgraded one passes no wrong clock on', (t) => {
-  const stage = new Stage(3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: 12 } } })
-  const [first, second, third] = stage.hosts
-  const upgrade = (host: SimHost) => {
-    stage.cluster.options = {}
-    stage.restart([host])
-    stage.cluster.wait(3_000)
-  }
-  upgrade(first)
-  t.like(report(first), { basis: 'unknown', isInDoubt: false })
-  stage.take(first)
-  stage.holdsLeases(t, first, () => {})
-  first.clock.jump(HOUR_MS)
-  upgrade(second)
-  t.deepEqual(stage.errors(), [HOUR_MS / 1_000, 0, 0])
-  upgrade(third)
-  t.deepEqual(stage.errors(), [0, 0, 0])
-})
-
 test('a process that leaves its member adds no vote to their wrong clock', (t) => {
   const { cluster, hosts } = new Stage(3)
   const [first] = hosts
@@ -277,7 +257,7 @@ test('the processes of a member have one vote', (t) => {
   const hear = (peer: string, member: string, ms: number) =>
     time.measured(peer, member, { hostMs: ms, clusterMs: 0, basis: 'unknown', hasStepped: false }, 0, 0)
   for (const peer of ['b', 'b/2', 'b/3']) hear(peer, 'b', HOUR_MS)
-  const voters = { self: 'a', count: 3, hasOlder: false }
+  const voters = { self: 'a', count: 3 }
   time.update(voters, 0, 0)
   t.like(time, { basis: 'unknown', offsetMs: 0 })
   hear('c', 'c', 0)
@@ -287,7 +267,7 @@ test('the processes of a member have one vote', (t) => {
 
 test('the time does not flip between two peers that each see a majority', (t) => {
   const time = new ClusterTime(0)
-  const voters = { self: 'a', count: 7, hasOlder: false }
+  const voters = { self: 'a', count: 7 }
   const steps = Array.from({ length: 10 }, (_, nowMs) => {
     const [peer, ms] = nowMs % 2 === 0 ? ['b', nowMs + 35_000] : ['c', nowMs]
     time.measured(peer, peer, { hostMs: ms, clusterMs: ms, basis: 'agreed', hasStepped: true }, nowMs, nowMs)

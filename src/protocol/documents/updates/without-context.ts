@@ -1,5 +1,5 @@
 /**
- * Updates without the context of their read, as clients before 0.6.0 send them. They do not name the life that they have
+ * Updates without the context of their read, which the HTTP API allows. They do not name the life that they have
  * read (lives.ts), so its end is inferred from dots, times and field names. That misses deletes beside a put. Add no cases.
  */
 import { limits } from '../../../common/limits.js'
