@@ -333,8 +333,8 @@ export type PartitionShareJson = Pick<WithoutMajorityJson, 'partitions' | 'of'>
 const ATOMIC_BLOCKER = object({
   name: TEXT,
   reason: enumOf(
-    ['away', 'refilling', 'os', 'older', 'removed'],
-    '`os`: its durability. `older`: its build. `removed`: its partitions are still being copied.',
+    ['away', 'refilling', 'os', 'removed'],
+    '`os`: its durability. `removed`: its partitions are still being copied.',
   ),
 })
 export type AtomicBlocker = ValueOf<typeof ATOMIC_BLOCKER>

@@ -13,10 +13,6 @@ interface Words {
 }
 
 const WORDS: Readonly<Record<AtomicBlocker['reason'], Words>> = {
-  older: {
-    is: ['runs an older build', 'run older builds'],
-    remedy: (names) => `upgrade ${names} (docs/operate/upgrading.md)`,
-  },
   away: { is: ['is unreachable', 'are unreachable'], remedy: (names) => `bring ${names} back` },
   os: {
     is: ['runs with durability os and never votes', 'run with durability os and never vote'],
