@@ -1,7 +1,7 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
 import { hostName, isCoreName } from '../../common/core-names.js'
-import type { Absence, MemberJson } from '../../common/status/cluster-json.js'
+import type { Absence, MemberJson, RefusedNode } from '../../common/status/cluster-json.js'
 import { ABSENCES, LINK_TROUBLES } from '../../common/status/terms.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
@@ -62,11 +62,13 @@ function mayBeSplit(survey: Survey): boolean {
   return missing > 1 || (missing === 1 && 2 * reached <= hosts.length)
 }
 
-/** The member runs with another secret, which `secrets` reports. */
-function isRefused({ members }: Survey, { id }: MemberJson): boolean {
-  return members.some(({ report }) =>
-    report?.refused.some((one) => one.id === id && one.why === 'other-secret'),
-  )
+/** By default: the member runs with another secret, which `secrets` reports. */
+function isRefused(
+  { members }: Survey,
+  { id }: MemberJson,
+  why: RefusedNode['why'] = 'other-secret',
+): boolean {
+  return members.some(({ report }) => report?.refused.some((one) => one.id === id && one.why === why))
 }
 
 export const network: Check = (survey) => {
@@ -110,6 +112,12 @@ export const away: Check = (survey) => {
         }
       const absence = absenceOf(survey, member)
       const problem = `${name} has been unreachable ${since}${absence ? `: ${ABSENCES[absence]}` : ''}`
+      if (isRefused(survey, member, 'no-common-version'))
+        return {
+          ...found,
+          problem,
+          remedy: 'Start it with the release of the other members, which refuse its own',
+        }
       if (isSplit && !isCoreName(name))
         return {
           ...found,

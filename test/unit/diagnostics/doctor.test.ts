@@ -434,6 +434,16 @@ test('a member that some reach is not away: the pair that is cut off is named, o
   t.deepEqual(cutOff(survey(well('n1', {}, { misses: justNow }), well('n2'), well('n3'))), [])
 })
 
+test('a member that is refused for its release needs another one, not a restart', (t) => {
+  const old = member('n3', { liveness: 'down' })
+  const told = {
+    misses: [old],
+    refused: [{ id: old.id, why: 'no-common-version' as const, reason: 'too old' }],
+  }
+  const [found] = away(survey(well('n1', {}, told), well('n2', {}, told), { ...old, report: undefined }))
+  t.regex(found!.remedy, /^Start it with the release of the other members/)
+})
+
 test('a machine that has not come yet is not away', (t) => {
   const seen = survey(well('n1'), { ...member('n4', { address: '', liveness: 'down' }), report: undefined })
   t.deepEqual(away(seen), [])
