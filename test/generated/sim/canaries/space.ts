@@ -19,7 +19,13 @@ export const SPACE_CANARIES: readonly Canary[] = [
     name: 'compaction-trusts-another-ring',
     description: 'A peer whose ring shares no partition with this node counts as compared with it.',
     test: { file: COMPACTION, title: 'a node with an outdated ring does not call its compaction complete' },
-    patches: [{ file: 'src/node/space/old-values.js', find: 'report.holders ?? ', replace: '' }],
+    patches: [
+      {
+        file: 'src/node/space/old-values.js',
+        find: 'sameDigest(report.holders, ring.holdersDigest)',
+        replace: 'true',
+      },
+    ],
   },
   {
     name: 'compaction-skips-hints',
