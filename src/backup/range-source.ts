@@ -15,11 +15,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { forEachConcurrently } from '../common/concurrency.js'
 import { Fault } from '../config/errors.js'
+import { type CopiedPage, type CopiedRow, decodePage } from '../formats/backup-rows.js'
 import { digestOf, joinObjects, partitionOf } from '../kernel/index.js'
 import { successor } from '../node/storage/format.js'
 import { earlierEnd } from '../protocol/anti-entropy/exchange.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
-import { type CopiedPage, type CopiedRow, decodePage } from '../wire/backup-rows.js'
 import type { Member, Members, RingSnapshot } from './members.js'
 import { ascending, PAGE_ROWS, type Pages, RowCursor } from './sorted-rows.js'
 

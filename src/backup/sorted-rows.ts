@@ -5,7 +5,7 @@ import { type FileHandle, open, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { withPath } from '../config/errors.js'
-import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../wire/backup-rows.js'
+import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../formats/backup-rows.js'
 
 export type Page = readonly CopiedRow[]
 export type Pages = AsyncIterable<Page> | Iterable<Page>

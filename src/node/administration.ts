@@ -14,6 +14,7 @@ import type {
   TokenMistake,
   UsageJson,
 } from '../common/status/cluster-json.js'
+import type { CopiedRow } from '../formats/backup-rows.js'
 import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { BackupNews } from '../protocol/backups/last-backup.js'
@@ -22,7 +23,6 @@ import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { IndexDefinition } from '../protocol/indexes/definitions.js'
 import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
-import type { CopiedRow } from '../wire/backup-rows.js'
 import type { BucketAmount, SpaceRequest } from '../wire/space.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
@@ -247,7 +247,7 @@ export interface CopyRequest {
 
 export interface CopiedRange {
   readonly status: 'ok'
-  /** See src/wire/backup-rows.ts. */
+  /** See src/formats/backup-rows.ts. */
   readonly page: Uint8Array
 }
 

@@ -1,7 +1,7 @@
 /** Types for a node's view of itself, its cluster and its health. */
 
 import type { ClusterJson, ConditionJson, MemberJson, MoveJson } from '../common/status/cluster-json.js'
-import type { SupportedVersions } from '../wire/versions.js'
+import type { SupportedVersions } from '../formats/version-ranges.js'
 
 /** A JSON type as the node produces it: undefined takes the place of null. */
 type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]: ViewOf<Json[Name]> }

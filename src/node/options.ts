@@ -1,4 +1,6 @@
 /** The ports and options that a node is constructed with. */
+
+import type { SupportedVersions } from '../formats/version-ranges.js'
 import type { Audit } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import type { SideFile, Space } from '../ports/disk.js'
@@ -9,7 +11,6 @@ import type { Network } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import type { Scheduler } from '../ports/scheduler.js'
 import type { ReplacedMember } from '../wire/messages.js'
-import type { SupportedVersions } from '../wire/versions.js'
 import type { Durability } from './storage/index.js'
 
 export type { ReplacedMember }

@@ -1,10 +1,10 @@
 /** The node's own records in its database: what the loss of each means, and the codecs of the simple ones. */
 
+import { ByteReader, ByteWriter, WireError } from '../formats/bytes.js'
+import { counted, flag, record, repeated, text, u53 } from '../formats/layout.js'
+import { readVersioned, unlessMalformed, writeVersioned } from '../formats/records.js'
 import { UNKNOWN_PROGRESS } from '../protocol/identity/rollback.js'
 import type { Start } from '../protocol/membership/state.js'
-import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
-import { counted, flag, record, repeated, text, u53 } from '../wire/layout.js'
-import { readVersioned, unlessMalformed, writeVersioned } from '../wire/records.js'
 import type { Lost, OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
 import { ROW_BOUNDS_RECORD } from './storage/row-bounds.js'
 

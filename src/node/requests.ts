@@ -6,11 +6,11 @@
 
 import type { ErrorCode, Failure } from '../common/errors.js'
 import type { RequestKind, ShortageJson } from '../common/status/cluster-json.js'
+import type { AtomicOperation, AtomicResult, AtomicValue } from '../common/values/atomic-operation.js'
 import type { LockClaim, LockValue } from '../common/values/lock-value.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
 import type { IndexQuery } from '../protocol/indexes/query.js'
-import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 
 export type { Failure, QuorumChoice }

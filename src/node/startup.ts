@@ -5,6 +5,8 @@
 
 import { isCoreName } from '../common/core-names.js'
 import { limits } from '../common/limits.js'
+import { unlessMalformed } from '../formats/records.js'
+import { rangeText, type SupportedVersions } from '../formats/version-ranges.js'
 import type { Trees } from '../protocol/anti-entropy/trees.js'
 import { decideResume, decideStart } from '../protocol/life-cycle.js'
 import { removalMessage } from '../protocol/membership/replacement.js'
@@ -15,8 +17,7 @@ import { tableOf } from '../protocol/membership/table.js'
 import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import type { JoinAnswer } from '../wire/messages.js'
-import { unlessMalformed } from '../wire/records.js'
-import { rangeText, SPEAKS, type SupportedVersions } from '../wire/versions.js'
+import { SPEAKS } from '../wire/versions.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import {

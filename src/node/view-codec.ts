@@ -1,6 +1,6 @@
 /** A cluster view as bytes, for one member to send to another. */
 
-import { WireError } from '../wire/bytes.js'
+import { WireError } from '../formats/bytes.js'
 import type { ClusterView } from './cluster-view.js'
 
 export const NO_CLUSTER: ClusterView = {

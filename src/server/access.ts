@@ -19,6 +19,7 @@ import type { PeerCertificate, TLSSocket } from 'node:tls'
 import { type ErrorReason, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { TokenMistake } from '../common/status/cluster-json.js'
+import { WireError } from '../formats/bytes.js'
 import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
@@ -32,7 +33,6 @@ import {
   type TokenRecord,
   UNKNOWN_TOKENS,
 } from '../protocol/tokens/tokens.js'
-import { WireError } from '../wire/bytes.js'
 import {
   covers,
   decodeTerms,

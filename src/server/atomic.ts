@@ -1,8 +1,13 @@
 /** Atomic keys, for HTTP and WebSocket alike: the handlers of their operations, and a value as answers show it. */
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
+import {
+  ANY,
+  type AtomicOperation,
+  type AtomicResult,
+  type AtomicValue,
+} from '../common/values/atomic-operation.js'
 import type { AtomicDone, AtomicRequest, LockName } from '../node/requests.js'
-import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'

@@ -2,6 +2,7 @@
 import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
+import type { AtomicOperation, AtomicValue } from '../common/values/atomic-operation.js'
 import {
   DEFAULT_LEASE_MS,
   isGrantedTo,
@@ -10,7 +11,6 @@ import {
   lockIn,
 } from '../common/values/lock-value.js'
 import type { LockName } from '../node/requests.js'
-import type { AtomicOperation, AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'
 import { type AtomicKey, failedAtomicWrite, mayRead, versionFields } from './atomic.js'
 import type { Start } from './buckets.js'

@@ -12,8 +12,8 @@
  */
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
+import { ByteReader, ByteWriter, WireError } from '../formats/bytes.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
-import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
 import { ttlMsOf } from './values.js'
 
 /** No stored token has a dot. */

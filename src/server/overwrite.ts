@@ -15,6 +15,8 @@ import { STRING_OR_NUMBER } from '../common/encoding/json-scan.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { nextTurn } from '../common/real-timers.js'
+import { ABSENT, ANY, type AtomicOperation, type AtomicValue } from '../common/values/atomic-operation.js'
+import type { CopiedRow } from '../formats/backup-rows.js'
 import {
   ACTOR_BYTES,
   applyWrite,
@@ -36,8 +38,6 @@ import { parseExact, stringifyExact } from '../protocol/documents/encoding/exact
 import { DOCUMENT_ATTRIBUTES, isDocument } from '../protocol/documents/origins.js'
 import { splitDocument } from '../protocol/documents/split.js'
 import { SHOWN_ATTRIBUTES } from '../protocol/documents/versions.js'
-import { ABSENT, ANY, type AtomicOperation, type AtomicValue } from '../wire/atomic-operation.js'
-import type { CopiedRow } from '../wire/backup-rows.js'
 import { call, inBatches } from './buckets.js'
 import {
   agesOf,

@@ -1,11 +1,10 @@
 /** Messages with which two owners compare their hash trees (types 40 to 47), and their codecs. */
 
-import { type Digest64, type ReplicaStatus, WireError } from './bytes.js'
+import { type Digest64, WireError } from '../formats/bytes.js'
 import {
   bytes,
   digest64,
   type Field,
-  familyCodec,
   fixed,
   flag,
   record,
@@ -13,11 +12,11 @@ import {
   rest,
   rowKey,
   shortBytes,
-  status,
   u8,
   u16,
   u32,
-} from './layout.js'
+} from '../formats/layout.js'
+import { familyCodec, type ReplicaStatus, status } from './fields.js'
 
 /**
  * Asks whether the trees of one chunk of partitions are equal. Chunks divide the partitions that both own, in order

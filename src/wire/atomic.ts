@@ -1,28 +1,25 @@
 /** Messages for atomic keys (types 130 to 135 and 140), and their codecs. */
+
 import { LAST_TIME_MS } from '../common/encoding/iso-time.js'
 import { limits } from '../common/limits.js'
+import { ANY, type AtomicOperation, type AtomicResult } from '../common/values/atomic-operation.js'
 import { isLease, type LockClaim, type LockStep } from '../common/values/lock-value.js'
-import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from './atomic-operation.js'
+import { readContent, readInteger, readResult, writeResult } from '../formats/atomic-result.js'
 import {
   asFlag,
-  ByteReader,
-  ByteWriter,
+  type ByteReader,
+  type ByteWriter,
   bounded,
   type Digest64,
-  type RemoteFailure,
-  type ReplicaStatus,
   readChoice,
   readDigest64,
-  readFailure,
   readRest,
   readRowKey,
-  readStatus,
   WireError,
   writeDigest64,
-  writeFailure,
   writeShortBytes,
-} from './bytes.js'
-import { unlessMalformed } from './records.js'
+} from '../formats/bytes.js'
+import { type RemoteFailure, type ReplicaStatus, readFailure, readStatus, writeFailure } from './fields.js'
 
 /** Asks an owner for its vote. In every phase it merges durably, and tells how its row was before. */
 export interface AtomicAsk {
@@ -118,8 +115,6 @@ export type AtomicMessage =
 const PHASES = ['read', 'prepare', 'accept'] as const
 const KINDS = ['get', 'put', 'delete', 'increment', 'set', 'remove', 'take', 'lock'] as const
 const STEPS = ['acquire', 'renew', 'release'] as const
-const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable', 'taken', 'stepped'] as const
-const REASONS = ['no-integer', 'overflow'] as const
 
 const FAILURE = 255
 const NOTHING = new Uint8Array(0)
@@ -235,19 +230,6 @@ function readTicket(body: ByteReader): ForwardTicket {
   return { node: body.u53(), number: body.u53(), oldestOpen: body.u53(), sentMs: body.u53() }
 }
 
-/** A result as `forwardAtomicDone` has it. Receipts store it in this form too. */
-export function encodeResult(result: AtomicResult): Uint8Array {
-  const writer = new ByteWriter(64)
-  writeResult(writer, result)
-  return writer.take()
-}
-
-/** Undefined if the bytes are no result. */
-export function decodeResult(bytes: Uint8Array): AtomicResult | undefined {
-  const outcome = unlessMalformed(() => readOutcome(new ByteReader(bytes)))
-  return outcome?.status === 'ok' ? outcome : undefined
-}
-
 function kindOf(operation: AtomicOperation): (typeof KINDS)[number] {
   if (!('expects' in operation) || operation.expects !== ANY) return operation.kind
   return operation.kind === 'put' ? 'set' : operation.takes ? 'take' : 'remove'
@@ -285,51 +267,6 @@ function readOperation(body: ByteReader): AtomicOperation {
   const expiryMs = body.u53()
   if (expiryMs > LAST_TIME_MS) throw new WireError('an expiry is out of range')
   return { kind: 'put', expects, name, ttlMs, ...(expiryMs > 0 && { expiryMs }), ...readContent(body) }
-}
-
-function writeResult(writer: ByteWriter, outcome: AtomicResult): void {
-  writer.u8(RESULTS.indexOf(outcome.result))
-  switch (outcome.result) {
-    case 'read':
-    case 'stepped':
-      writer.u53(outcome.asOf ?? 0)
-      return writeValue(writer, outcome.current)
-    case 'refused':
-      writer.u8(Number(outcome.forgotten))
-      return writeValue(writer, outcome.current)
-    case 'uncountable':
-      return writer.u8(REASONS.indexOf(outcome.why))
-    case 'taken':
-      writer.u53(outcome.version)
-      return writePresent(writer, outcome.removed)
-    default:
-      writer.u53(outcome.version)
-      writer.u53(outcome.expiryMs)
-      if (outcome.result === 'counted') writer.f64(outcome.count)
-  }
-}
-
-function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
-  const mark = body.u8()
-  if (mark === FAILURE) return readFailure(body)
-  const [status, result] = ['ok', RESULTS[mark]] as const
-  switch (result) {
-    case 'read':
-    case 'stepped':
-      return { status, result, asOf: body.u53(), current: readValue(body) }
-    case 'refused':
-      return { status, result, forgotten: asFlag(body.u8()), current: readValue(body) }
-    case 'uncountable':
-      return { status, result, why: readChoice(body, REASONS) }
-    case 'taken':
-      return { status, result, version: body.u53(), removed: readPresent(body) }
-    case 'written':
-      return { status, result, version: body.u53(), expiryMs: body.u53() }
-    case 'counted':
-      return { status, result, version: body.u53(), expiryMs: body.u53(), count: readInteger(body) }
-    default:
-      throw new WireError('the result of an atomic request is unknown')
-  }
 }
 
 function writeStep(writer: ByteWriter, step: LockStep): void {
@@ -373,37 +310,6 @@ function readLease(body: ByteReader): string {
   return text
 }
 
-function writeValue(writer: ByteWriter, current: AtomicValue | undefined): void {
-  writer.u8(Number(current !== undefined))
-  if (current !== undefined) writePresent(writer, current)
-}
-
-function writePresent(writer: ByteWriter, current: AtomicValue): void {
-  writer.u53(current.version)
-  writer.u53(current.expiryMs)
-  writer.bytes(current.attributes)
-  writer.bytes(current.value)
-}
-
-function readValue(body: ByteReader): AtomicValue | undefined {
-  return asFlag(body.u8()) ? readPresent(body) : undefined
-}
-
-function readPresent(body: ByteReader): AtomicValue {
-  return { version: body.u53(), expiryMs: body.u53(), ...readContent(body) }
-}
-
-function readContent(body: ByteReader): Pick<AtomicValue, 'attributes' | 'value'> {
-  const attributes = bounded(body.bytes(), limits.attributesBytes)
-  return { attributes, value: bounded(body.bytes(), limits.atomicValueBytes) }
-}
-
-function readInteger(body: ByteReader): number {
-  const number = body.f64()
-  if (!Number.isSafeInteger(number)) throw new WireError('a count is no safe integer')
-  return number
-}
-
 function readTtl(body: ByteReader): number {
   const ttlMs = body.u53()
   if (ttlMs > limits.ttlSeconds * 1_000) throw new WireError('a time to live is out of range')
@@ -419,4 +325,9 @@ export function atomicValueBytes(
   if (message.type !== 'forwardAtomicDone') return message.object.length
   if ('removed' in message.outcome) return message.outcome.removed.value.length
   return 'current' in message.outcome ? (message.outcome.current?.value.length ?? 0) : 0
+}
+
+function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
+  const mark = body.u8()
+  return mark === FAILURE ? readFailure(body) : readResult(mark, body)
 }

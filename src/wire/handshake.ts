@@ -17,10 +17,10 @@
 
 import { limits } from '../common/limits.js'
 import type { GcMark, Hello, HelloMarks, PeerView } from '../common/network/hello.js'
+import { ByteReader, ByteWriter, readChoice, WireError } from '../formats/bytes.js'
+import { choice, record, u53 } from '../formats/layout.js'
+import { PROGRESS } from '../formats/record-fields.js'
 import type { Channel } from '../ports/network.js'
-import { ByteReader, ByteWriter, readChoice, WireError } from './bytes.js'
-import { choice, record, u53 } from './layout.js'
-import { PROGRESS } from './membership.js'
 
 const HANDSHAKE_VERSION = 1
 export const NONCE_BYTES = 32

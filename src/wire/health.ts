@@ -1,5 +1,6 @@
 /** Messages 230 to 232: health probes and reports among members. */
-import { choice, counted, familyCodec, flag, record, repeated, text, trailing, u53 } from './layout.js'
+import { choice, counted, flag, record, repeated, text, u53 } from '../formats/layout.js'
+import { familyCodec, trailing } from './fields.js'
 
 /** What the sender thinks of itself, and of the receiver. */
 export interface Opinions {

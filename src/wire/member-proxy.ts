@@ -1,16 +1,9 @@
 /** Messages that proxy a request to the member that it names (types 56 to 58), and their codecs. */
 
-import { ROW_KEY_BYTES } from './backup-rows.js'
-import {
-  ByteReader,
-  ByteWriter,
-  type RemoteFailure,
-  readChoice,
-  readFailure,
-  WireError,
-  writeFailure,
-} from './bytes.js'
-import { choice, type Field, familyCodec, record, rest, shortBytes, text, u32, u53 } from './layout.js'
+import { ROW_KEY_BYTES } from '../formats/backup-rows.js'
+import { ByteReader, ByteWriter, readChoice, WireError } from '../formats/bytes.js'
+import { choice, type Field, record, rest, shortBytes, text, u32, u53 } from '../formats/layout.js'
+import { familyCodec, type RemoteFailure, readFailure, writeFailure } from './fields.js'
 import { SPACE_REQUEST, type SpaceRequest } from './space.js'
 
 /** The requests that can be addressed to one member. */

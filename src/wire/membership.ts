@@ -1,24 +1,23 @@
 /** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
 
 import type { Progress } from '../common/network/hello.js'
-import { type Digest64, WireError, writeSentence } from './bytes.js'
+import { type Digest64, WireError } from '../formats/bytes.js'
 import {
   bytes,
   choice,
   digest64,
   type Field,
   f64,
-  familyCodec,
   fixed,
   flag,
-  record,
-  repeated,
   rest,
   text,
   u16,
   u32,
   u53,
-} from './layout.js'
+} from '../formats/layout.js'
+import { PROGRESS, TOKEN_USES, type TokenUse } from '../formats/record-fields.js'
+import { familyCodec, writeSentence } from './fields.js'
 
 export interface GossipDigest {
   readonly type: 'gossipDigest'
@@ -135,14 +134,6 @@ export interface TokensProposed {
   readonly tokens: Uint8Array
 }
 
-/** A token's id, and the wall time of its last use. */
-export interface TokenUse {
-  readonly id: string
-  readonly atMs: number
-}
-
-export const TOKEN_USES = repeated(record<TokenUse>({ id: text(16), atMs: u53 }))
-
 /** The last uses of some or all API tokens. */
 export interface TokensUsed {
   readonly type: 'tokensUsed'
@@ -256,8 +247,6 @@ const replacedMember: Field<ReplacedMember | undefined> = {
     return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
   },
 }
-
-export const PROGRESS = record<Progress>({ since: u53, rounds: u53, boot: u53, commit: u53 })
 
 export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   gossipDigest: { digest: fixed(16) },

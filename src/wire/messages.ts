@@ -9,29 +9,31 @@
  */
 
 import { limits } from '../common/limits.js'
-import { ENTROPY_CODEC, type EntropyMessage } from './anti-entropy.js'
-import { type AtomicMessage, decodeAtomic, encodeAtomic } from './atomic.js'
 import {
   asFlag,
   ByteReader,
   type ByteWriter,
   bounded,
   type Digest64,
-  type RemoteFailure,
-  type ReplicaStatus,
   readDigest64,
-  readExpiryMs,
-  readFailure,
   readRest,
   readRowKey,
-  readStatus,
   WireError,
   writeDigest64,
-  writeFailure,
   writeShortBytes,
-} from './bytes.js'
+} from '../formats/bytes.js'
+import { ENTROPY_CODEC, type EntropyMessage } from './anti-entropy.js'
+import { type AtomicMessage, decodeAtomic, encodeAtomic } from './atomic.js'
+import type { FamilyCodec } from './fields.js'
+import {
+  type RemoteFailure,
+  type ReplicaStatus,
+  readExpiryMs,
+  readFailure,
+  readStatus,
+  writeFailure,
+} from './fields.js'
 import { HEALTH_CODEC, type HealthMessage } from './health.js'
-import type { FamilyCodec } from './layout.js'
 import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
 import { type MessagePart, PART_CODEC } from './parts.js'
@@ -41,9 +43,10 @@ import { TIME_CODEC, type TimeMessage } from './time.js'
 import { GC_CODEC, type GcMessage } from './tombstone-gc.js'
 import { WATCH_CODEC, type WatchMessage } from './watch.js'
 
+export type { Digest64 } from '../formats/bytes.js'
 export type * from './anti-entropy.js'
 export type * from './atomic.js'
-export { type Digest64, type RemoteFailure, ReplicaStatus } from './bytes.js'
+export { type RemoteFailure, ReplicaStatus } from './fields.js'
 export type * from './member-proxy.js'
 export type * from './membership.js'
 export type * from './scans.js'

@@ -1,5 +1,7 @@
 /** A part of a message that is too large for a frame (node/peers/large-messages.ts). */
-import { familyCodec, rest, u32 } from './layout.js'
+
+import { rest, u32 } from '../formats/layout.js'
+import { familyCodec } from './fields.js'
 
 export interface MessagePart {
   readonly type: 'messagePart'

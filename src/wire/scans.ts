@@ -6,18 +6,14 @@ import {
   type ByteWriter,
   bounded,
   type Digest64,
-  type ReplicaStatus,
-  readStatus,
   WireError,
   writeShortBytes,
-} from './bytes.js'
+} from '../formats/bytes.js'
 import {
-  type Body,
   bytes,
   counted,
   digest64,
   type Field,
-  familyCodec,
   flag,
   nodeIds,
   record,
@@ -25,9 +21,10 @@ import {
   rowKey,
   shortBytes,
   text,
-  trailing,
   u32,
-} from './layout.js'
+} from '../formats/layout.js'
+import { Copy } from '../formats/record-fields.js'
+import { type Body, familyCodec, type ReplicaStatus, readStatus, trailing } from './fields.js'
 
 /** Asks for a page of rows. Several may be in flight. */
 export interface PartitionRead {
@@ -41,9 +38,6 @@ export interface PartitionRead {
   readonly maxRows: number
   readonly maxBytes: number
 }
-/** How much a replica has of a partition: nothing to rely on, all but some rows that it lost, or all. */
-export const Copy = { none: 0, part: 1, whole: 2 } as const
-export type Copy = (typeof Copy)[keyof typeof Copy]
 
 export interface RangeRows {
   readonly type: 'rangeRows'

@@ -1,10 +1,6 @@
-/** What members ask each other about disk space. It travels as a proxied request (member-proxy.ts). */
 import { limits } from '../common/limits.js'
-import { ByteReader, ByteWriter, type Digest64 } from './bytes.js'
-import { choice, counted, digest64, type Field, f64, flag, record, text, u32 } from './layout.js'
-
-/** A place is the first 16 bits of a key's hash. */
-export const RING_PLACES = 65_536
+import { ByteReader, ByteWriter, type Digest64 } from '../formats/bytes.js'
+import { choice, counted, digest64, type Field, f64, flag, record, text, u32 } from '../formats/layout.js'
 
 /** A process that takes part in a count of buckets, and the places of the ring whose rows it has counted. */
 export interface Counter {

@@ -1,8 +1,9 @@
 /** What a node tells its peers of its own state: whether they can be settled, and how its jobs get on. */
 import type { StallJson } from '../common/status/cluster-json.js'
 import { JOBS, STALL_REASONS } from '../common/status/terms.js'
-import { WireError } from './bytes.js'
-import { choice, type Field, f64, familyCodec, flag, record, repeated, text, u53 } from './layout.js'
+import { WireError } from '../formats/bytes.js'
+import { choice, type Field, f64, flag, record, repeated, text, u53 } from '../formats/layout.js'
+import { familyCodec } from './fields.js'
 
 /** Sent on every new connection, and again when it changes. */
 export interface SettlingReport {

@@ -1,5 +1,6 @@
 /** Messages 190 and 191: members compare their clocks. */
-import { choice, familyCodec, flag, trailing, u53 } from './layout.js'
+import { choice, flag, u53 } from '../formats/layout.js'
+import { familyCodec, trailing } from './fields.js'
 
 /**
  * What a node's time rests on.

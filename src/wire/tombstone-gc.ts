@@ -1,21 +1,20 @@
 /** Messages of tombstone GC (types 48 to 54, 60 and 100), and their codecs. src/protocol/tombstone-gc explains the protocol. */
 
-import { ACTOR_BYTES, checkObject, type Dot } from '../kernel/index.js'
-import { type ByteReader, type ByteWriter, type ReplicaStatus, readExpiryMs, WireError } from './bytes.js'
+import { type ByteReader, type ByteWriter, WireError } from '../formats/bytes.js'
 import {
   bytes,
   counted,
   type Field,
-  familyCodec,
   fixed,
   nodeIds,
   record,
   repeated,
   rest,
   rowKey,
-  status,
   u53,
-} from './layout.js'
+} from '../formats/layout.js'
+import { ACTOR_BYTES, checkObject, type Dot } from '../kernel/index.js'
+import { familyCodec, type ReplicaStatus, readExpiryMs, status } from './fields.js'
 
 /** A key to collect, with the digest of its object. */
 export interface GcKey {

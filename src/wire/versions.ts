@@ -11,15 +11,7 @@
  * Each release links with the one before it. The lowest wire version rises, and the code for lower ones is deleted, when
  * OLDEST_LINKED does.
  */
-export interface VersionRange {
-  readonly min: number
-  readonly max: number
-}
-
-export interface SupportedVersions {
-  readonly wire: VersionRange
-  readonly storage: VersionRange
-}
+import { rangeText, type SupportedVersions, type VersionRange } from '../formats/version-ranges.js'
 
 export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 19 }, storage: { min: 1, max: 1 } }
 
@@ -169,17 +161,10 @@ export const WIRE_OF = {
 
 export type Feature = keyof typeof WIRE_OF
 
-/** The versions of the first release. Stored facts of a member without versions mean these. */
-export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }
-
 /** The ranges as fields of a Hello. */
 export function announced({ wire, storage }: SupportedVersions) {
   const [wireMin, wireMax, storageMin, storageMax] = [wire.min, wire.max, storage.min, storage.max]
   return { wireMin, wireMax, storageMin, storageMax }
-}
-
-export function sameRanges(a: SupportedVersions, b: SupportedVersions): boolean {
-  return rangeText(a.wire) === rangeText(b.wire) && rangeText(a.storage) === rangeText(b.storage)
 }
 
 /** The highest version that both speak, or undefined. */
@@ -217,10 +202,6 @@ export function mismatch(own: Announced, other: Announced): string | undefined {
     )
   }
   return undefined
-}
-
-export function rangeText({ min, max }: VersionRange): string {
-  return min === max ? `${min}` : `${min} to ${max}`
 }
 
 function named({ name, build }: Announced): string {

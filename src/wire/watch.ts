@@ -5,38 +5,28 @@
  */
 
 import { limits } from '../common/limits.js'
-import { type Digest64, type ReplicaStatus, readChoice, WireError } from './bytes.js'
+import { type Digest64, readChoice, WireError } from '../formats/bytes.js'
 import {
-  type Body,
   bytes,
   counted,
   digest64,
   type Field,
-  familyCodec,
   flag,
   record,
   rest,
   rowKey,
   shortBytes,
-  status,
   text,
   u32,
-  u53,
-} from './layout.js'
+} from '../formats/layout.js'
+import { type LogPosition, logPosition, logPositions, u48 } from '../formats/record-fields.js'
+import { type Body, familyCodec, type ReplicaStatus, status } from './fields.js'
 
 /** The keys of a bucket that begin with `prefix`. If `exact`, only the key that equals it. */
 export interface KeyRange {
   readonly bucket: Uint8Array
   readonly prefix: Uint8Array
   readonly exact: boolean
-}
-
-/** A place in one member's change log. Both numbers have 48 bits. */
-export interface LogPosition {
-  /** Names the log, which is new at every start. 0: the beginning of the member's first log. */
-  readonly log: number
-  /** The number of the last change that is covered. */
-  readonly seq: number
 }
 
 /** The order is the wire's: append only. */
@@ -168,23 +158,10 @@ export type WatchMessage =
   | WatchGapAnswer
 
 const NEVER = 2 ** 32 - 1
-const POSITION_BYTES = 16
 /** Every item has a row key, which takes this many bytes at least. */
 const ITEM_BYTES = 7
 
 const key = shortBytes(limits.keyBytes)
-
-const u48: Field<number> = {
-  write: u53.write,
-  read(body) {
-    const number = body.u53()
-    if (number >= 2 ** 48) throw new WireError('a position is out of range')
-    return number
-  },
-}
-
-const position = record<LogPosition>({ log: u48, seq: u48 })
-export const logPositions = counted(position, POSITION_BYTES)
 
 const range: Field<KeyRange> = {
   write(writer, { bucket, prefix, exact }) {
@@ -239,8 +216,8 @@ export const WATCH_CODEC = familyCodec<WatchMessage>({
   watchCancel: {},
   watchDropped: {},
   watchChanges: changes,
-  watchReplay: { range, from: position },
-  watchReplayed: { isLost: flag, upTo: position, keys: counted(record({ seq: u48, rowKey }), ITEM_BYTES) },
+  watchReplay: { range, from: logPosition },
+  watchReplayed: { isLost: flag, upTo: logPosition, keys: counted(record({ seq: u48, rowKey }), ITEM_BYTES) },
   watchScan: { ring: digest64, range, after: key, maxBytes: u32 },
   watchRows: {
     status,
@@ -250,5 +227,5 @@ export const WATCH_CODEC = familyCodec<WatchMessage>({
     state: rest,
   },
   watchGap: { ring: digest64, member: text(64) },
-  watchGapAnswer: { status, head: position, comparedAgoMs: agoMs, logs: logPositions },
+  watchGapAnswer: { status, head: logPosition, comparedAgoMs: agoMs, logs: logPositions },
 })

@@ -1,6 +1,7 @@
 /** Carries an exchange between two replicas in memory through the real codec, and counts every byte that would be on the wire. */
 
 import { limits } from '../../../src/common/limits.js'
+import { ByteWriter } from '../../../src/formats/bytes.js'
 import {
   Exchange,
   type ExchangeEffect,
@@ -8,7 +9,6 @@ import {
   type ExchangeTask,
 } from '../../../src/protocol/anti-entropy/exchange.js'
 import type { Effect } from '../../../src/protocol/effects.js'
-import { ByteWriter } from '../../../src/wire/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
 import { type MemoryReplica, RING } from './replica.js'
 

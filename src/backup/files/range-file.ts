@@ -4,7 +4,7 @@
  *
  *     magic (8 bytes)
  *     head    u32 length, u32 CRC-32C of what follows | u8 version, text backup, text cluster, u8 range
- *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/wire/backup-rows.ts)
+ *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/formats/backup-rows.ts)
  *     end     u8 2, u53 rows, u53 bytes of rows, 32 bytes SHA-256 of all rows, 32 bytes SHA-256 of the file up to here
  *
  * Integers are little endian. Block CRCs are seeded with the head's, so a block from another file fails its check. The
@@ -17,10 +17,10 @@ import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { limits } from '../../common/limits.js'
+import { type CopiedRow, encodeRows, rowBytes } from '../../formats/backup-rows.js'
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 import { Draft } from '../../io/durable-file.js'
 import { crc32c } from '../../kernel/index.js'
-import { type CopiedRow, encodeRows, rowBytes } from '../../wire/backup-rows.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { Progress } from '../output.js'
 import { PAGE_BYTES, PAGE_ROWS } from '../sorted-rows.js'
 
@@ -246,7 +246,7 @@ export async function writeRange(
 
 export interface Block {
   readonly count: number
-  /** Encoded by src/wire/backup-rows.ts. */
+  /** Encoded by src/formats/backup-rows.ts. */
   readonly rows: Buffer
 }
 

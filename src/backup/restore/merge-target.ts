@@ -8,12 +8,12 @@
 
 import { Fault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
+import { type CopiedRow, encodeRows } from '../../formats/backup-rows.js'
 import { joinObjects, partitionOf, splitRowKey } from '../../kernel/index.js'
 import { successor } from '../../node/storage/format.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
 import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
 import { effectOfMerge } from '../../server/restore-effects.js'
-import { type CopiedRow, encodeRows } from '../../wire/backup-rows.js'
 import type { Manifest } from '../files/manifest.js'
 import type { Member, MemberRequest, Members, RingSnapshot } from '../members.js'
 import { type ComparedRow, RangeSource } from '../range-source.js'

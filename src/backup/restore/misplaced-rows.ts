@@ -6,9 +6,9 @@
 import { isUtf8 } from 'node:buffer'
 import { latin1 } from '../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../common/groups.js'
+import type { CopiedRow } from '../../formats/backup-rows.js'
 import { makeRowKey, splitRowKey } from '../../kernel/index.js'
 import { atomicBucketName, isAtomicBucket } from '../../protocol/atomic/key-space.js'
-import type { CopiedRow } from '../../wire/backup-rows.js'
 import type { Members } from '../members.js'
 import { inFullPages, type Page, type Pages, RowSorter } from '../sorted-rows.js'
 

@@ -1,11 +1,11 @@
 /** Counts what a restore does to each key. */
 
 import { isUtf8 } from 'node:buffer'
+import type { CopiedRow } from '../../formats/backup-rows.js'
 import { shownKey } from '../../io/plain-json.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { atomicBucketName, isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { EFFECTS, type RestoreEffect } from '../../server/restore-effects.js'
-import type { CopiedRow } from '../../wire/backup-rows.js'
 
 /**
  * Besides the effects on readers:

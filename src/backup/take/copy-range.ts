@@ -1,7 +1,7 @@
 /** Writes the file of one range from a live cluster, and takes unchanged rows from an earlier copy of it. */
 
 import { createHash } from 'node:crypto'
-import { type CopiedRow, encodeRows } from '../../wire/backup-rows.js'
+import { type CopiedRow, encodeRows } from '../../formats/backup-rows.js'
 import { type RangeContent, type RangeEnd, RangeFileWriter, type RangeHead } from '../files/range-file.js'
 import { DamageFault, type StoredBackup } from '../files/stored-backup.js'
 import type { Progress, Warn } from '../output.js'

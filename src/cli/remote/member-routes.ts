@@ -11,7 +11,7 @@ import { coreIn } from '../../common/network/core-address.js'
 import type { ClusterJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
 import { type Survey, surveyMembers, type View } from '../../diagnostics/survey.js'
-import { clientAddress } from '../../wire/client-address.js'
+import { clientAddress } from '../../formats/client-address.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 import { supportedCluster } from './supported-cluster.js'
 

@@ -2,10 +2,10 @@
 
 import { backoffMs } from '../../common/backoff.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
+import { WireError } from '../../formats/bytes.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Channel, DialFailure, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { WireError } from '../../wire/bytes.js'
 import { LINK_BYTES, NONCE_BYTES } from '../../wire/handshake.js'
 import type { ConnectionOptions } from './connection.js'
 import {

@@ -6,8 +6,8 @@
 
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { limits } from '../../common/limits.js'
+import { WireError } from '../../formats/bytes.js'
 import type { Channel, Hello } from '../../ports/network.js'
-import { WireError } from '../../wire/bytes.js'
 import {
   type Answer,
   decodeAnswer,

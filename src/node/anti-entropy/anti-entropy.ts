@@ -4,6 +4,7 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { ByteWriter } from '../../formats/bytes.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
@@ -33,7 +34,6 @@ import { factsOf } from '../../protocol/membership/state.js'
 import type { HandOver } from '../../protocol/transfer/hand-over.js'
 import type { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import type { EntropyMessage } from '../../wire/anti-entropy.js'
-import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
 import type { Obstacle } from '../../wire/standing.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'

@@ -6,6 +6,8 @@
 
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
+import type { AtomicOperation } from '../../common/values/atomic-operation.js'
+import { WireError } from '../../formats/bytes.js'
 import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
@@ -23,8 +25,6 @@ import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forwar
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { ForwardAtomic, ForwardAtomicDone, ForwardTicket } from '../../wire/atomic.js'
-import type { AtomicOperation } from '../../wire/atomic-operation.js'
-import { WireError } from '../../wire/bytes.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'

@@ -7,6 +7,7 @@
  */
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
+import type { AtomicOperation, AtomicValue } from '../../common/values/atomic-operation.js'
 import {
   isGrantedTo,
   type LockClaim,
@@ -22,7 +23,6 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { decodeRegister, valueIn } from '../../protocol/atomic/register.js'
 import { keyCursor } from '../../protocol/watch/cursor.js'
-import type { AtomicOperation, AtomicValue } from '../../wire/atomic-operation.js'
 import type { DataRequests, Failure, LockName, LockRequest, LockSeen, Locks, Watch } from '../requests.js'
 
 export interface LockWaitersDeps {

@@ -3,6 +3,7 @@
  * was before. It votes only if it has forgotten nothing.
  */
 
+import { WireError } from '../../formats/bytes.js'
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { ballotsIn, decodeRegister, encodePromise, showAlike } from '../../protocol/atomic/register.js'
@@ -12,7 +13,6 @@ import { sameDigest } from '../../protocol/membership/ring.js'
 import type { PendingVote } from '../../protocol/replica/key-operation.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import type { AtomicAsk } from '../../wire/atomic.js'
-import { WireError } from '../../wire/bytes.js'
 import { type Message, ReplicaStatus } from '../../wire/messages.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { LocalRow, Replica } from '../replica/replica.js'

@@ -4,6 +4,8 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { type CopiedRow, encodePage } from '../../formats/backup-rows.js'
+import { unlessMalformed } from '../../formats/records.js'
 import { digestOf, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -11,8 +13,6 @@ import type { Governor } from '../../protocol/background/governor.js'
 import { decodeFallback } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { digestText } from '../../protocol/membership/ring.js'
-import { type CopiedRow, encodePage } from '../../wire/backup-rows.js'
-import { unlessMalformed } from '../../wire/records.js'
 import type { CopiedRange, CopyRequest } from '../administration.js'
 import { lacksVersions, type Replica } from '../replica/replica.js'
 import type { Failure } from '../requests.js'

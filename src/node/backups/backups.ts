@@ -4,12 +4,12 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../formats/backup-rows.js'
+import { WireError } from '../../formats/bytes.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { knowsBackupOf, withBackup } from '../../protocol/backups/last-backup.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
-import { WireError } from '../../wire/bytes.js'
 import {
   decodeRepaired,
   decodeRestored,

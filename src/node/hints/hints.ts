@@ -8,6 +8,7 @@
  * entries again.
  */
 
+import { unlessMalformed } from '../../formats/records.js'
 import { rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -35,7 +36,6 @@ import {
 } from '../../protocol/hints/record.js'
 import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/actor-source.js'
-import { unlessMalformed } from '../../wire/records.js'
 import { RECORDS, SET } from '../records.js'
 import { afterPrefix } from '../storage/format.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'

@@ -3,6 +3,7 @@
  * its own. protocol/identity/rollback.ts explains why.
  */
 import type { GcMark, Progress } from '../../common/network/hello.js'
+import { unlessMalformed } from '../../formats/records.js'
 import {
   decodeProgressRecord,
   encodeProgressRecord,
@@ -19,7 +20,6 @@ import {
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, isSoleMember, presentMembers } from '../../protocol/membership/state.js'
 import type { Message } from '../../wire/messages.js'
-import { unlessMalformed } from '../../wire/records.js'
 import { RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'

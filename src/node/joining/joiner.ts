@@ -8,6 +8,7 @@
 
 import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import { ByteWriter, WireError } from '../../formats/bytes.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { DialFailure, Hello, Network } from '../../ports/network.js'
@@ -15,7 +16,6 @@ import type { Random } from '../../ports/random.js'
 import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/joining/bootstrap.js'
 import { SeenClusters } from '../../protocol/joining/seen-clusters.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   decodeBatch,
   encodeMessage,

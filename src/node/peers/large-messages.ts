@@ -3,7 +3,7 @@
  * another, in order. Other messages pass between them.
  */
 import { limits } from '../../common/limits.js'
-import { ByteWriter, WireError } from '../../wire/bytes.js'
+import { ByteWriter, WireError } from '../../formats/bytes.js'
 import { encodeMessage, type Message } from '../../wire/messages.js'
 import type { MessagePart } from '../../wire/parts.js'
 

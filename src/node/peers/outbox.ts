@@ -9,11 +9,11 @@
 
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
+import { ByteWriter } from '../../formats/bytes.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
 import { atomicValueBytes } from '../../wire/atomic.js'
-import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'

@@ -2,6 +2,7 @@
 
 import { limits } from '../../common/limits.js'
 import type { RefusedNode } from '../../common/status/cluster-json.js'
+import type { SupportedVersions } from '../../formats/version-ranges.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
@@ -15,7 +16,7 @@ import {
   type VersionsInUse,
   versionsInUse,
 } from '../../protocol/membership/versions.js'
-import { highestCommon, isUnsupported, type SupportedVersions } from '../../wire/versions.js'
+import { highestCommon, isUnsupported } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { StorageGuard } from '../storage/index.js'

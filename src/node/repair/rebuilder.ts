@@ -4,6 +4,7 @@
  * ones. Where other owners have lost rows too, it reports what that may have cost.
  */
 import { latin1 } from '../../common/encoding/bytes.js'
+import { Copy } from '../../formats/record-fields.js'
 import type { Log } from '../../ports/log.js'
 import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
@@ -19,7 +20,6 @@ import { OwnCopies } from '../../protocol/replica/own-copies.js'
 import { BY_TREES, decodeCovered, encodeCovered, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Message } from '../../wire/messages.js'
-import { Copy } from '../../wire/scans.js'
 import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'

@@ -8,9 +8,11 @@
  * The comparison with the other owners follows the copy, and counts as the last twentieth. If the replica has kept most
  * of its rows, the comparison is all there is.
  */
+
+import { Copy } from '../../formats/record-fields.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { OwnCopies } from '../../protocol/replica/own-copies.js'
-import { Copy, type RangeRows } from '../../wire/scans.js'
+import type { RangeRows } from '../../wire/scans.js'
 import type { RefillEstimate } from '../../wire/standing.js'
 
 const COPY_WEIGHT = 0.95

@@ -4,11 +4,11 @@
  */
 
 import { isBytes } from '../../common/values/realms.js'
+import { ByteWriter } from '../../formats/bytes.js'
+import { RING_PLACES } from '../../formats/record-fields.js'
+import { readVersioned } from '../../formats/records.js'
 import { type ScannedPage, type ScanRequest, TreeScan } from '../../protocol/anti-entropy/trees.js'
 import { BucketTally } from '../../protocol/replica/bucket-tally.js'
-import { ByteWriter } from '../../wire/bytes.js'
-import { readVersioned } from '../../wire/records.js'
-import { RING_PLACES } from '../../wire/space.js'
 import { validStamp } from '../records.js'
 import type { OpenReport, RowRead } from '../storage/index.js'
 

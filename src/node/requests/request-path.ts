@@ -12,6 +12,7 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { WireError } from '../../formats/bytes.js'
 import { KernelError, liveCount } from '../../kernel/index.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
@@ -20,7 +21,6 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
-import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
 import { HintEffects } from '../hints/hint-effects.js'

@@ -1,17 +1,17 @@
 /** Gets the report on disk space of any process of the cluster, and makes this node's own. */
 
 import { limits } from '../../common/limits.js'
+import { RING_PLACES } from '../../formats/record-fields.js'
+import { unlessMalformed } from '../../formats/records.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import { largestBuckets, type Weights } from '../../protocol/replica/bucket-tally.js'
-import { unlessMalformed } from '../../wire/records.js'
 import {
   type CompactionReport,
   type Counter,
   decodeSpaceReport,
-  RING_PLACES,
   type SpaceReport,
   type SpaceRequest,
 } from '../../wire/space.js'

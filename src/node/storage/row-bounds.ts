@@ -8,9 +8,9 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { record, repeated, u16, u32, u53 } from '../../wire/layout.js'
-import { readVersioned, writeVersioned } from '../../wire/records.js'
-import { RING_PLACES } from '../../wire/space.js'
+import { record, repeated, u16, u32, u53 } from '../../formats/layout.js'
+import { RING_PLACES } from '../../formats/record-fields.js'
+import { readVersioned, writeVersioned } from '../../formats/records.js'
 import { hashOf } from './row-cache.js'
 import type { ScannedRow, WriteOperation } from './types.js'
 

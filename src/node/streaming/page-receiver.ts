@@ -3,6 +3,8 @@
  * plan of a refill while there is one, and otherwise fetches the partitions that move to this node. Those wait
  * while the disk has no room for moves. A refill does not: the node held these rows before.
  */
+
+import { Copy } from '../../formats/record-fields.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
@@ -17,7 +19,7 @@ import {
   PartitionCopier,
   type Source,
 } from '../../protocol/transfer/partition-copier.js'
-import { Copy, type RangeRows } from '../../wire/scans.js'
+import type { RangeRows } from '../../wire/scans.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'

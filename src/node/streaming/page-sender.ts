@@ -3,6 +3,7 @@
  * Requests wait in one queue, and are read one at a time, as the governor, the transfer rate and the connection allow.
  */
 import { limits } from '../../common/limits.js'
+import { Copy } from '../../formats/record-fields.js'
 import { rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
@@ -10,7 +11,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { type Message, ReplicaStatus } from '../../wire/messages.js'
-import { Copy, type PartitionRead } from '../../wire/scans.js'
+import type { PartitionRead } from '../../wire/scans.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { lacksVersions } from '../replica/replica.js'

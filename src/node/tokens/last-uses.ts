@@ -2,13 +2,14 @@
  * When each API token was last used, anywhere in the cluster. A request only marks its token in memory. A tick saves
  * and sends the first use of each hour, and the latest time wins. So the time outlives the node that served the request.
  */
+
+import { TOKEN_USES, type TokenUse } from '../../formats/record-fields.js'
+import { readVersioned, writeVersioned } from '../../formats/records.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { idOf, type TokenRecord } from '../../protocol/tokens/tokens.js'
-import { TOKEN_USES, type TokenUse } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { readVersioned, writeVersioned } from '../../wire/records.js'
 import { GossipedRecord } from '../peers/gossiped-record.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS, readRecord } from '../records.js'

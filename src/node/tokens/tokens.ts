@@ -15,6 +15,7 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { WireError } from '../../formats/bytes.js'
 import { digestOf } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -34,7 +35,6 @@ import {
   whyNoRoom,
   wins,
 } from '../../protocol/tokens/tokens.js'
-import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
 import type { TokenChange } from '../administration.js'
 import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'

@@ -2,9 +2,11 @@
  * This node's subscriptions to the members. They are asked for at a bounded rate, because thousands begin at once when
  * clients move here or a member returns, and requests would wait behind them.
  */
+
+import type { LogPosition } from '../../formats/record-fields.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { KeyRange, LogPosition, Message } from '../../wire/messages.js'
+import type { KeyRange, Message } from '../../wire/messages.js'
 import type { Conversations } from '../peers/conversations.js'
 
 /** What a feed needs of its topic. */

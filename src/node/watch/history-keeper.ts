@@ -1,4 +1,6 @@
 /** Keeps this member's history of change logs (protocol/watch/log-history.ts) up to date and on disk. */
+
+import type { LogPosition } from '../../formats/record-fields.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import {
@@ -8,7 +10,6 @@ import {
   type LogHistory,
   withLog,
 } from '../../protocol/watch/log-history.js'
-import type { LogPosition } from '../../wire/messages.js'
 import { RECORDS, validStamp } from '../records.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'

@@ -11,12 +11,12 @@
  *     live ── the backlog is full ──▶ paused ── both steps are done ──▶ rejoined ── the replay is done ──▶ live
  */
 import { limits } from '../../common/limits.js'
+import type { LogPosition } from '../../formats/record-fields.js'
 import { hasMajorities } from '../../protocol/membership/majorities.js'
 import { BEGINNING } from '../../protocol/watch/change-log.js'
 import type { Basis } from '../../protocol/watch/changed-keys.js'
 import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../protocol/watch/cursor.js'
 import { Gaps } from '../../protocol/watch/gaps.js'
-import type { LogPosition } from '../../wire/messages.js'
 import type { WatchRequest } from '../requests.js'
 import type { Change } from './backlog.js'
 import { sizeOf } from './backlog.js'

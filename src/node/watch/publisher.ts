@@ -11,6 +11,8 @@
 
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
+import { ByteReader, ByteWriter } from '../../formats/bytes.js'
+import { unlessMalformed } from '../../formats/records.js'
 import { digestOf, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -23,7 +25,6 @@ import type { KeyCommit } from '../../protocol/replica/key-queues.js'
 import { ChangeLog } from '../../protocol/watch/change-log.js'
 import { logIdOf } from '../../protocol/watch/log-history.js'
 import { keptRange, RangeIndex, slotOfRange } from '../../protocol/watch/ranges.js'
-import { ByteReader, ByteWriter } from '../../wire/bytes.js'
 import {
   type ChangeNotice,
   type KeyRange,
@@ -35,7 +36,6 @@ import {
   type WatchScan,
   type WatchSubscribe,
 } from '../../wire/messages.js'
-import { unlessMalformed } from '../../wire/records.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS, validStamp } from '../records.js'
 import { PageTime } from '../replica/page-time.js'

@@ -6,6 +6,7 @@
 
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
+import type { LogPosition } from '../../formats/record-fields.js'
 import { checkObject, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -24,7 +25,6 @@ import { joined } from '../../protocol/watch/changed-keys.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import {
   type KeyRange,
-  type LogPosition,
   type Message,
   ReplicaStatus,
   type WatchGapAnswer,

@@ -10,6 +10,7 @@
 
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
+import type { LogPosition } from '../../formats/record-fields.js'
 import { earliestExpiryMs, liveCount, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
@@ -30,7 +31,7 @@ import {
 import { formerMembersOf, keyCursor, type ReadRules, sameRules } from '../../protocol/watch/cursor.js'
 import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
-import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
+import type { ChangeNotice, KeyRange, WatchChanges } from '../../wire/messages.js'
 import type { Change } from './backlog.js'
 import { ANSWER_MS, type Feed, type Feeds } from './feeds.js'
 import type { QuorumReads, Replay } from './quorum-reads.js'

@@ -12,11 +12,11 @@
  * are still to come.
  */
 import { limits } from '../../common/limits.js'
+import type { LogPosition } from '../../formats/record-fields.js'
 import type { Clock } from '../../ports/clock.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
 import type { Basis } from '../../protocol/watch/changed-keys.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
-import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
 import type { Change } from './backlog.js'
 import { Backlog, type BacklogMemory, detach } from './backlog.js'

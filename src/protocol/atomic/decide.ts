@@ -2,10 +2,11 @@
  * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
  * linearizable. One decision has at most one write: a put, a delete, all increments, or all steps of a lock.
  */
+
+import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../common/values/atomic-operation.js'
 import { afterStep, type LockStep, lockIn, lockText } from '../../common/values/lock-value.js'
+import { ByteWriter } from '../../formats/bytes.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
-import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
-import { ByteWriter } from '../../wire/bytes.js'
 import { hasVersion, NAME_BYTES, NO_NAMES, versionNamed, withName } from './names.js'
 import { type Register, type RegisterState, valueIn } from './register.js'
 

@@ -3,7 +3,7 @@
  * revision, and a node with another digest does not vote. An owner that loses rows takes a new boot or revision, so
  * its earlier votes cannot be completed to a majority after it was refilled.
  */
-import { ByteWriter, type Digest64 } from '../../wire/bytes.js'
+import { ByteWriter, type Digest64 } from '../../formats/bytes.js'
 import { quorum } from '../coordinator/quorum.js'
 import { holdersOf, type Placement } from '../effects.js'
 import { type ClusterState, factsOf } from '../membership/state.js'

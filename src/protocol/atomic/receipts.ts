@@ -21,9 +21,10 @@
 
 import { varintLength, writeVarint } from '../../common/encoding/varint.js'
 import { limits } from '../../common/limits.js'
+import type { AtomicResult } from '../../common/values/atomic-operation.js'
+import { decodeResult, encodeResult } from '../../formats/atomic-result.js'
 import { KernelError, Reader } from '../../kernel/index.js'
-import { decodeResult, encodeResult, type ForwardTicket } from '../../wire/atomic.js'
-import type { AtomicResult } from '../../wire/atomic-operation.js'
+import type { ForwardTicket } from '../../wire/atomic.js'
 import { type Candidate, type Decision, decide, type Moment, type Verdict } from './decide.js'
 import type { Register } from './register.js'
 

@@ -8,8 +8,8 @@
  * carry both without knowing of them.
  */
 import { varintLength, writeVarint } from '../../common/encoding/varint.js'
+import type { AtomicValue } from '../../common/values/atomic-operation.js'
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
-import type { AtomicValue } from '../../wire/atomic-operation.js'
 import { type Names, NO_NAMES, readNames } from './names.js'
 
 export interface RegisterState {

@@ -16,7 +16,7 @@
  */
 import type { Failure } from '../../common/errors.js'
 import type { AtomicAsk, AtomicVote } from '../../wire/atomic.js'
-import { ReplicaStatus } from '../../wire/bytes.js'
+import { ReplicaStatus } from '../../wire/fields.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
 import type { LeaseClock, Proposal } from './decide.js'

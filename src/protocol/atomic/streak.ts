@@ -10,7 +10,7 @@
  */
 import { latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
-import type { Digest64 } from '../../wire/bytes.js'
+import type { Digest64 } from '../../formats/bytes.js'
 import { sameDigest } from '../membership/ring.js'
 
 const BLOCK = 1_024

@@ -4,9 +4,9 @@
  */
 import type { Pace } from '../../common/status/cluster-json.js'
 import { PACES } from '../../common/status/terms.js'
-import { ByteReader, ByteWriter } from '../../wire/bytes.js'
-import { record, text, u53 } from '../../wire/layout.js'
-import { unlessMalformed } from '../../wire/records.js'
+import { ByteReader, ByteWriter } from '../../formats/bytes.js'
+import { record, text, u53 } from '../../formats/layout.js'
+import { unlessMalformed } from '../../formats/records.js'
 
 export const PACE_ENTRY = 'pace'
 

@@ -4,7 +4,7 @@
  * same one wins on every node.
  */
 import { limits } from '../../common/limits.js'
-import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
+import { type ByteReader, type ByteWriter, WireError } from '../../formats/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
 import type { BucketProperties, BucketRegister } from './register.js'
 import { HORIZON_AUTHOR, horizonOf, isSetting, settingsIn } from './reserved-entries.js'

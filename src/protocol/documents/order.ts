@@ -3,8 +3,8 @@
  * `[flags, u8][limit of a value, u32][age in ms, u32, if flagged][context after its length, u32, if flagged][the change as JSON]`.
  */
 import { RotundaError } from '../../common/errors.js'
+import { ByteReader, ByteWriter, readRest, WireError } from '../../formats/bytes.js'
 import { checkContext } from '../../kernel/index.js'
-import { ByteReader, ByteWriter, readRest, WireError } from '../../wire/bytes.js'
 import type { ForwardWrite } from '../../wire/messages.js'
 import { type Change, checkChange } from './change.js'
 import { parseExact, stringifyExact } from './encoding/exact-numbers.js'

@@ -9,9 +9,9 @@
  * owner, which replays its own row. `number` rises with every change and is never reused, so that the acknowledgement
  * of an older state cannot remove the hint for a newer one.
  */
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { record, u53 } from '../../wire/layout.js'
-import { readVersioned, writeVersioned } from '../../wire/records.js'
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
+import { record, u53 } from '../../formats/layout.js'
+import { readVersioned, writeVersioned } from '../../formats/records.js'
 
 const VERSION = 1
 const HOLDS_ROW = 1

@@ -21,8 +21,8 @@
  * back commits, but no mark, which is always synced.
  */
 import type { GcMark, HelloMarks, Progress } from '../../common/network/hello.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { PROGRESS } from '../../wire/membership.js'
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
+import { PROGRESS } from '../../formats/record-fields.js'
 import type { Ring } from '../membership/ring.js'
 
 export const NO_PROGRESS: Progress = { since: 0, rounds: 0, boot: 0, commit: 0 }

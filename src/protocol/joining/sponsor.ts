@@ -18,9 +18,9 @@
 
 import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import type { SupportedVersions } from '../../formats/version-ranges.js'
 import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
-import type { SupportedVersions } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import { forecastLoss } from '../losses/losses.js'
 import type { Membership, MembershipEffect } from '../membership/membership.js'

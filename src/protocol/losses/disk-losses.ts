@@ -6,7 +6,7 @@
  * one cause are shown together, as one loss.
  */
 import { limits } from '../../common/limits.js'
-import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { asFlag, ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 import { isPartitionCount, readId } from '../membership/change-codec.js'
 
 /**

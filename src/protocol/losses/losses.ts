@@ -5,7 +5,7 @@
  * The membership state shows this only until the cutover, so the loss is kept in a record of its own. Records merge in
  * any order: the larger share stays, and so does an acknowledgement.
  */
-import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { asFlag, ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 import { quorum } from '../coordinator/quorum.js'
 import { isPartitionCount, readId } from '../membership/change-codec.js'
 import { type ClusterState, factsOf, isAwaited, movesOf, removed } from '../membership/state.js'

@@ -1,6 +1,6 @@
 /** The encoding of a membership change, shared by the state, gossip deltas and table digests. */
 import { limits } from '../../common/limits.js'
-import { asFlag, type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
+import { asFlag, type ByteReader, type ByteWriter, WireError } from '../../formats/bytes.js'
 import type { Change, ChangeKind } from './history.js'
 
 /** The numbers are the kernel's. */

@@ -17,7 +17,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
+import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../formats/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
 import type { BucketRegister } from '../buckets/register.js'

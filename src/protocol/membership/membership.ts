@@ -7,8 +7,8 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { WireError } from '../../formats/bytes.js'
 import { splitRowKey } from '../../kernel/index.js'
-import { WireError } from '../../wire/bytes.js'
 import type { GossipNews, Message } from '../../wire/messages.js'
 import { bucketProperties, nextRegister } from '../buckets/buckets.js'
 import { countSettings, DroppedBuckets } from '../buckets/dropped-buckets.js'

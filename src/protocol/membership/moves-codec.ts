@@ -10,7 +10,7 @@
  * are cached, and only new parts are processed. Both directions share the cache: equal bytes give the same objects.
  */
 import { limits } from '../../common/limits.js'
-import { type ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { type ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 import {
   type CurrentOwners,
   listText,

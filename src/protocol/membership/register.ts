@@ -12,8 +12,8 @@
  * Names are fixed by builds, one for each feature, and are never removed. Beyond the limit, the oldest entries go.
  */
 import { limits } from '../../common/limits.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { type Field, record, repeated, shortBytes, text, u53 } from '../../wire/layout.js'
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
+import { type Field, record, repeated, shortBytes, text, u53 } from '../../formats/layout.js'
 
 export interface Entry {
   readonly name: string

@@ -5,7 +5,7 @@
  *
  * Reads ask `owners`. Writes need a quorum in every list.
  */
-import { ByteWriter } from '../../wire/bytes.js'
+import { ByteWriter } from '../../formats/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { Placement } from '../effects.js'
 import {

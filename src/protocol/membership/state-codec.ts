@@ -1,9 +1,9 @@
 /** The encoding of the membership state, for gossip and the disk. Equal states have equal bytes and digests. */
 
 import { limits } from '../../common/limits.js'
+import { asFlag, ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
+import { FIRST, sameRanges, type VersionRange } from '../../formats/version-ranges.js'
 import { digestOf } from '../../kernel/index.js'
-import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
 import { usesGroups } from '../groups/layout.js'

@@ -12,8 +12,8 @@
  * The placement table follows from birth and changes alone, so new facts move no data.
  */
 
+import type { SupportedVersions } from '../../formats/version-ranges.js'
 import type { Digest64 } from '../../wire/messages.js'
-import type { SupportedVersions } from '../../wire/versions.js'
 import { mergeBuckets } from '../buckets/buckets.js'
 import type { BucketRegister } from '../buckets/register.js'
 import type { Birth, Change, History } from './history.js'

@@ -6,6 +6,8 @@
  * Tables are computed incrementally: the kernel's checkpoint reuses earlier work, whatever the changes are. The kernel
  * places members, and `Cores` picks a process within each.
  */
+
+import { ByteWriter } from '../../formats/bytes.js'
 import {
   type ChangeMark,
   encodeChanges,
@@ -15,7 +17,6 @@ import {
   PlacementCheckpoint,
   type Plan,
 } from '../../kernel/index.js'
-import { ByteWriter } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { encodeChange } from './change-codec.js'
 import type { Birth, Change, History } from './history.js'

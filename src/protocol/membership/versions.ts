@@ -12,7 +12,7 @@
  *    its minimum. Builds that cannot read v can no longer start there.
  * 2. Rows are written in v once every present member has done so.
  */
-import { FIRST, type SupportedVersions } from '../../wire/versions.js'
+import { FIRST, type SupportedVersions } from '../../formats/version-ranges.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 

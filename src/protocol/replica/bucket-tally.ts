@@ -12,8 +12,8 @@
  */
 import { asBuffer } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
+import type { ByteReader, ByteWriter } from '../../formats/bytes.js'
 import { crc32c, rowObject, rowValues, type ValueSummary } from '../../kernel/index.js'
-import type { ByteReader, ByteWriter } from '../../wire/bytes.js'
 import type { BucketAmount } from '../../wire/space.js'
 import { isDeleted } from '../documents/versions.js'
 

@@ -8,7 +8,7 @@
  *     A, B and C own p and q     A is emptied, and copies p from B     B and C are emptied too
  *                                A: p whole, q none                    all three end with p whole, and q lost
  */
-import { Copy } from '../../wire/scans.js'
+import { Copy } from '../../formats/record-fields.js'
 
 const VERSION = 1
 

@@ -15,7 +15,7 @@
  * 3. `rescan` copies the partitions that are still not whole once more, from every node that may have them. One that
  *    was asked early may have copied them since from one that was emptied later.
  */
-import { Copy } from '../../wire/scans.js'
+import { Copy } from '../../formats/record-fields.js'
 import { isCovered } from '../anti-entropy/refill.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Ring } from '../membership/ring.js'

@@ -10,7 +10,7 @@
  */
 import { keptCopy } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 
 /** Every token has `status`, for the cluster's status pages. The order is on the wire: append, never renumber. */
 export const SCOPES = ['status', 'read', 'write', 'admin'] as const

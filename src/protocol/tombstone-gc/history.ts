@@ -19,8 +19,9 @@
  * history before the second time. It must have been a member throughout, so each history has a unique name, and a
  * member that loses rows starts a new one.
  */
+
+import { ByteReader, ByteWriter, WireError } from '../../formats/bytes.js'
 import { crc32c, splitRowKey } from '../../kernel/index.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
 const VERSION = 1
 const FROM_FOUNDATION = 1

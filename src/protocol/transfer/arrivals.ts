@@ -5,7 +5,7 @@
  * with the new one, and sends the rows that are missing (partition-transfer.ts). So a partial copy is enough, and a
  * partition that no owner can scan is not copied at all.
  */
-import { Copy } from '../../wire/scans.js'
+import { Copy } from '../../formats/record-fields.js'
 import type { Ring } from '../membership/ring.js'
 import type { OwnCopies } from '../replica/own-copies.js'
 import type { Copied, CopyPlan } from './partition-copier.js'

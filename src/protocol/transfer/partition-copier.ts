@@ -14,8 +14,8 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { Copy } from '../../formats/record-fields.js'
 import { type Message, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
-import { Copy } from '../../wire/scans.js'
 import type { Ring } from '../membership/ring.js'
 import { SourceSpeeds } from './source-speeds.js'
 

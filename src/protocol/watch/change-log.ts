@@ -13,8 +13,9 @@
  * Every start makes a log with a new id. After a clean stop it continues the numbers of the saved log and accepts its
  * positions. Keeping the id instead would let an old copy of the directory give one number to two changes.
  */
-import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
-import type { KeyRange, LogPosition, WatchReplayed } from '../../wire/messages.js'
+import { type ByteReader, type ByteWriter, WireError } from '../../formats/bytes.js'
+import type { LogPosition } from '../../formats/record-fields.js'
+import type { KeyRange, WatchReplayed } from '../../wire/messages.js'
 import { BUCKET_SLOTS, bucketSlot, nameOfRange, nameOfRow } from './ranges.js'
 
 interface Chunk {

@@ -14,8 +14,10 @@
  * A key is remembered until all its holders have told the state that was shown, or for a short time. That keeps the
  * notice of the last replica from showing it again.
  */
+
+import type { LogPosition } from '../../formats/record-fields.js'
 import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/index.js'
-import type { ChangeNotice, LogPosition } from '../../wire/messages.js'
+import type { ChangeNotice } from '../../wire/messages.js'
 import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
 import { holdersOf, type Placement } from '../effects.js'

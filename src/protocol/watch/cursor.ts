@@ -8,8 +8,9 @@
  *
  * A cursor travels in a header, so members are named by a hash of their id.
  */
+
+import type { LogPosition } from '../../formats/record-fields.js'
 import { DIGEST_BYTES, digestOf, liveCount } from '../../kernel/index.js'
-import type { LogPosition } from '../../wire/messages.js'
 import type { Scope } from '../membership/scope.js'
 
 const OF_KEY = 1

@@ -17,7 +17,7 @@
  *     closing    the heads of their logs after that are known
  *     closed     the watch has reached those heads
  */
-import type { LogPosition } from '../../wire/messages.js'
+import type { LogPosition } from '../../formats/record-fields.js'
 import { quorum } from '../coordinator/quorum.js'
 import { covers, type LogHistory } from './log-history.js'
 

@@ -7,10 +7,11 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { ByteWriter, readDigest64, writeDigest64 } from '../../wire/bytes.js'
-import type { Digest64, LogPosition } from '../../wire/messages.js'
-import { readVersioned } from '../../wire/records.js'
-import { logPositions } from '../../wire/watch.js'
+import { ByteWriter, readDigest64, writeDigest64 } from '../../formats/bytes.js'
+import type { LogPosition } from '../../formats/record-fields.js'
+import { logPositions } from '../../formats/record-fields.js'
+import { readVersioned } from '../../formats/records.js'
+import type { Digest64 } from '../../wire/messages.js'
 import type { Membership } from '../membership/membership.js'
 import { digestText } from '../membership/ring.js'
 import { factsOf, type MemberFacts } from '../membership/state.js'

@@ -1,6 +1,6 @@
 /** The operations of rotunda.v1 for atomic keys. */
 import { RotundaError } from '../../common/errors.js'
-import { ABSENT, ANY } from '../../wire/atomic-operation.js'
+import { ABSENT, ANY } from '../../common/values/atomic-operation.js'
 import {
   type AtomicKey,
   type AtomicWritten,

@@ -1,6 +1,7 @@
 /** The row of an atomic key: its bytes, and that the kernel's merge and comparison treat it rightly. */
 import test from 'ava'
 import fc from 'fast-check'
+import { encodeResult } from '../../../src/formats/atomic-result.js'
 import {
   checkObject,
   compareMetadata,
@@ -20,7 +21,6 @@ import {
   joinRegisters,
   type RegisterState,
 } from '../../../src/protocol/atomic/register.js'
-import { encodeResult } from '../../../src/wire/atomic.js'
 import { cases } from '../../support/full-run.js'
 import { bytes } from '../../support/model/messages.js'
 import { objectOf } from '../../support/model/objects.js'

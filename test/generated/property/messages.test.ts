@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { ByteReader, ByteWriter, WireError } from '../../../src/wire/bytes.js'
+import { ByteReader, ByteWriter, WireError } from '../../../src/formats/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
 import { bytes, message, NOTHING } from '../../support/model/messages.js'
 

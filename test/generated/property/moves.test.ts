@@ -4,6 +4,7 @@
  */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
+import { ByteReader, ByteWriter, WireError } from '../../../src/formats/bytes.js'
 import {
   listsOf,
   type Moves,
@@ -21,7 +22,6 @@ import {
   withMoves,
 } from '../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
-import { ByteReader, ByteWriter, WireError } from '../../../src/wire/bytes.js'
 import { cases, sized } from '../../support/full-run.js'
 import { type Chance, MovingCluster } from '../../support/model/moving-cluster.js'
 import { plainLists, plainMerge } from '../../support/model/plain-moves.js'

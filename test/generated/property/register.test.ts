@@ -2,8 +2,8 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
+import { WireError } from '../../../src/formats/bytes.js'
 import { CLUSTER_REGISTER } from '../../../src/protocol/membership/register.js'
-import { WireError } from '../../../src/wire/bytes.js'
 
 const { decode: decodeRegister, encode: encodeRegister, merge, withEntry } = CLUSTER_REGISTER
 

@@ -1,12 +1,13 @@
 /** The change log, the index of ranges and cursors, each against a plain model. */
 import test from 'ava'
 import fc from 'fast-check'
+import { ByteReader, ByteWriter } from '../../../src/formats/bytes.js'
+import type { LogPosition } from '../../../src/formats/record-fields.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
 import { BEGINNING, ChangeLog } from '../../../src/protocol/watch/change-log.js'
 import { decodeProgress, encodeProgress } from '../../../src/protocol/watch/cursor.js'
 import { nameOfRange, nameOfRow, RangeIndex } from '../../../src/protocol/watch/ranges.js'
-import { ByteReader, ByteWriter } from '../../../src/wire/bytes.js'
-import type { KeyRange, LogPosition } from '../../../src/wire/messages.js'
+import type { KeyRange } from '../../../src/wire/messages.js'
 
 const RUNS = { numRuns: 300 }
 const text = (maxLength: number, minLength = 1) =>

@@ -1,5 +1,5 @@
 /** Loses or holds single messages between nodes. Connections cannot do that, but a reset and a slow disk come close. */
-import { ByteWriter } from '../../../src/wire/bytes.js'
+import { ByteWriter } from '../../../src/formats/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
 import type { Fabric } from './fabric.js'
 

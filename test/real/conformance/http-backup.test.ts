@@ -1,8 +1,8 @@
 /** The HTTP routes for backup and restore. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
+import { type CopiedRow, decodePage, encodeRows } from '../../../src/formats/backup-rows.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
-import { type CopiedRow, decodePage, encodeRows } from '../../../src/wire/backup-rows.js'
 import { rowsByRange } from '../../support/model/backup-objects.js'
 import { AWAY } from '../../support/model/memory-database.js'
 import { TestServer } from '../../support/model/test-server.js'

@@ -2,8 +2,9 @@
  * Deterministic rows for backup tests. Most have one value; some have siblings, a concurrent tombstone, or were
  * overwritten. None is only a tombstone: GC would remove it within seconds, and copies of the cluster would differ.
  */
+
+import type { CopiedRow } from '../../../src/formats/backup-rows.js'
 import { makeRowKey, objectClock, rowObject } from '../../../src/kernel/index.js'
-import type { CopiedRow } from '../../../src/wire/backup-rows.js'
 import { putRow } from './objects.js'
 
 const NOTHING = new Uint8Array(0)

@@ -1,8 +1,8 @@
 /** Three owners of everything, which answer the page requests of a backup without HTTP. Tests change their rows. */
 import type { Member, MemberAnswer, MemberRequest, Members } from '../../../src/backup/members.js'
 import type { LossJson } from '../../../src/common/status/cluster-json.js'
+import { type CopiedRow, encodePage } from '../../../src/formats/backup-rows.js'
 import { digestOf } from '../../../src/kernel/index.js'
-import { type CopiedRow, encodePage } from '../../../src/wire/backup-rows.js'
 
 const RING = '0'.repeat(16)
 const PAGE_ROWS = 5

@@ -1,7 +1,7 @@
 /** Writes a backup without a cluster, using the product's own writers. */
 import * as manifests from '../../../src/backup/files/manifest.js'
 import { type RangeEnd, RangeFileWriter } from '../../../src/backup/files/range-file.js'
-import type { CopiedRow } from '../../../src/wire/backup-rows.js'
+import type { CopiedRow } from '../../../src/formats/backup-rows.js'
 
 const CLUSTER = 'c'.repeat(32)
 

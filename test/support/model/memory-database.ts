@@ -7,6 +7,8 @@ import { randomBytes as bytes } from 'node:crypto'
 import { ERRORS, type ErrorCode } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import type { ShortageJson } from '../../../src/common/status/cluster-json.js'
+import type { AtomicResult } from '../../../src/common/values/atomic-operation.js'
+import { encodePage } from '../../../src/formats/backup-rows.js'
 import { eventLoopScheduler, systemClock } from '../../../src/io/clock.js'
 import {
   applyWrite,
@@ -87,8 +89,6 @@ import { decodeRegister, encodeAccepted } from '../../../src/protocol/atomic/reg
 import { type IndexDefinition, indexName } from '../../../src/protocol/indexes/definitions.js'
 import { mergeTokens, revoked, TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import type { AtomicKey } from '../../../src/server/atomic.js'
-import type { AtomicResult } from '../../../src/wire/atomic-operation.js'
-import { encodePage } from '../../../src/wire/backup-rows.js'
 import type { BucketAmount } from '../../../src/wire/space.js'
 import { DocumentReplica } from './document-replica.js'
 import { ALONE, REFUSED } from './members.js'

@@ -1,6 +1,6 @@
 /** Generators for every type of peer message. */
 import fc from 'fast-check'
-import { ANY } from '../../../src/wire/atomic-operation.js'
+import { ANY } from '../../../src/common/values/atomic-operation.js'
 import { FITNESS, SYMPTOMS } from '../../../src/wire/health.js'
 import { type Message, ReplicaStatus } from '../../../src/wire/messages.js'
 import { objectOf } from './objects.js'

@@ -31,7 +31,7 @@ import {
 } from '../../../src/protocol/membership/state.js'
 import type { KeyMerge } from '../../../src/protocol/replica/key-operation.js'
 import { ReadGate } from '../../../src/protocol/replica/read-gate.js'
-import { ReplicaStatus } from '../../../src/wire/bytes.js'
+import { ReplicaStatus } from '../../../src/wire/fields.js'
 import type { Message } from '../../../src/wire/messages.js'
 import { Timeline } from '../../unit/node/storage/scripted-engine.js'
 

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import * as manifests from '../../../src/backup/files/manifest.js'
 import { RangeFileWriter, rangeName, readRangeFile } from '../../../src/backup/files/range-file.js'
-import { type CopiedRow, decodeRows } from '../../../src/wire/backup-rows.js'
+import { type CopiedRow, decodeRows } from '../../../src/formats/backup-rows.js'
 import { rowsByRange } from '../../support/model/backup-objects.js'
 import { makeBackup } from '../../support/model/made-backup.js'
 

@@ -77,7 +77,7 @@ test('a profile of allocations is shown like one of time', (t) => {
   const node = (functionName: string, selfSize: number, children: AllocationNode[] = []): AllocationNode => ({
     callFrame: {
       functionName,
-      url: functionName === '' ? '' : 'file:///x/dist/src/wire/bytes.js',
+      url: functionName === '' ? '' : 'file:///x/dist/src/formats/bytes.js',
       lineNumber: 0,
     },
     selfSize,

@@ -1,5 +1,7 @@
 /** Versions that nodes speak: what two have in common, what all use, and what facts and records say of them. */
 import test from 'ava'
+import { WireError } from '../../../src/formats/bytes.js'
+import { FIRST, type SupportedVersions } from '../../../src/formats/version-ranges.js'
 import { decodeIdentity, encodeIdentity } from '../../../src/node/records.js'
 import type { ClusterState, MemberFacts } from '../../../src/protocol/membership/state.js'
 import { mergeStates } from '../../../src/protocol/membership/state.js'
@@ -10,8 +12,7 @@ import {
   readableByAll,
   versionsInUse,
 } from '../../../src/protocol/membership/versions.js'
-import { WireError } from '../../../src/wire/bytes.js'
-import { FIRST, highestCommon, mismatch, SPEAKS, type SupportedVersions } from '../../../src/wire/versions.js'
+import { highestCommon, mismatch, SPEAKS } from '../../../src/wire/versions.js'
 import type { SimHost } from '../../generated/sim/host.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 

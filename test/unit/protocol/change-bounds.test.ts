@@ -1,10 +1,10 @@
 /** Changes from a peer that are framed well, but say something impossible. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
+import { ByteReader, ByteWriter, WireError } from '../../../src/formats/bytes.js'
 import { decodeOrder, encodeOrder } from '../../../src/protocol/documents/order.js'
 import { decodeChange, encodeChange } from '../../../src/protocol/membership/change-codec.js'
 import { clusterAct, nextChange } from '../../../src/protocol/membership/state.js'
-import { ByteReader, ByteWriter, WireError } from '../../../src/wire/bytes.js'
 import { idOf } from '../../support/model/moving-cluster.js'
 
 test('a forwarded change of a document that is no JSON, or no change, is a WireError', (t) => {

@@ -1,6 +1,7 @@
 /** Placement by group and a node's own records, against the golden files. A change of either would hide stored data. */
 import test from 'ava'
 import { type Member, Topology } from '../../../src/client/transport/topology.js'
+import { Copy } from '../../../src/formats/record-fields.js'
 import { keyHash, makeRowKey, makeRowKeys, partitionOf } from '../../../src/kernel/index.js'
 import {
   decodeRestarts,
@@ -15,7 +16,6 @@ import { OwnCopies } from '../../../src/protocol/replica/own-copies.js'
 import { decodeCovered, encodeCovered } from '../../../src/protocol/replica/rebuild.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/tokens/tokens.js'
 import { decodeHistory, encodeHistory } from '../../../src/protocol/watch/log-history.js'
-import { Copy } from '../../../src/wire/scans.js'
 import { bytes, golden, hex } from '../../support/model/golden.js'
 
 interface Case {

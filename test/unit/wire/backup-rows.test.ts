@@ -7,8 +7,8 @@ import {
   decodeRows,
   encodePage,
   encodeRows,
-} from '../../../src/wire/backup-rows.js'
-import { WireError } from '../../../src/wire/bytes.js'
+} from '../../../src/formats/backup-rows.js'
+import { WireError } from '../../../src/formats/bytes.js'
 
 const bytes = (maxLength: number) => fc.uint8Array({ minLength: 1, maxLength })
 const rows = fc

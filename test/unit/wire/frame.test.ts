@@ -1,5 +1,6 @@
 import test from 'ava'
-import { ByteReader, ByteWriter, readFailure, writeFailure } from '../../../src/wire/bytes.js'
+import { ByteReader, ByteWriter } from '../../../src/formats/bytes.js'
+import { readFailure, writeFailure } from '../../../src/wire/fields.js'
 import {
   FIRST_PIECE,
   type FrameError,

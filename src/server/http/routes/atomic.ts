@@ -2,7 +2,7 @@
 
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import { ABSENT, ANY, type AtomicValue } from '../../../wire/atomic-operation.js'
+import { ABSENT, ANY, type AtomicValue } from '../../../common/values/atomic-operation.js'
 import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
 import { badParameter } from '../../parameter.js'
 import { attributesOf } from '../../values.js'

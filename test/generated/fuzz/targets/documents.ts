@@ -1,11 +1,11 @@
 /** Stored documents, which a client can also put under their type, and forwarded changes. */
 import assert from 'node:assert/strict'
 import { limits } from '../../../../src/common/limits.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { decodeObject } from '../../../../src/kernel/index.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
 import { DOCUMENT_TYPE } from '../../../../src/protocol/documents/origins.js'
 import { isDeleted } from '../../../../src/protocol/documents/versions.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { DocumentReplica } from '../../../support/model/document-replica.js'
 import { GOLDEN_CHANGES, goldenReplicas } from '../../../support/model/golden-documents.js'
 import { decoded, type Target } from '../target.js'

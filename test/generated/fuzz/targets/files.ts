@@ -6,6 +6,7 @@ import { JsonSyntaxError, parseJsonObject } from '../../../../src/cli/json-objec
 import { configurationFile } from '../../../../src/cli/resolve.js'
 import { CODECS } from '../../../../src/client/codecs.js'
 import { UsageError } from '../../../../src/config/errors.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { endOfRecord, recordsOf } from '../../../../src/io/engines/rocksdb/repair/log.js'
 import {
   applyEdit,
@@ -17,7 +18,6 @@ import { entries, indexEntries, rowsOf } from '../../../../src/io/engines/rocksd
 import { Damage } from '../../../../src/io/engines/rocksdb/repair/table-file.js'
 import { decodeText, TextFileError } from '../../../../src/io/text-file.js'
 import { crc32c } from '../../../../src/kernel/index.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
 const snappy: Target = {

@@ -1,6 +1,7 @@
 /** Fuzzes the membership state, as gossiped and stored. */
 
 import { deepStrictEqual } from 'node:assert'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { decodeRestarts, encodeRestarts } from '../../../../src/node/records.js'
 import { decodePace, encodePace } from '../../../../src/protocol/background/pace-setting.js'
 import { decodeProgressRecord, encodeProgressRecord } from '../../../../src/protocol/identity/rollback.js'
@@ -17,7 +18,6 @@ import {
 import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../../src/protocol/tokens/tokens.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { MovingCluster } from '../../../support/model/moving-cluster.js'
 import { Prng } from '../../sim/prng.js'
 import { roundTrip, type Target } from '../target.js'

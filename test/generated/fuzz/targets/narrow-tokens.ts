@@ -1,7 +1,7 @@
 /** Fuzzes the terms of narrow tokens, and the requests for them. */
 import { RotundaError } from '../../../../src/common/errors.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { decodeTerms, encodeTerms, narrowRequestOf } from '../../../../src/server/narrow-token.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
 const WANTED = {

@@ -1,5 +1,7 @@
 /** Fuzzes the records that a node stores beside its rows, and the rows of atomic keys. */
 import { isDeepStrictEqual } from 'node:util'
+import { decodeResult, encodeResult } from '../../../../src/formats/atomic-result.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { checkObject, KernelError } from '../../../../src/kernel/index.js'
 import {
   decodeIdentity,
@@ -23,8 +25,6 @@ import {
 import * as hints from '../../../../src/protocol/hints/record.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { decodeCovered } from '../../../../src/protocol/replica/rebuild.js'
-import { decodeResult, encodeResult } from '../../../../src/wire/atomic.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
 const TARGETS = ['1'.repeat(32), '2'.repeat(32)]

@@ -1,9 +1,10 @@
 /** Fuzzes the cursors of watches, the change log that a clean stop saves, and the history of logs. */
+
+import { ByteReader, ByteWriter, WireError } from '../../../../src/formats/bytes.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { BEGINNING, ChangeLog } from '../../../../src/protocol/watch/change-log.js'
 import { decodeProgress, encodeProgress } from '../../../../src/protocol/watch/cursor.js'
 import { decodeHistory, encodeHistory } from '../../../../src/protocol/watch/log-history.js'
-import { ByteReader, ByteWriter, WireError } from '../../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
 const MEMBERS = ['1'.repeat(32), '2'.repeat(32)]

@@ -1,16 +1,16 @@
 /** Fuzzes the decoders of the peer protocol. */
 import fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
-import { crc32c } from '../../../../src/kernel/index.js'
-import type { Hello } from '../../../../src/ports/network.js'
 import {
   type CopiedRow,
   decodePage,
   decodeRows,
   encodePage,
   encodeRows,
-} from '../../../../src/wire/backup-rows.js'
-import { ByteWriter, WireError } from '../../../../src/wire/bytes.js'
+} from '../../../../src/formats/backup-rows.js'
+import { ByteWriter, WireError } from '../../../../src/formats/bytes.js'
+import { crc32c } from '../../../../src/kernel/index.js'
+import type { Hello } from '../../../../src/ports/network.js'
 import { FrameError, PIECE_HEADER_BYTES, Reassembly, sealPiece } from '../../../../src/wire/frame.js'
 import * as handshake from '../../../../src/wire/handshake.js'
 import { decodeRestored, encodeRestored } from '../../../../src/wire/member-proxy.js'

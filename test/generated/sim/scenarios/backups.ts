@@ -2,6 +2,8 @@
  * Takes backups of the cluster while clients work, and restores one now and then. Restores are not allowed to write
  * values that may have been deleted since.
  */
+
+import { decodePage } from '../../../../src/formats/backup-rows.js'
 import type {
   CopiedRange,
   CopyRequest,
@@ -9,7 +11,6 @@ import type {
   RestoreRequest,
 } from '../../../../src/node/administration.js'
 import type { Failure } from '../../../../src/node/requests.js'
-import { decodePage } from '../../../../src/wire/backup-rows.js'
 import { type Backup, type BackupRow, backupRow, distinct, type Mark } from '../backup.js'
 import type { GcHistoryCheck } from '../check/gc-history-check.js'
 import type { Counters } from '../counters.js'

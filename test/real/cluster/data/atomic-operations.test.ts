@@ -1,11 +1,11 @@
 /** What operators meet of atomic keys: backups, the doctor, and the removal of a member. */
 import { join } from 'node:path'
 import test from 'ava'
+import { encodeRows } from '../../../../src/formats/backup-rows.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { HIGHEST_RESTORED } from '../../../../src/protocol/atomic/floor.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodePromise } from '../../../../src/protocol/atomic/register.js'
-import { encodeRows } from '../../../../src/wire/backup-rows.js'
 import { objectOf } from '../../../support/model/objects.js'
 import { atomicKey } from '../../../support/processes/atomic.js'
 import { TestCluster } from '../../../support/processes/cluster.js'

@@ -23,7 +23,7 @@ const ALWAYS = [
   'real/conformance/client-bundle',
 ].map((name) => `test/${name}.test.ts`)
 
-const SIMULATED = /^(src\/(common|kernel|node|ports|protocol|wire)|test\/generated\/sim|crates)\//
+const SIMULATED = /^(src\/(common|formats|kernel|node|ports|protocol|wire)|test\/generated\/sim|crates)\//
 const RUST = /^(crates\/|Cargo\.|rustfmt\.toml)/
 const SMALL_SEEDS = 40
 const NAMED_NOT_RUN = 5

@@ -21,7 +21,7 @@ import type { PendingSend } from '../../../../src/protocol/background/byte-rate.
 import { HandOver } from '../../../../src/protocol/transfer/hand-over.js'
 import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-transfer.js'
 import type { TreeNodes } from '../../../../src/wire/anti-entropy.js'
-import { ReplicaStatus } from '../../../../src/wire/bytes.js'
+import { ReplicaStatus } from '../../../../src/wire/fields.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { putRow } from '../../../support/model/objects.js'
 import {

@@ -1,6 +1,8 @@
 /** Where a request for an atomic key runs, and what its client is told when a round or a forward fails. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import type { AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { AtomicKeys } from '../../../../src/node/atomic/atomic-keys.js'
 import { Electorates } from '../../../../src/node/atomic/electorates.js'
@@ -8,8 +10,6 @@ import { OVERLOADED } from '../../../../src/node/refusals.js'
 import { ForwardHandler } from '../../../../src/node/requests/forward-handler.js'
 import { ANNOUNCED, floorOf, IN_USE } from '../../../../src/protocol/atomic/floor.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
-import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { A, AS_IS, B, C, D, FakeNode, type Twist } from '../../../support/scripted/fake-node.js'
 import { begin, KEY } from '../../protocol/state-machines.js'
 

@@ -2,13 +2,13 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
+import type { AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import { lockIn, MAX_QUEUED } from '../../../../src/common/values/lock-value.js'
 import { LockWaiters } from '../../../../src/node/atomic/lock-waiters.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import type { AtomicRequest, WatchEvent } from '../../../../src/node/requests.js'
 import { decide } from '../../../../src/protocol/atomic/decide.js'
 import { encodeAccepted, encodeRemoved, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
-import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { FakeNode } from '../../../support/scripted/fake-node.js'
 
 const LOCK = { bucket: Buffer.from('b'), key: Buffer.from('job') }

@@ -1,5 +1,6 @@
 /** When an owner votes on an atomic key, and what must be known before it may. */
 import test from 'ava'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { Adoptions } from '../../../../src/node/atomic/adoptions.js'
 import { Electorates } from '../../../../src/node/atomic/electorates.js'
@@ -11,7 +12,7 @@ import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeAccepted, encodePromise } from '../../../../src/protocol/atomic/register.js'
 import type { LocalFault } from '../../../../src/protocol/effects.js'
 import type { AtomicAsk } from '../../../../src/wire/atomic.js'
-import { ReplicaStatus, WireError } from '../../../../src/wire/bytes.js'
+import { ReplicaStatus } from '../../../../src/wire/fields.js'
 import { objectOf } from '../../../support/model/objects.js'
 import {
   AS_IS,

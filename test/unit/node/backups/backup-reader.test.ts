@@ -1,5 +1,6 @@
 /** The pages that a node reads for a backup, and when it marks them as incomplete. */
 import test from 'ava'
+import { type CopiedPage, decodePage } from '../../../../src/formats/backup-rows.js'
 import { digestOf, makeRowKey, rowObject, sealRow, setIncomplete } from '../../../../src/kernel/index.js'
 import type { CopiedRange, CopyRequest } from '../../../../src/node/administration.js'
 import { BackupReader, type BackupReaderDeps } from '../../../../src/node/backups/backup-reader.js'
@@ -7,7 +8,6 @@ import type { Failure } from '../../../../src/node/requests.js'
 import { Slices } from '../../../../src/node/slices.js'
 import type { RecordPage, ScanPage } from '../../../../src/node/storage/index.js'
 import { encodeFallback } from '../../../../src/protocol/hints/record.js'
-import { type CopiedPage, decodePage } from '../../../../src/wire/backup-rows.js'
 import { putRow } from '../../../support/model/objects.js'
 import { openGate } from '../../../support/scripted/fake-node.js'
 

@@ -1,8 +1,8 @@
 /** The addresses that a joining node dials, and the status that it reports. */
 import test from 'ava'
+import { ByteWriter } from '../../../../src/formats/bytes.js'
 import { Joiner } from '../../../../src/node/joining/joiner.js'
 import type { Hello, Network } from '../../../../src/ports/network.js'
-import { ByteWriter } from '../../../../src/wire/bytes.js'
 import { encodeMessage } from '../../../../src/wire/messages.js'
 
 const OURS = 'c'.repeat(32)

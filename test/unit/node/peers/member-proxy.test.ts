@@ -1,11 +1,11 @@
 /** Proxied requests, with two nodes and the link between them. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ByteWriter } from '../../../../src/formats/bytes.js'
 import { type Answered, MemberProxy, type MemberProxyDeps } from '../../../../src/node/peers/member-proxy.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { Services } from '../../../../src/node/service.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
-import { ByteWriter } from '../../../../src/wire/bytes.js'
 import {
   decodeBatch,
   encodeMessage,

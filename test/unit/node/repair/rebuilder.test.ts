@@ -1,5 +1,6 @@
 /** How a refill begins and ends, which losses it reports, and the recovery of single rows. */
 import test from 'ava'
+import { Copy } from '../../../../src/formats/record-fields.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import { Rebuilder } from '../../../../src/node/repair/rebuilder.js'
@@ -10,7 +11,6 @@ import { ANNOUNCED } from '../../../../src/protocol/atomic/floor.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { BY_TREES, encodeCovered } from '../../../../src/protocol/replica/rebuild.js'
-import { Copy } from '../../../../src/wire/scans.js'
 import { A, AS_IS, B, C, D, FakeNode, INCOMPLETE, keyIn } from '../../../support/scripted/fake-node.js'
 
 function rebuilding(twist = AS_IS, start = {}, more = {}) {

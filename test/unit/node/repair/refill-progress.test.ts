@@ -1,10 +1,10 @@
 /** The progress of a refill: its estimate, and what the other members see of it. */
 import test from 'ava'
 import { refillOf, refillText } from '../../../../src/diagnostics/jobs/refill.js'
+import { Copy } from '../../../../src/formats/record-fields.js'
 import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
 import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
-import { Copy } from '../../../../src/wire/scans.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { B, C, FakeNode } from '../../../support/scripted/fake-node.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

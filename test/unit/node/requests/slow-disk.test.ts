@@ -1,9 +1,9 @@
 /** One member's disk takes 900 ms. No kind of request waits for it, in any mode. Times are the simulator's. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ANY, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure, Listed } from '../../../../src/node/requests.js'
-import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { inFullRun } from '../../../support/full-run.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

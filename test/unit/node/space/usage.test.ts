@@ -1,9 +1,9 @@
 /** The count of buckets, on simulated clusters. */
 import test from 'ava'
+import { ByteReader, ByteWriter } from '../../../../src/formats/bytes.js'
 import { applyWrite, makeRowKey } from '../../../../src/kernel/index.js'
 import type { Usage } from '../../../../src/node/administration.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
-import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
 import { NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { write } from './writes.js'
 

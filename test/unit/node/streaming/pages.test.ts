@@ -1,12 +1,13 @@
 /** Both ends of a copy: what a page says about its source, and when it counts as stored. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { Copy } from '../../../../src/formats/record-fields.js'
 import { setIncomplete } from '../../../../src/kernel/index.js'
 import type { ScanPage } from '../../../../src/node/storage/index.js'
 import { PageReceiver } from '../../../../src/node/streaming/page-receiver.js'
 import { PageSender } from '../../../../src/node/streaming/page-sender.js'
-import { ReplicaStatus } from '../../../../src/wire/bytes.js'
-import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
+import { ReplicaStatus } from '../../../../src/wire/fields.js'
+import type { PartitionRead } from '../../../../src/wire/scans.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import {
   A,

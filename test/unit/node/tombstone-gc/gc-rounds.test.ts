@@ -17,7 +17,7 @@ import { cadenceOf } from '../../../../src/protocol/tombstone-gc/cadence.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { allKeys, keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
-import { ReplicaStatus } from '../../../../src/wire/bytes.js'
+import { ReplicaStatus } from '../../../../src/wire/fields.js'
 import type { GcKey } from '../../../../src/wire/tombstone-gc.js'
 import { objectOf, putRow } from '../../../support/model/objects.js'
 import {

@@ -1,11 +1,11 @@
 /** What the requests that wait for one atomic key get. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ABSENT, ANY, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import { lockIn } from '../../../../src/common/values/lock-value.js'
 import { encodeAttributes } from '../../../../src/kernel/index.js'
 import { type Decision, decide, idOf, type Proposal } from '../../../../src/protocol/atomic/decide.js'
 import { NO_REGISTER, type Register } from '../../../../src/protocol/atomic/register.js'
-import { ABSENT, ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { NOTHING } from '../state-machines.js'
 
 const GET: AtomicOperation = { kind: 'get' }

@@ -1,10 +1,10 @@
 /** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
 import test from 'ava'
+import { ABSENT, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { encodeAccepted, encodeRemoved } from '../../../../src/protocol/atomic/register.js'
 import { AtomicRound, type RoundOutcome, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
 import type { Effect, Input } from '../../../../src/protocol/effects.js'
-import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { type AtomicAsk, type AtomicVote, ReplicaStatus } from '../../../../src/wire/messages.js'
 import { KEY, NOTHING, outcome } from '../state-machines.js'
 

@@ -1,6 +1,7 @@
 /** What a key can tell about earlier writes, and the states that a node keeps for its streaks. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ANY, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import {
   decideWithReceipts,
   decodeReceipts,
@@ -9,7 +10,6 @@ import {
 import { decodeRegister, encodeAccepted, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
 import { Streaks } from '../../../../src/protocol/atomic/streak.js'
 import type { ForwardTicket } from '../../../../src/wire/atomic.js'
-import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { NOTHING } from '../state-machines.js'
 
 const INCREMENT = { kind: 'increment', by: 1, ttlMs: 0 } as const

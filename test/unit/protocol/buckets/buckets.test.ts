@@ -2,12 +2,12 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { bucketProperties, mergeBuckets, nextRegister } from '../../../../src/protocol/buckets/buckets.js'
 import type { BucketProperties, BucketRegister } from '../../../../src/protocol/buckets/register.js'
 import { Membership, type MembershipEffect } from '../../../../src/protocol/membership/membership.js'
 import { type ClusterState, mergeStates, movesOf } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import { cases } from '../../../support/full-run.js'
 
 const ids = ['1', '2', '3'].map((digit) => digit.repeat(32))

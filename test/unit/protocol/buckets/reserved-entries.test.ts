@@ -1,5 +1,6 @@
 /** The reserved entries against their golden file. Directories hold these bytes, and members compare their digests. */
 import test from 'ava'
+import { ByteReader, ByteWriter } from '../../../../src/formats/bytes.js'
 import { floorOf, withFloor } from '../../../../src/protocol/atomic/floor.js'
 import { knowsBackupOf, lastBackupOf, withBackup } from '../../../../src/protocol/backups/last-backup.js'
 import {
@@ -13,7 +14,6 @@ import type { BucketProperties } from '../../../../src/protocol/buckets/register
 import { storedRegisters } from '../../../../src/protocol/buckets/reserved-entries.js'
 import { layoutOf, withMark, withNextStage } from '../../../../src/protocol/groups/layout.js'
 import { type ClusterState, withBucket } from '../../../../src/protocol/membership/state.js'
-import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
 import { bytes, golden, hex } from '../../../support/model/golden.js'
 
 type Step = (state: ClusterState) => ClusterState

@@ -2,12 +2,12 @@
 
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ByteWriter } from '../../../../src/formats/bytes.js'
 import { metadataOf, objectClock, rowObject } from '../../../../src/kernel/index.js'
 import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
 import { ReplicaHandler, type ReplicaHandlerDeps } from '../../../../src/node/requests/replica-handler.js'
 import { ReadMachine } from '../../../../src/protocol/coordinator/read.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
-import { ByteWriter } from '../../../../src/wire/bytes.js'
 import {
   decodeBatch,
   encodeMessage,

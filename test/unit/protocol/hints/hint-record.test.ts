@@ -1,6 +1,7 @@
 /** Hints on the disk: bytes that must never change their meaning. */
 import test from 'ava'
 import fc from 'fast-check'
+import { WireError } from '../../../../src/formats/bytes.js'
 import {
   decodeFallback,
   decodeHint,
@@ -11,7 +12,6 @@ import {
   hintsOf,
   splitHintKey,
 } from '../../../../src/protocol/hints/record.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 
 const A = '0123456789abcdef0123456789abcdef'
 const B = 'ff'.repeat(16)

@@ -1,6 +1,7 @@
 /** Nodes that exchange summaries and deltas converge to the same state as a merge of whole states. */
 import test from 'ava'
 import fc from 'fast-check'
+import { WireError } from '../../../../src/formats/bytes.js'
 import {
   applyDelta,
   decodeDelta,
@@ -25,7 +26,6 @@ import {
   withMoves,
 } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { cases } from '../../../support/full-run.js'
 

@@ -1,9 +1,9 @@
 /** The figures of `rotunda usage` on one replica. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ByteReader, ByteWriter } from '../../../../src/formats/bytes.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
-import { ByteReader, ByteWriter } from '../../../../src/wire/bytes.js'
 import { putRow } from '../../../support/model/objects.js'
 import { NOTHING } from '../state-machines.js'
 

@@ -1,10 +1,11 @@
 /** An empty replica copies its partitions: from whom, how many pages at a time, and when it counts again. */
 import test from 'ava'
+import { Copy } from '../../../../src/formats/record-fields.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { decodeCovered, encodeCovered, Rebuild } from '../../../../src/protocol/replica/rebuild.js'
 import { type CopierEffect, PartitionCopier } from '../../../../src/protocol/transfer/partition-copier.js'
 import { type RangeRows, ReplicaStatus } from '../../../../src/wire/messages.js'
-import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
+import type { PartitionRead } from '../../../../src/wire/scans.js'
 
 const { none, part, whole } = Copy
 const DIGEST = { high: 0, low: 0 }

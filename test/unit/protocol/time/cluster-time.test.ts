@@ -1,10 +1,10 @@
 /** The cluster's time in scripted clusters: clocks that jump, nodes that start with a wrong one, and suspended hosts. */
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { ABSENT } from '../../../../src/common/values/atomic-operation.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { AtomicDone } from '../../../../src/node/requests.js'
 import { ClusterTime } from '../../../../src/protocol/time/cluster-time.js'
-import { ABSENT } from '../../../../src/wire/atomic-operation.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

@@ -2,6 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { scopesInWords } from '../../../../src/cli/commands/token.js'
+import { WireError } from '../../../../src/formats/bytes.js'
 import {
   allows,
   decodeTokens,
@@ -16,7 +17,6 @@ import {
   type TokenRecord,
   TokenSet,
 } from '../../../../src/protocol/tokens/tokens.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 
 const DAY_MS = 24 * 3_600_000
 

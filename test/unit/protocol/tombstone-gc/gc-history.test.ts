@@ -1,8 +1,8 @@
 /** The GC history reports a key as untouched only if no round can have collected it. */
 import test from 'ava'
 import fc from 'fast-check'
+import { WireError } from '../../../../src/formats/bytes.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
-import { WireError } from '../../../../src/wire/bytes.js'
 
 const NAME = '00112233aabbccdd'
 const key = (first: number, second: number) => Uint8Array.of(first, second, 1, 98, 107)

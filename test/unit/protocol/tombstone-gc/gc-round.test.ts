@@ -13,7 +13,7 @@ import {
   noKeys,
 } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
-import { ReplicaStatus } from '../../../../src/wire/bytes.js'
+import { ReplicaStatus } from '../../../../src/wire/fields.js'
 import { objectOf } from '../../../support/model/objects.js'
 
 const STATE = new Uint8Array(16)

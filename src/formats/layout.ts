@@ -1,9 +1,9 @@
 /**
- * Describes the bytes of a message once, for both directions. A layout lists the fields in the order of their bytes:
+ * Describes the bytes of a record or message once, for both directions. A layout lists the fields in the order of their bytes:
  *
  *     treeRoots: { ring: digest64, chunk: u32, digest: fixed(16) }
  *
- * The compiler checks it against the message's type. Every `read` returns a value or throws WireError. Messages that
+ * The compiler checks it against the value's type. Every `read` returns a value or throws WireError. Messages that
  * are sent for each request have hand-written codecs instead, since V8 cannot specialise the loop over fields.
  */
 import {
@@ -12,12 +12,10 @@ import {
   type ByteWriter,
   bounded,
   type Digest64,
-  type ReplicaStatus,
   readChoice,
   readDigest64,
   readRest,
   readRowKey,
-  readStatus,
   writeDigest64,
   writeShortBytes,
 } from './bytes.js'
@@ -29,7 +27,7 @@ export interface Field<Value> {
 
 const NODE_ID_BYTES = 16
 
-type Layout<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> }
+export type Layout<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> }
 
 export const u8: Field<number> = { write: (writer, value) => writer.u8(value), read: (body) => body.u8() }
 export const u16: Field<number> = { write: (writer, value) => writer.u16(value), read: (body) => body.u16() }
@@ -40,14 +38,13 @@ export const flag: Field<boolean> = {
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read: (body) => asFlag(body.u8()),
 }
-export const status: Field<ReplicaStatus> = { write: u8.write, read: readStatus }
 export const digest64: Field<Digest64> = { write: writeDigest64, read: readDigest64 }
 export const rowKey: Field<Uint8Array> = {
   write: writeShortBytes,
   read: (body) => readRowKey(body, body.u16()),
 }
 
-/** All bytes up to the end of the message. */
+/** All bytes up to the end of the record or message. */
 export const rest: Field<Uint8Array> = { write: (writer, value) => writer.raw(value), read: readRest }
 
 export const nodeIds: Field<readonly string[]> = {
@@ -84,7 +81,7 @@ export function choice<const Name extends string>(...names: Name[]): Field<Name>
   return { write: (writer, name) => writer.u8(names.indexOf(name)), read: (body) => readChoice(body, names) }
 }
 
-/** Items after a u32 count. A count for which the message is too short is refused before any item is read. */
+/** Items after a u32 count. A count for which the bytes are too few is refused before any item is read. */
 export function counted<Item>(item: Field<Item>, minItemBytes: number): Field<readonly Item[]> {
   return {
     write(writer, items) {
@@ -95,7 +92,7 @@ export function counted<Item>(item: Field<Item>, minItemBytes: number): Field<re
   }
 }
 
-/** Items up to the end of the message. */
+/** Items up to the end of the record or message. */
 export function repeated<Item>(item: Field<Item>): Field<readonly Item[]> {
   return {
     write(writer, items) {
@@ -106,16 +103,6 @@ export function repeated<Item>(item: Field<Item>): Field<readonly Item[]> {
       while (body.left > 0) items.push(item.read(body))
       return items
     },
-  }
-}
-
-/** A last field that may be missing. */
-export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
-  return {
-    write(writer, value) {
-      if (value !== undefined) field.write(writer, value)
-    },
-    read: (body) => (body.left > 0 ? field.read(body) : undefined),
   }
 }
 
@@ -130,26 +117,5 @@ export function record<Value>(layout: Layout<Value>): Field<Value> {
       for (const [name, field] of fields) value[name] = field.read(body)
       return value
     },
-  }
-}
-
-export interface FamilyCodec<Family extends { readonly type: string }> {
-  encode(writer: ByteWriter, message: Family): void
-  decode(type: Family['type'], id: number, body: ByteReader): Family
-}
-
-/** The fields of a message that follow its head. */
-export type Body<Message> = Omit<Message, 'type' | 'id'>
-
-/** A message whose fields share bytes takes a `Field` for its whole body in place of a layout. */
-export function familyCodec<Family extends { readonly type: string }>(
-  layouts: { readonly [Message in Family as Message['type']]: Layout<Body<Message>> | Field<Body<Message>> },
-): FamilyCodec<Family> {
-  const bodies = new Map<string, Field<object>>()
-  for (const [type, layout] of Object.entries<object>(layouts as Record<string, object>))
-    bodies.set(type, 'write' in layout ? (layout as Field<object>) : record<object>(layout))
-  return {
-    encode: (writer, message) => bodies.get(message.type)!.write(writer, message),
-    decode: (type, id, body) => ({ type, id, ...bodies.get(type)!.read(body) }) as unknown as Family,
   }
 }

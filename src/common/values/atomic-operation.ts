@@ -1,5 +1,5 @@
 /** What a client asks of an atomic key, and what it is told (docs/develop/atomic-keys.md). */
-import type { LockStep } from '../common/values/lock-value.js'
+import type { LockStep } from './lock-value.js'
 
 /** The version that a condition names for a key that is missing, deleted or expired. */
 export const ABSENT = 0
