@@ -13,7 +13,7 @@ const POSITION = /^([\w-]+\.js):(\d+):\d+/
 
 const runsByFile = new Map<string, readonly Run[]>()
 
-/** Replaces each position in the bundle by its source, such as `src/node/node.ts:120`. Other text stays as it is. */
+/** Replaces each position in the bundle by its source, such as `src/node/7-assembly/node.ts:120`. Other text stays as it is. */
 export function withSourceLines(text: string): string {
   return text.split(BUNDLE_FOLDER.href).reduce((before, rest) => {
     const [position = '', file, line] = POSITION.exec(rest) ?? []

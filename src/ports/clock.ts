@@ -4,7 +4,7 @@ export interface Clock {
   monotonicMs(): number
   /**
    * Milliseconds since the Unix epoch. It may jump. For people and for expiry, never for causality. Within a node and its
-   * server it is the cluster's time (node/time/cluster-clock.ts), elsewhere this host's wall clock.
+   * server it is the cluster's time (node/3-cluster/time/cluster-clock.ts), elsewhere this host's wall clock.
    */
   wallMs(): number
 }

@@ -1,4 +1,4 @@
-/** A raw storage engine: an ordered map from bytes to bytes. The guard (src/node/storage) stands above it and trusts it in nothing. */
+/** A raw storage engine: an ordered map from bytes to bytes. The guard (src/node/1-base/storage) stands above it and trusts it in nothing. */
 export type EngineErrorKind =
   /** The disk is full (ENOSPC, EDQUOT). */
   | 'full'

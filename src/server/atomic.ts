@@ -7,7 +7,7 @@ import {
   type AtomicResult,
   type AtomicValue,
 } from '../common/values/atomic-operation.js'
-import type { AtomicDone, AtomicRequest, LockName } from '../node/requests.js'
+import type { AtomicDone, AtomicRequest, LockName } from '../node/1-base/api/requests.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'

@@ -6,8 +6,15 @@
 import { isUtf8 } from 'node:buffer'
 import { writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
-import { afterPrefix, successor } from '../node/storage/format.js'
+import type {
+  BucketsFound,
+  Failure,
+  Listed,
+  ListRequest,
+  QuorumChoice,
+  Written,
+} from '../node/1-base/api/requests.js'
+import { afterPrefix, successor } from '../node/1-base/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
 import { badParameter } from './parameter.js'

@@ -8,8 +8,20 @@ import { type Failure, RotundaError, writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
 import { clockIn, liveCount } from '../kernel/index.js'
-import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../node/administration.js'
-import type { Found, GetRequest, Listed, ListRequest, WriteRequest, Written } from '../node/requests.js'
+import type {
+  IndexChange,
+  IndexesListed,
+  IndexesRequest,
+  Recorded,
+} from '../node/1-base/api/administration.js'
+import type {
+  Found,
+  GetRequest,
+  Listed,
+  ListRequest,
+  WriteRequest,
+  Written,
+} from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
 import type { Caller } from './access.js'

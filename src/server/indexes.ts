@@ -2,7 +2,7 @@
 import { latin1 } from '../common/encoding/bytes.js'
 import { groupOfKey } from '../common/groups.js'
 import { limits } from '../common/limits.js'
-import type { ListRequest } from '../node/requests.js'
+import type { ListRequest } from '../node/1-base/api/requests.js'
 import { FIELD_RULE, isValidField } from '../protocol/indexes/definitions.js'
 import type { IndexQuery } from '../protocol/indexes/query.js'
 import {

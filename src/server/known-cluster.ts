@@ -1,8 +1,8 @@
 /** A node's views of its cluster, for clients. Both throw NOT_READY where an empty view would pass for a fact. */
 
 import { RotundaError } from '../common/errors.js'
-import type { ClusterView, RingView } from '../node/cluster-view.js'
-import type { Database } from '../node/database.js'
+import type { ClusterView, RingView } from '../node/1-base/api/cluster-view.js'
+import type { Database } from '../node/1-base/api/database.js'
 
 export function knownCluster(database: Database): ClusterView {
   const view = database.cluster()

@@ -10,7 +10,7 @@ import {
   type LockValue,
   lockIn,
 } from '../common/values/lock-value.js'
-import type { LockName } from '../node/requests.js'
+import type { LockName } from '../node/1-base/api/requests.js'
 import type { Caller } from './access.js'
 import { type AtomicKey, failedAtomicWrite, mayRead, versionFields } from './atomic.js'
 import type { Start } from './buckets.js'

@@ -13,7 +13,7 @@
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { ByteReader, ByteWriter, WireError } from '../formats/bytes.js'
-import { afterPrefix, successor } from '../node/storage/format.js'
+import { afterPrefix, successor } from '../node/1-base/storage/format.js'
 import { ttlMsOf } from './values.js'
 
 /** No stored token has a dot. */

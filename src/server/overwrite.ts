@@ -27,8 +27,8 @@ import {
   type Sibling,
   splitRowKey,
 } from '../kernel/index.js'
-import type { Restored } from '../node/administration.js'
-import type { AtomicDone, Found, WriteRequest, Written } from '../node/requests.js'
+import type { Restored } from '../node/1-base/api/administration.js'
+import type { AtomicDone, Found, WriteRequest, Written } from '../node/1-base/api/requests.js'
 import { clockBallot } from '../protocol/atomic/floor.js'
 import { atomicBucket, isAtomicRowKey } from '../protocol/atomic/key-space.js'
 import { placeInBlock } from '../protocol/atomic/streak.js'

@@ -6,7 +6,7 @@
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { QUORUM_WORDS, quorumSyntax, quorumWord } from '../common/quorum-words.js'
-import type { QuorumChoice } from '../node/requests.js'
+import type { QuorumChoice } from '../node/1-base/api/requests.js'
 import { COUNT, FLAG, fits, type Json, TEXT, TIME } from './http/schema.js'
 import { decodeBase64urlComponent, decodePercent, queryComponent } from './http/url.js'
 import { TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from './values.js'

@@ -1,7 +1,7 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
 import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
-import type { Watch, WatchEvent } from '../node/requests.js'
+import type { Watch, WatchEvent } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { atomicValueOf } from '../protocol/atomic/register.js'
 import { keptRange } from '../protocol/watch/ranges.js'

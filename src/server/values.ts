@@ -15,7 +15,7 @@ import {
   siblingVisibilities,
   VISIBILITY,
 } from '../kernel/index.js'
-import type { WriteRequest } from '../node/requests.js'
+import type { WriteRequest } from '../node/1-base/api/requests.js'
 import type { Clock } from '../ports/clock.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { isTouch } from '../protocol/documents/deletes/tombstone.js'

@@ -12,7 +12,7 @@ import { limits } from '../common/limits.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import { type StartedNode, startNode } from '../embedded/start-node.js'
 import { eventLoopScheduler } from '../io/clock.js'
-import { RotundaNode } from '../node/node.js'
+import { RotundaNode } from '../node/7-assembly/node.js'
 import type {
   Channel,
   Hello,

@@ -1,4 +1,4 @@
-/** A part of a message that is too large for a frame (node/peers/large-messages.ts). */
+/** A part of a message that is too large for a frame (node/2-local/peers/large-messages.ts). */
 
 import { rest, u32 } from '../formats/layout.js'
 import { familyCodec } from './fields.js'

@@ -6,7 +6,7 @@ import { deadFiles } from './rules/dead-files.js'
 import { anchorsOf, comments, documents, indexedPages, namedPages } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { fileWrites } from './rules/file-writes.js'
-import { nodeOrder } from './rules/node-order.js'
+import { nodeOrder, nodePicture } from './rules/node-order.js'
 import { rawIncomplete } from './rules/read-gate.js'
 import { assertions, leftovers, signals, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
@@ -97,22 +97,30 @@ test('dead files: what no entry reaches is found, also when a test or another de
   )
 })
 
-test('order of src/node: upward imports are found, types included, and so is an outdated order', (t) => {
+test('order of src/node: upward imports are found, types included, and so are circles and loose files', (t) => {
   const sources = [
-    file('src/node/node.ts', `import './watch/topic.js'\nimport '../wire/bytes.js'`),
-    file('src/node/watch/topic.ts', `import './feeds.js'\nimport '../storage/guard.js'`),
-    file('src/node/storage/guard.ts', `\nimport type { T } from '../watch/topic.js'\nimport('../node.js')`),
-    file('src/node/new/thing.ts', ''),
+    file('src/node/2-top/node.ts', `import './watch/topic.js'\nimport '../1-base/guard.js'`),
+    file('src/node/2-top/watch/topic.ts', `import './feeds.js'\nimport '../list/page.js'`),
+    file('src/node/2-top/list/other.ts', `import '../watch/feeds.js'`),
+    file('src/node/1-base/guard.ts', `\nimport type { T } from '../2-top/watch/topic.js'`),
+    file('src/node/thing.ts', ''),
   ]
   t.deepEqual(
-    printed(nodeOrder(sources, ['node.ts', 'watch/', 'old/', 'storage/'])).map((line) => line.split(',')[0]),
+    printed(nodeOrder(sources)).map((line) => line.split(': ')[0]),
     [
-      'src/node/storage/guard.ts:2 imports src/node/watch/topic.ts',
-      'src/node/storage/guard.ts:3 imports src/node/node.ts',
-      'src/node/new/thing.ts:1 give new/ a place in test/house/rules/node-order.ts',
-      'test/house/rules/node-order.ts:1 src/node/old/ is gone',
+      'src/node/1-base/guard.ts:2 imports src/node/2-top/watch/topic.ts, which is above 1-base/',
+      'src/node/thing.ts:1 is in no layer',
+      'src/node/2-top/watch/topic.ts:2 imports src/node/2-top/list/page.ts, which depends on watch/',
+      'src/node/2-top/list/other.ts:1 imports src/node/2-top/watch/feeds.ts, which depends on list/',
     ],
   )
+})
+
+test('picture of src/node: a folder that it lacks is found', (t) => {
+  const page = file(joined('docs/internals', '/architecture.md'), '```\n2-top/        watch/\n1-base/\n```')
+  const sources = [page, file('src/node/2-top/watch/topic.ts', ''), file('src/node/1-base/guard.ts', '')]
+  t.deepEqual(nodePicture(sources), [])
+  t.is(nodePicture([...sources, file('src/node/2-top/list/page.ts', '')]).length, 1)
 })
 
 test('documents: dead links, wrong anchors and files that are not there are found', (t) => {
@@ -224,8 +232,8 @@ test('file writes: a plain write is found, and a read is not', (t) => {
 
 test('read gate: a responder that reads the raw flag is found, and the rebuilder is not', (t) => {
   const text = 'const counts = !membership.own.incomplete\nconst { incomplete } = this.#deps.membership.own\n'
-  const sources = ['src/node/listing/key-lister.ts', 'src/node/repair/rebuilder.ts'].map((path) =>
-    file(path, text),
+  const sources = ['src/node/6-features/listing/key-lister.ts', 'src/node/4-upkeep/repair/rebuilder.ts'].map(
+    (path) => file(path, text),
   )
   t.like(rawIncomplete(sources), [{ path: sources[0]!.path, line: 1 }, { line: 2 }, undefined])
 })

@@ -13,12 +13,12 @@ import {
   rowObject,
   sealRow,
 } from '../../../src/kernel/index.js'
-import { ExchangeResponder } from '../../../src/node/anti-entropy/exchange-responder.js'
-import { SegmentLister } from '../../../src/node/anti-entropy/segment-lister.js'
-import { InFlightTracker } from '../../../src/node/in-flight-tracker.js'
-import type { LocalRow, Replica } from '../../../src/node/replica/replica.js'
-import type { RowRange, ScanPage, StorageGuard } from '../../../src/node/storage/index.js'
-import { StreamThrottle } from '../../../src/node/streaming/stream-throttle.js'
+import { InFlightTracker } from '../../../src/node/1-base/in-flight-tracker.js'
+import type { RowRange, ScanPage, StorageGuard } from '../../../src/node/1-base/storage/index.js'
+import type { LocalRow, Replica } from '../../../src/node/2-local/replica/replica.js'
+import { StreamThrottle } from '../../../src/node/4-upkeep/streaming/stream-throttle.js'
+import { ExchangeResponder } from '../../../src/node/6-features/anti-entropy/exchange-responder.js'
+import { SegmentLister } from '../../../src/node/6-features/anti-entropy/segment-lister.js'
 import { Trees } from '../../../src/protocol/anti-entropy/trees.js'
 import type { Membership } from '../../../src/protocol/membership/membership.js'
 import { ReadGate } from '../../../src/protocol/replica/read-gate.js'

@@ -10,7 +10,7 @@ import {
   rowKeyToEngine,
   successor,
   systemKey,
-} from '../../../src/node/storage/format.js'
+} from '../../../src/node/1-base/storage/format.js'
 import type { BatchOperation, Engine, ScanResult, ScanRow } from '../../../src/ports/engine.js'
 
 const PAGE = { maxRows: 1_024, maxBytes: 1 << 20 }

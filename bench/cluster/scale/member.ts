@@ -2,12 +2,13 @@
  * One simulated member, with the real membership, failure detection, outbox and codecs. Storage is only a write delay,
  * and there are no requests.
  */
-import { MembershipService } from '../../../src/node/membership/membership-service.js'
-import { Outbox } from '../../../src/node/peers/outbox.js'
-import { PeerMonitor, Peers } from '../../../src/node/peers/peers.js'
-import type { Replica } from '../../../src/node/replica/replica.js'
-import { Services } from '../../../src/node/service.js'
-import type { StorageGuard } from '../../../src/node/storage/index.js'
+
+import { Services } from '../../../src/node/1-base/service.js'
+import type { StorageGuard } from '../../../src/node/1-base/storage/index.js'
+import { Outbox } from '../../../src/node/2-local/peers/outbox.js'
+import { PeerMonitor, Peers } from '../../../src/node/2-local/peers/peers.js'
+import type { Replica } from '../../../src/node/2-local/replica/replica.js'
+import { MembershipService } from '../../../src/node/3-cluster/membership/membership-service.js'
 import type { Hello } from '../../../src/ports/network.js'
 import { Membership } from '../../../src/protocol/membership/membership.js'
 import { type ClusterState, factsOf } from '../../../src/protocol/membership/state.js'
@@ -17,7 +18,7 @@ import type { Prng } from '../../../test/generated/sim/prng.js'
 import type { Timeline } from '../../../test/generated/sim/timeline.js'
 import type { Mesh } from './mesh.js'
 
-/** The tick interval of an idle node (src/node/running.ts). */
+/** The tick interval of an idle node (src/node/7-assembly/running.ts). */
 const TICK_MS = 250
 const TURN_MS = 0.2
 /** A write with a sync. */

@@ -5,7 +5,7 @@
 import { plant } from '../../../test/generated/sim/canary-hooks.js'
 
 const NO_ADMISSION = {
-  file: 'src/node/requests/admission.js',
+  file: 'src/node/5-requests/admission.js',
   find: 'least: limits.minAdmittedRequests',
   replace: 'least: limits.requestsInFlight',
 }

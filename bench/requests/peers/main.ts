@@ -21,7 +21,7 @@ const given = options({
   seconds: option.seconds(5),
   warmup: option.real(2, 'seconds of the same load before each window'),
   // In their first minute, nodes record more about the versions that a write replaces
-  // (src/node/replica/prunable-fingerprints.ts), which costs up to a fifth of a put. Then each key must be rewritten once.
+  // (src/node/2-local/replica/prunable-fingerprints.ts), which costs up to a fifth of a put. Then each key must be rewritten once.
   settle: option.real(90, 'seconds of load before the first window: a young cluster is slower'),
   rounds: option.rounds(3),
   only: option.someOf(ROWS, ['put', 'get'], 'rows (get-one asks one replica)'),

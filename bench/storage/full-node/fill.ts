@@ -3,7 +3,7 @@ import { toPromise } from '../../../src/io/engines/gate.js'
 import { LogEngine } from '../../../src/io/engines/log.js'
 import { RocksdbEngine } from '../../../src/io/engines/rocksdb/engine.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
-import { appendOperations, systemKey } from '../../../src/node/storage/format.js'
+import { appendOperations, systemKey } from '../../../src/node/1-base/storage/format.js'
 import type { BatchOperation, Engine } from '../../../src/ports/engine.js'
 import { makeRow } from '../../../test/unit/node/storage/storage-world.js'
 

@@ -7,9 +7,7 @@ import type { CopiedRow } from '../../formats/backup-rows.js'
 import { toPromise } from '../../io/engines/gate.js'
 import { RocksdbEngine } from '../../io/engines/rocksdb/engine.js'
 import { checkRow, rowObject } from '../../kernel/index.js'
-import { fallbackObject } from '../../node/backups/backup-reader.js'
-import { storedRegister } from '../../node/membership/register-service.js'
-import { decodeIdentity, RECORDS } from '../../node/records.js'
+import { decodeIdentity, RECORDS } from '../../node/1-base/records.js'
 import {
   afterPrefix,
   engineToRowKey,
@@ -18,7 +16,9 @@ import {
   rowKeyToEngine,
   successor,
   systemKey,
-} from '../../node/storage/format.js'
+} from '../../node/1-base/storage/format.js'
+import { storedRegister } from '../../node/3-cluster/membership/register-service.js'
+import { fallbackObject } from '../../node/6-features/backups/backup-reader.js'
 import {
   type Engine,
   EngineError,

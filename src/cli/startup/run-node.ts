@@ -14,7 +14,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { hostPort, hostPortText } from '../../config/parsers.js'
 import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
-import type { StartFailure } from '../../node/options.js'
+import type { StartFailure } from '../../node/1-base/options.js'
 import { lastChanceMs } from '../terminal.js'
 import { fatalExit } from './fatal-exit.js'
 

@@ -75,7 +75,7 @@ const LONGEST_OPENING_MS = 5_000
 /**
  * A connection and its requests are abandoned when a probe goes unanswered for this share of the timeout, at most
  * MAX_SILENT_MS. The wait exceeds a second if the timeout allows: a node that stalled for a second notices it and
- * drops its queued writes (src/node/peers/peers.ts), which could otherwise overwrite newer ones.
+ * drops its queued writes (src/node/2-local/peers/peers.ts), which could otherwise overwrite newer ones.
  */
 const SILENT_SHARE = 0.4
 export const MAX_SILENT_MS = 1_100

@@ -3,7 +3,7 @@
  * place every key by itself, so a bucket that was written while one of them was a member stays *ungrouped* for good.
  *
  * All members must agree on those buckets before the first row is placed by its group. That write takes the cluster
- * through these stages (node/groups/first-use.ts). Each begins when every member has finished the one before:
+ * through these stages (node/3-cluster/groups/first-use.ts). Each begins when every member has finished the one before:
  *
  *     UNUSED ──▶ CLOSED ──▶ SEALED ──▶ IN_USE
  *

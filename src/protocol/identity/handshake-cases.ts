@@ -1,6 +1,6 @@
 /**
  * Decides whether to link with a peer that has sent its hello. This table is the whole decision, and it changes nothing:
- * node/identity/handshake.ts gathers the facts before, and performs the actions after.
+ * node/3-cluster/identity/handshake.ts gathers the facts before, and performs the actions after.
  *
  * The cases are tried from the top. Each one that fits adds its action, and the first with a verdict ends the search.
  * So a case may assume that no verdict above it has applied. The tests demand an example of each case.

@@ -16,8 +16,8 @@ import type {
   RingJson,
   ViewJson,
 } from '../../common/status/cluster-json.js'
-import type { Viewed } from '../../node/administration.js'
-import type { ClusterView } from '../../node/cluster-view.js'
+import type { Viewed } from '../../node/1-base/api/administration.js'
+import type { ClusterView } from '../../node/1-base/api/cluster-view.js'
 import { logBug, type ServerState } from '../state.js'
 import { topologySignature } from '../websocket/operations.js'
 import { eventText } from './event-text.js'

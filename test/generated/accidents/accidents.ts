@@ -1,5 +1,5 @@
 /** What can happen to a data directory while its node is down. Each of the node's own records adds one by itself. */
-import { OWN_RECORDS, type OwnRecord } from '../../../src/node/records.js'
+import { OWN_RECORDS, type OwnRecord } from '../../../src/node/1-base/records.js'
 import type { DiskImage, SimDisk } from '../sim/disk.js'
 
 /** `old` has a value that was deleted and collected since. `recent` only lacks the last writes. */

@@ -6,7 +6,7 @@
  */
 import { limits } from '../../../src/common/limits.js'
 import { liveCount } from '../../../src/kernel/index.js'
-import type { Database } from '../../../src/node/database.js'
+import type { Database } from '../../../src/node/1-base/api/database.js'
 import { BUCKET, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import { ACCIDENTS } from './accidents.js'

@@ -3,7 +3,7 @@
  * reached all owners but one, the lagging member. The victim is the first host.
  */
 import { makeRowKey } from '../../../src/kernel/index.js'
-import type { AtomicDone } from '../../../src/node/requests.js'
+import type { AtomicDone } from '../../../src/node/1-base/api/requests.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { BUCKET, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { DiskImage } from '../sim/disk.js'

@@ -1,7 +1,7 @@
 /** Each background job works off a backlog of many pages beside writes, and its node is restarted halfway. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import type { RotundaNode } from '../../../src/node/node.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import { sized } from '../../support/full-run.js'
 import { BUCKET, NO_ATTRIBUTES } from '../../support/scripted/scripted-cluster.js'
 import { type Backlog, JOBS, VALUE } from './jobs.js'

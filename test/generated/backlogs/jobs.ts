@@ -1,9 +1,9 @@
 /** For each background job: how it gets a backlog, what the disks say is left, and when its node calls it done. */
 import { makeRowKey } from '../../../src/kernel/index.js'
-import type { Condition } from '../../../src/node/cluster-view.js'
-import type { RotundaNode } from '../../../src/node/node.js'
-import type { NodeOptions } from '../../../src/node/options.js'
-import type { WriteRequest } from '../../../src/node/requests.js'
+import type { Condition } from '../../../src/node/1-base/api/cluster-view.js'
+import type { WriteRequest } from '../../../src/node/1-base/api/requests.js'
+import type { NodeOptions } from '../../../src/node/1-base/options.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import { BUCKET, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import { giveTables } from './metered-engine.js'

@@ -1,5 +1,5 @@
 /** Counts what the simulated engines of this process read, and gives them tables to scrub. */
-import { isTreePage } from '../../../src/node/storage/format.js'
+import { isTreePage } from '../../../src/node/1-base/storage/format.js'
 import type { Engine } from '../../../src/ports/engine.js'
 import { SimEngine } from '../sim/engine.js'
 import type { SimHost } from '../sim/host.js'

@@ -1,6 +1,6 @@
 /** What delays calls in a cluster whose members are all well. None of it may move an ordered write, or a client. */
 import type { Client } from '../../../src/client/client.js'
-import type { RotundaNode } from '../../../src/node/node.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import type { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import type { Prng } from '../sim/prng.js'

@@ -9,7 +9,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import type { RowRead, StorageFault } from '../../../src/node/storage/index.js'
+import type { RowRead, StorageFault } from '../../../src/node/1-base/storage/index.js'
 import { cases } from '../../support/full-run.js'
 import { Disk } from '../../unit/node/storage/scripted-engine.js'
 import { type Answer, nameOf, rowKeyOf, World } from '../../unit/node/storage/storage-world.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
-import { RangeCache, type TextRange } from '../../../src/node/storage/range-cache.js'
+import { RangeCache, type TextRange } from '../../../src/node/1-base/storage/range-cache.js'
 
 const key = fc.nat(15).map((at) => `i${at.toString(16)}`)
 const range = fc.record({

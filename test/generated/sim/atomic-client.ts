@@ -1,7 +1,7 @@
 /** A client of atomic keys. It asks any node, gives up early at times, and repeats a write under its name. */
 import { ERRORS } from '../../../src/common/errors.js'
 import type { AtomicOperation, AtomicValue } from '../../../src/common/values/atomic-operation.js'
-import type { AtomicDone, Failure } from '../../../src/node/requests.js'
+import type { AtomicDone, Failure } from '../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET, type AtomicCheck } from './check/atomic-check.js'
 import type { Attempt, Change, Heard, Operation } from './check/atomic-history.js'

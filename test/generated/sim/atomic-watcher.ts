@@ -2,7 +2,7 @@
  * Watches the atomic bucket or one of its keys, and goes on from its cursor on another node when its own is lost. Each
  * event is a read in the key's history, which may be old but comes after the previous event.
  */
-import type { Watch, WatchEvent } from '../../../src/node/requests.js'
+import type { Watch, WatchEvent } from '../../../src/node/1-base/api/requests.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { atomicValueOf } from '../../../src/protocol/atomic/register.js'
 import { shownInWords, shownOf } from './atomic-client.js'

@@ -9,7 +9,7 @@ import type {
   QuorumChoice,
   WriteRequest,
   Written,
-} from '../../../src/node/requests.js'
+} from '../../../src/node/1-base/api/requests.js'
 import type { AnswerCheck } from './check/answer-check.js'
 import type { RowBook } from './check/row-book.js'
 import type { Violations } from './check/violation.js'

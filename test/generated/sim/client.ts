@@ -4,7 +4,7 @@
  */
 import { writtenOf } from '../../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../../src/kernel/index.js'
-import type { Failure, Found, Written } from '../../../src/node/requests.js'
+import type { Failure, Found, Written } from '../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from './caller.js'
 import type { AskedRead } from './check/answer-check.js'
 import { engineKeyOf } from './check/final-check.js'

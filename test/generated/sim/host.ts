@@ -1,9 +1,9 @@
 /** A simulated host: a disk, clocks and an address that outlive its processes, and the process that now runs a node. */
 
-import type { Database } from '../../../src/node/database.js'
-import type { NodePorts, StartFailure } from '../../../src/node/options.js'
-import type { Supervisor } from '../../../src/node/supervisor.js'
-import type { ClusterClock } from '../../../src/node/time/cluster-clock.js'
+import type { Database } from '../../../src/node/1-base/api/database.js'
+import type { NodePorts, StartFailure } from '../../../src/node/1-base/options.js'
+import type { ClusterClock } from '../../../src/node/3-cluster/time/cluster-clock.js'
+import type { Supervisor } from '../../../src/node/7-assembly/supervisor.js'
 import { Counters } from './counters.js'
 import { type DiskImage, SimDisk } from './disk.js'
 import { type DiskWatcher, SimEngine } from './engine.js'

@@ -1,7 +1,7 @@
 /** Makes the real node on simulated ports. */
 
 import { limits } from '../../../src/common/limits.js'
-import { RotundaNode } from '../../../src/node/node.js'
+import { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
 import { siteOf } from './check/site-check.js'
 import type { NodeMaker } from './host.js'

@@ -2,7 +2,7 @@
  * Writes a bucket of many keys that seldom change. A watch that misses a write of a hot key is saved by the next one;
  * here most writes are the last of their key.
  */
-import type { Written } from '../../../src/node/requests.js'
+import type { Written } from '../../../src/node/1-base/api/requests.js'
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { type Spread, spreadOf } from './check/spread.js'
 import type { WriteHistory } from './check/watch-check.js'

@@ -3,7 +3,7 @@
  * know that if no answer came. But such a write removes only what its coordinator had read before it reached any disk.
  */
 import { writtenOf } from '../../../src/common/errors.js'
-import type { Failure, Written } from '../../../src/node/requests.js'
+import type { Failure, Written } from '../../../src/node/1-base/api/requests.js'
 import type { Timeline } from './timeline.js'
 
 /** The longest delay of a link. */

@@ -3,7 +3,7 @@
  * owners by its own length. The simulator represents these by their numbers under the seed's largest N. Two quorums
  * overlap in every list if they add up to more than that N. The guarantee of each follows from the smallest N.
  */
-import type { QuorumChoice } from '../../../src/node/requests.js'
+import type { QuorumChoice } from '../../../src/node/1-base/api/requests.js'
 
 export class ReplicationFactors {
   /** Each N that a seed has, without repetition. */

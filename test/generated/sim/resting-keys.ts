@@ -3,7 +3,7 @@
  * replaces it.
  */
 
-import type { Failure } from '../../../src/node/requests.js'
+import type { Failure } from '../../../src/node/1-base/api/requests.js'
 import { readable } from './check/copies.js'
 import { partitionOfRow, rowNameOf } from './check/row-book.js'
 import type { RunUntil } from './final-phase.js'

@@ -4,7 +4,7 @@
  * seeds also differ in their density: some have few features or faults, and some have most of them.
  */
 import { limits } from '../../../src/common/limits.js'
-import type { Durability } from '../../../src/node/storage/index.js'
+import type { Durability } from '../../../src/node/1-base/storage/index.js'
 import { clusterOf, drawPlan, type Plan } from './chains/plan.js'
 import type { Limits } from './drawn-limits.js'
 import { DISASTERS, FAULTS, type Fault, NETWORK_FAULTS } from './faults.js'

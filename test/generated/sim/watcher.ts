@@ -1,5 +1,5 @@
 /** A client that watches: it pulls events at its own pace, leaves at any of them, and comes back on any node. */
-import type { Watch, WatchEvent } from '../../../src/node/requests.js'
+import type { Watch, WatchEvent } from '../../../src/node/1-base/api/requests.js'
 import type { ClientWorld } from './caller.js'
 import { EventCheck, inWords, type Opening, type Picture } from './check/watch-check.js'
 import type { SimHost } from './host.js'

@@ -1,7 +1,7 @@
 /** A whole cluster: hosts, wires, and the operator who starts nodes again. */
 
-import type { StartFailure } from '../../../src/node/options.js'
-import type { Found } from '../../../src/node/requests.js'
+import type { Found } from '../../../src/node/1-base/api/requests.js'
+import type { StartFailure } from '../../../src/node/1-base/options.js'
 import { BUCKET } from './caller.js'
 import { AckCheck } from './check/ack-check.js'
 import { isAtomic } from './check/atomic-check.js'

@@ -2,7 +2,7 @@
  * Request ids that wrap within a seed. A real lap takes hours, so no message outlives it. To keep that true, the range is
  * as small as it can be without reusing an id that was freed a moment ago. Ids that are in use come round all the time.
  */
-import type { NodeOptions } from '../../../src/node/options.js'
+import type { NodeOptions } from '../../../src/node/1-base/options.js'
 import type { Limits } from './drawn-limits.js'
 import type { Config } from './swarm.js'
 

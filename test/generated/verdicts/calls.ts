@@ -1,7 +1,7 @@
 /** Makes every kind of call through members of a simulated cluster. */
 import { limits } from '../../../src/common/limits.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
-import type { DataRequests, Failure, WriteRequest } from '../../../src/node/requests.js'
+import type { DataRequests, Failure, WriteRequest } from '../../../src/node/1-base/api/requests.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { equalTo } from '../../../src/protocol/indexes/terms.js'
 import { BUCKET, NO_ATTRIBUTES, type ScriptedCluster } from '../../support/scripted/scripted-cluster.js'

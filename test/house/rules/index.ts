@@ -5,7 +5,7 @@ import { comments, documents, indexedPages, namedPages } from './documents.js'
 import { names } from './file-names.js'
 import { fileWrites } from './file-writes.js'
 import { layers } from './layers.js'
-import { nodeOrder } from './node-order.js'
+import { nodeOrder, nodePicture } from './node-order.js'
 import { rawIncomplete } from './read-gate.js'
 import { assertions, leftovers, signals, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
@@ -19,7 +19,8 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'what is left to do is in an issue': leftovers,
   'no source file is dead': (sources) => deadFiles(sources),
   'imports between the folders of src/ run downward': (sources) => layers(sources),
-  'imports within src/node run downward': (sources) => nodeOrder(sources),
+  'imports within src/node run downward': nodeOrder,
+  'the architecture shows the folders of src/node': nodePicture,
   'documents lead somewhere': documents,
   'comments name files that exist': comments,
   'the pages and headings that any file names exist': namedPages,

@@ -1,48 +1,68 @@
+/** The layers of src/node are its folders, and their numbers are their order. */
 import { importsOf } from '../imports.js'
 import { type Finding, lineAt, type Source } from '../repository.js'
 
-/**
- * The folders and files of src/node, from the top. Each may import only those that come after it, types included.
- * Biome matches the text of an import, so it would need a list of its own for each of them.
- */
-export const NODE_ORDER: readonly string[] = [
-  ['node.ts', 'supervisor.ts', 'gates.ts'],
-  ['running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
-  ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
-  ['requests/', 'documents/', 'activity/'],
-  ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
-  ['identity/', 'membership/', 'joining/', 'buckets/', 'groups/', 'tokens/', 'time/'],
-  ['startup.ts', 'replica/', 'hints/', 'peers/'],
-  ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts'],
-  ['refusals.ts', 'features.ts', 'requests.ts'],
-  ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],
-  ['peer-reports.ts', 'waits.ts', 'slices.ts', 'held-rows.ts', 'in-flight-tracker.ts'],
-].flat()
+const PAGE = 'docs/internals/architecture.md'
 
-/** 'watch/' for src/node/watch/topic.ts; undefined outside src/node. */
-function roomOf(path: string): string | undefined {
-  return /^src\/node\/([^/]+\/?)/.exec(path)?.[1]
+interface Place {
+  /** As in '6-features/'. */
+  readonly layer: string
+  /** The folder or file within the layer. */
+  readonly part: string
 }
 
-/** Finds imports that run upward, files whose folder has no place in the order, and places that are empty. */
-export function nodeOrder(sources: readonly Source[], order = NODE_ORDER): Finding[] {
-  const list = 'test/house/rules/node-order.ts'
-  const empty = order
-    .filter((room) => !sources.some(({ path }) => roomOf(path) === room))
-    .map((room) => ({ path: list, line: 1, what: `src/node/${room} is gone` }))
-  const found = sources.flatMap((source) => {
+function placeOf(path: string): Place | undefined {
+  const [, layer, part] = /^src\/node\/(\d-[^/]+\/)([^/]+\/?)/.exec(path) ?? []
+  return layer === undefined ? undefined : { layer, part: part! }
+}
+
+/** Finds files outside the layers, imports from a higher layer, and parts of one layer that import each other. Types count. */
+export function nodeOrder(sources: readonly Source[]): Finding[] {
+  const found: Finding[] = []
+  const inner: (Finding & { from: string; to: string })[] = []
+  for (const source of sources.filter(({ path }) => path.startsWith('src/node/'))) {
     const { path, text } = source
-    const room = roomOf(path)
-    if (room === undefined) return []
-    if (!order.includes(room)) return [{ path, line: 1, what: `give ${room} a place in ${list}` }]
-    const above = order.slice(0, order.indexOf(room))
-    return importsOf(source)
-      .filter((imported) => above.includes(roomOf(imported) ?? ''))
-      .map((imported) => ({
-        path,
-        line: lineAt(text, text.indexOf(`/${imported.slice('src/node/'.length, -'.ts'.length)}.js'`)),
-        what: `imports ${imported}, which is above ${room}: move what both need down, or declare an interface here`,
-      }))
-  })
-  return [...found, ...empty]
+    const own = placeOf(path)
+    if (own === undefined) {
+      found.push({ path, line: 1, what: 'is in no layer: move it into a numbered folder of src/node' })
+      continue
+    }
+    for (const imported of importsOf(source)) {
+      const other = placeOf(imported)
+      if (other === undefined || other.layer < own.layer) continue
+      const line = lineAt(text, text.indexOf(`/${imported.split('/').at(-1)!.replace(/ts$/, 'js')}'`))
+      const at = (why: string) => ({ path, line, what: `imports ${imported}, which ${why}: ${REMEDY}` })
+      if (other.layer > own.layer) found.push(at(`is above ${own.layer}`))
+      else if (other.part !== own.part)
+        inner.push({
+          ...at(`depends on ${own.part}`),
+          from: own.layer + own.part,
+          to: own.layer + other.part,
+        })
+    }
+  }
+  const reaches = (start: string, goal: string): boolean => {
+    const reached = new Set([start])
+    // A set's iterator also visits what is added meanwhile.
+    for (const part of reached) for (const { from, to } of inner) if (from === part) reached.add(to)
+    return reached.has(goal)
+  }
+  return [...found, ...inner.filter(({ from, to }) => reaches(to, from))]
+}
+
+const REMEDY = 'move what both need down, or declare an interface here'
+
+/** Finds a picture in the architecture that does not show each layer with its folders, the highest first. */
+export function nodePicture(sources: readonly Source[]): Finding[] {
+  const places = sources.flatMap(({ path }) => placeOf(path) ?? [])
+  const rows = [...new Set(places.map(({ layer }) => layer))]
+    .sort()
+    .reverse()
+    .map((name) => {
+      const folders = places.flatMap(({ layer, part }) => (layer === name && part.endsWith('/') ? part : []))
+      return `${name.padEnd(14)}${[...new Set(folders)].sort().join('  ')}`.trimEnd()
+    })
+  const picture = ['```', ...rows, '```'].join('\n')
+  const isShown = sources.find(({ path }) => path === PAGE)?.text.includes(picture)
+  return isShown ? [] : [{ path: PAGE, line: 1, what: `lacks this picture of src/node:\n${picture}` }]
 }

@@ -6,18 +6,18 @@ const RAW_FLAG = /\bown[?!]?\.incomplete\b|\{[^{}]*\bincomplete\b[^{}]*\} = [\w.
 /** Where it may be read, and why. */
 const ALLOWED: Readonly<Record<string, string>> = {
   'src/protocol/membership/membership.ts': 'keeps the gate',
-  'src/node/membership/membership-service.ts': 'saves it',
-  'src/node/repair/': 'runs the refill',
-  'src/node/anti-entropy/anti-entropy.ts': 'plans exchanges',
-  'src/node/listing/spare-members.ts': 'picks whom to ask',
-  'src/node/rebalance/rebalancer.ts': 'records transfers, whose exchanges were judged when they ran',
+  'src/node/3-cluster/membership/membership-service.ts': 'saves it',
+  'src/node/4-upkeep/repair/': 'runs the refill',
+  'src/node/6-features/anti-entropy/anti-entropy.ts': 'plans exchanges',
+  'src/node/6-features/listing/spare-members.ts': 'picks whom to ask',
+  'src/node/4-upkeep/rebalance/rebalancer.ts': 'records transfers, whose exchanges were judged when they ran',
   'src/protocol/joining/sponsor.ts': 'admits nodes',
   'src/protocol/watch/log-history.ts': 'forgets history when the membership changes',
-  'src/node/collect-metrics.ts': 'shows it',
-  'src/node/health/': 'shows it',
-  'src/node/job-monitor.ts': 'shows it',
-  'src/node/views.ts': 'shows it',
-  'src/node/wiring/conditions.ts': 'shows it',
+  'src/node/7-assembly/collect-metrics.ts': 'shows it',
+  'src/node/4-upkeep/health/': 'shows it',
+  'src/node/7-assembly/job-monitor.ts': 'shows it',
+  'src/node/7-assembly/views.ts': 'shows it',
+  'src/node/7-assembly/wiring/conditions.ts': 'shows it',
 }
 
 export function rawIncomplete(sources: readonly Source[]): Finding[] {

@@ -1,9 +1,9 @@
 /** Overload with several callers: the busiest is refused first, and is named. */
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { ClientOutcomes } from '../../../src/node/health/client-outcomes.js'
-import { Admission } from '../../../src/node/requests/admission.js'
-import type { GuardStats } from '../../../src/node/storage/index.js'
+import type { GuardStats } from '../../../src/node/1-base/storage/index.js'
+import { ClientOutcomes } from '../../../src/node/4-upkeep/health/client-outcomes.js'
+import { Admission } from '../../../src/node/5-requests/admission.js'
 import { TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../../src/server/access.js'
 import { FairShares } from '../../../src/server/fair-shares.js'

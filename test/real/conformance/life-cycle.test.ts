@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { look } from '../../../src/cli/remote/rebalance-progress.js'
-import type { RotundaNode } from '../../../src/node/node.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import { hashOf } from '../../../src/server/access.js'
 import { ROUTES } from '../../../src/server/http/routes/index.js'
 import { OPS } from '../../../src/server/websocket/operations.js'

@@ -31,7 +31,6 @@ import {
   splitRowKey,
   type Write,
 } from '../../../src/kernel/index.js'
-import { activityOf } from '../../../src/node/activity/cluster-activity.js'
 import type {
   Activity,
   ActivitySource,
@@ -63,11 +62,9 @@ import type {
   UsageRequest,
   Viewed,
   ViewRequest,
-} from '../../../src/node/administration.js'
-import { LockWaiters } from '../../../src/node/atomic/lock-waiters.js'
-import type { ClusterView, Health, RingView } from '../../../src/node/cluster-view.js'
-import type { Database } from '../../../src/node/database.js'
-import type { Series } from '../../../src/node/metrics.js'
+} from '../../../src/node/1-base/api/administration.js'
+import type { ClusterView, Health, RingView } from '../../../src/node/1-base/api/cluster-view.js'
+import type { Database } from '../../../src/node/1-base/api/database.js'
 import type {
   AtomicDone,
   AtomicRequest,
@@ -82,7 +79,10 @@ import type {
   QuorumChoice,
   WriteRequest,
   Written,
-} from '../../../src/node/requests.js'
+} from '../../../src/node/1-base/api/requests.js'
+import type { Series } from '../../../src/node/1-base/metrics.js'
+import { activityOf } from '../../../src/node/6-features/activity/cluster-activity.js'
+import { LockWaiters } from '../../../src/node/6-features/atomic/lock-waiters.js'
 import { decide, idOf } from '../../../src/protocol/atomic/decide.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { decodeRegister, encodeAccepted } from '../../../src/protocol/atomic/register.js'

@@ -19,7 +19,7 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   /** Behind a link that drops large packets: probes pass, and values do not. */
   'small-frames': [
     {
-      file: 'src/node/running.js',
+      file: 'src/node/7-assembly/running.js',
       find: 'this.parts.counts.framesIn++;',
       replace: 'if (bytes.length > 20_000) return;',
     },

@@ -7,7 +7,12 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { endProcess } from '../../../src/kernel/index.js'
-import type { OpenReport, ReopenReport, RowRead, StorageFaultKind } from '../../../src/node/storage/index.js'
+import type {
+  OpenReport,
+  ReopenReport,
+  RowRead,
+  StorageFaultKind,
+} from '../../../src/node/1-base/storage/index.js'
 import { rowText, StorageNode, type StorageSettings } from './storage-node.js'
 
 type Order =

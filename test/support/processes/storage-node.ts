@@ -19,7 +19,7 @@ import {
   type RowRead,
   type StorageFault,
   StorageGuard,
-} from '../../../src/node/storage/index.js'
+} from '../../../src/node/1-base/storage/index.js'
 import type { EngineName } from '../../../src/ports/engine.js'
 import { makeRow } from '../../unit/node/storage/storage-world.js'
 

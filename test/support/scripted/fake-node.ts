@@ -4,20 +4,20 @@
  */
 
 import { makeRowKey } from '../../../src/kernel/index.js'
-import { InFlightTracker } from '../../../src/node/in-flight-tracker.js'
-import type { LocalRow } from '../../../src/node/replica/replica.js'
-import type { Service } from '../../../src/node/service.js'
-import { Slices } from '../../../src/node/slices.js'
-import { newStats } from '../../../src/node/storage/guard.js'
-import type { WriteOperation } from '../../../src/node/storage/index.js'
+import { InFlightTracker } from '../../../src/node/1-base/in-flight-tracker.js'
+import type { Service } from '../../../src/node/1-base/service.js'
+import { Slices } from '../../../src/node/1-base/slices.js'
+import { newStats } from '../../../src/node/1-base/storage/guard.js'
+import type { WriteOperation } from '../../../src/node/1-base/storage/index.js'
 import {
   type RecordPage,
   type RowRange,
   type ScanPage,
   StorageFault,
-} from '../../../src/node/storage/index.js'
-import { RowBounds } from '../../../src/node/storage/row-bounds.js'
-import { StreamThrottle } from '../../../src/node/streaming/stream-throttle.js'
+} from '../../../src/node/1-base/storage/index.js'
+import { RowBounds } from '../../../src/node/1-base/storage/row-bounds.js'
+import type { LocalRow } from '../../../src/node/2-local/replica/replica.js'
+import { StreamThrottle } from '../../../src/node/4-upkeep/streaming/stream-throttle.js'
 import { Trees } from '../../../src/protocol/anti-entropy/trees.js'
 import { withFloor } from '../../../src/protocol/atomic/floor.js'
 import type { Effect, LocalFault, StateMachine } from '../../../src/protocol/effects.js'

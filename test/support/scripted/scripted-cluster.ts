@@ -1,8 +1,14 @@
 /** Real nodes on the simulator's ports, for tests that follow a script. Each call lets virtual time pass until it is done. */
 import { encodeAttributes, liveCount } from '../../../src/kernel/index.js'
-import { RotundaNode } from '../../../src/node/node.js'
-import type { NodeOptions, StartFailure } from '../../../src/node/options.js'
-import type { Failure, Found, QuorumChoice, WriteRequest, Written } from '../../../src/node/requests.js'
+import type {
+  Failure,
+  Found,
+  QuorumChoice,
+  WriteRequest,
+  Written,
+} from '../../../src/node/1-base/api/requests.js'
+import type { NodeOptions, StartFailure } from '../../../src/node/1-base/options.js'
+import { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import type { Message } from '../../../src/wire/messages.js'
 import { Fabric } from '../../generated/sim/fabric.js'
 import { SimHost } from '../../generated/sim/host.js'

@@ -1,6 +1,6 @@
 /** Histories of test/generated/accidents/ that have shown a fault. The full run plays all pairs. */
 import test from 'ava'
-import { OWN_RECORDS } from '../../../src/node/records.js'
+import { OWN_RECORDS } from '../../../src/node/1-base/records.js'
 import { ACCIDENTS } from '../../generated/accidents/accidents.js'
 import { play } from '../../generated/accidents/history.js'
 import { pairs, parsePlan, planText, ROLES, RUNS } from '../../generated/accidents/plans.js'

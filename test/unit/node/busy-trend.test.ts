@@ -1,5 +1,5 @@
 import test from 'ava'
-import { BusyTrend } from '../../../src/node/trends.js'
+import { BusyTrend } from '../../../src/node/7-assembly/trends.js'
 
 const MINUTE_MS = 60_000
 

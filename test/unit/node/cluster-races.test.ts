@@ -1,7 +1,7 @@
 /** Races between whole nodes that few random seeds produce. Each is played step by step, in virtual time. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import type { Changed } from '../../../src/node/administration.js'
+import type { Changed } from '../../../src/node/1-base/api/administration.js'
 import type {
   AtomicDone,
   Found,
@@ -9,7 +9,7 @@ import type {
   WatchEvent,
   WriteRequest,
   Written,
-} from '../../../src/node/requests.js'
+} from '../../../src/node/1-base/api/requests.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { versionsOf } from '../../../src/server/values.js'
 import { partitionOfKey } from '../../generated/sim/check/final-check.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { HeldRows } from '../../../src/node/held-rows.js'
-import { Conversations } from '../../../src/node/peers/conversations.js'
+import { HeldRows } from '../../../src/node/1-base/held-rows.js'
+import { Conversations } from '../../../src/node/2-local/peers/conversations.js'
 import type { Effect, StateMachine } from '../../../src/protocol/effects.js'
 
 const MiB = 1024 * 1024

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { fitLimits } from '../../../src/io/resources.js'
-import { PartJoiner } from '../../../src/node/peers/large-messages.js'
+import { PartJoiner } from '../../../src/node/2-local/peers/large-messages.js'
 
 const MiB = 1024 * 1024
 

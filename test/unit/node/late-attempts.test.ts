@@ -1,7 +1,7 @@
 /** The first attempt of a blind write arrives after its retry and later writes, at a node that has seen none of them. */
 import test from 'ava'
 import { decodeObject, extensionsOf, joinObjects, readContext } from '../../../src/kernel/index.js'
-import type { Found, WriteRequest } from '../../../src/node/requests.js'
+import type { Found, WriteRequest } from '../../../src/node/1-base/api/requests.js'
 import { hasRetryMark, withRetryMark } from '../../../src/protocol/coordinator/retry-marks.js'
 import type { SimHost } from '../../generated/sim/host.js'
 import { Prng } from '../../generated/sim/prng.js'

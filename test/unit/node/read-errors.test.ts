@@ -1,6 +1,6 @@
 /** A node's own records, when reading them fails for a reason that passes. */
 import test from 'ava'
-import { decodeRestarts, RECORDS } from '../../../src/node/records.js'
+import { decodeRestarts, RECORDS } from '../../../src/node/1-base/records.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 /** Seal and commit number. */

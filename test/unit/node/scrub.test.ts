@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { Scrub } from '../../../src/node/repair/scrub.js'
+import { Scrub } from '../../../src/node/4-upkeep/repair/scrub.js'
 import { EngineError, type TableHealth } from '../../../src/ports/engine.js'
 import { Governor } from '../../../src/protocol/background/governor.js'
 

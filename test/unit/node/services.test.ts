@@ -1,8 +1,8 @@
 /** Services get only the events that they handle, in the order of their list. */
 
 import test from 'ava'
-import { type Service, Services } from '../../../src/node/service.js'
-import { Waits } from '../../../src/node/waits.js'
+import { type Service, Services } from '../../../src/node/1-base/service.js'
+import { Waits } from '../../../src/node/1-base/waits.js'
 import type { BackgroundTask } from '../../../src/protocol/background/governor.js'
 
 /** Records events in order. A slice is listed before the work done in it. */

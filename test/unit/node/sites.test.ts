@@ -5,9 +5,9 @@ import test from 'ava'
 import { writtenOf } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import { ByteReader, ByteWriter } from '../../../src/formats/bytes.js'
-import type { BucketView, Changed, Explained, Planned } from '../../../src/node/administration.js'
-import type { RotundaNode } from '../../../src/node/node.js'
-import type { Failure, QuorumChoice, WriteRequest, Written } from '../../../src/node/requests.js'
+import type { BucketView, Changed, Explained, Planned } from '../../../src/node/1-base/api/administration.js'
+import type { Failure, QuorumChoice, WriteRequest, Written } from '../../../src/node/1-base/api/requests.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import {
   bucketProperties,
   decodeBuckets,

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { type LocalRow, readEach } from '../../../src/node/replica/replica.js'
-import { Slices } from '../../../src/node/slices.js'
-import { RowBounds } from '../../../src/node/storage/row-bounds.js'
+import { Slices } from '../../../src/node/1-base/slices.js'
+import { RowBounds } from '../../../src/node/1-base/storage/row-bounds.js'
+import { type LocalRow, readEach } from '../../../src/node/2-local/replica/replica.js'
 
 /** A clock that each item moves on, and turns that are run by hand. */
 function world(itemMs: number) {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Trends } from '../../../src/node/trends.js'
+import { Trends } from '../../../src/node/7-assembly/trends.js'
 
 function world() {
   const count = { hints: 0, replayed: 0 }

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { WireError } from '../../../src/formats/bytes.js'
 import { FIRST, type SupportedVersions } from '../../../src/formats/version-ranges.js'
-import { decodeIdentity, encodeIdentity } from '../../../src/node/records.js'
+import { decodeIdentity, encodeIdentity } from '../../../src/node/1-base/records.js'
 import type { ClusterState, MemberFacts } from '../../../src/protocol/membership/state.js'
 import { mergeStates } from '../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'

@@ -8,7 +8,7 @@ import {
   decodeStandalone,
   encodeRestarts,
   encodeStandalone,
-} from '../../../src/node/records.js'
+} from '../../../src/node/1-base/records.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { layoutOf, placesByGroup, rowKeyIn, Stage } from '../../../src/protocol/groups/layout.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'

@@ -1,7 +1,7 @@
 /** The route of `rotunda top`. */
 
 import { ACTIVITY } from '../../../common/status/activity-json.js'
-import type { Activity } from '../../../node/administration.js'
+import type { Activity } from '../../../node/1-base/api/administration.js'
 import { TIMEOUT } from '../../parameter.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 

@@ -11,7 +11,7 @@ import { HISTORY, INDEX_DEFINITION } from '../../../common/status/cluster-json.j
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../formats/backup-rows.js'
 import { WireError } from '../../../formats/bytes.js'
 import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
-import type { CopiedRange, Recorded, Restored } from '../../../node/administration.js'
+import type { CopiedRange, Recorded, Restored } from '../../../node/1-base/api/administration.js'
 import { HIGHEST_RESTORED } from '../../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'

@@ -11,7 +11,7 @@ import type {
   Planned,
   PlanRequest,
   Repaired,
-} from '../../../node/administration.js'
+} from '../../../node/1-base/api/administration.js'
 import {
   badParameter,
   decoded,

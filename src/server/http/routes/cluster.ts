@@ -11,8 +11,8 @@ import {
   RING,
   type RingJson,
 } from '../../../common/status/cluster-json.js'
-import type { Viewed } from '../../../node/administration.js'
-import type { ClusterView, RingView } from '../../../node/cluster-view.js'
+import type { Viewed } from '../../../node/1-base/api/administration.js'
+import type { ClusterView, RingView } from '../../../node/1-base/api/cluster-view.js'
 import { FEATURES } from '../../features.js'
 import { knownCluster, knownRing } from '../../known-cluster.js'
 import { MEMBER, TIMEOUT } from '../../parameter.js'

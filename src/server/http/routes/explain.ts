@@ -1,6 +1,6 @@
 /** GET /v1/explain: where a key lives and what each replica holds. It shows the sizes of values, not the values. */
 import { type ClockEntry, decodeClock } from '../../../kernel/index.js'
-import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
+import type { Explained, ReplicaExplanation } from '../../../node/1-base/api/administration.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { isOfWriter } from '../../../protocol/documents/lives.js'
 import { attributeFields } from '../../attribute-fields.js'

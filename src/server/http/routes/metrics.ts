@@ -3,8 +3,8 @@
  * own), which a scrape turns into metrics. prom-client keeps nothing between scrapes and is loaded at the first.
  */
 
-import type { Measurements } from '../../../node/administration.js'
-import { METRICS, type MetricName, type Series } from '../../../node/metrics.js'
+import type { Measurements } from '../../../node/1-base/api/administration.js'
+import { METRICS, type MetricName, type Series } from '../../../node/1-base/metrics.js'
 import {
   BUCKETS_SECONDS,
   type Labels,

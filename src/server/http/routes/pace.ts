@@ -3,7 +3,7 @@
 import { limits } from '../../../common/limits.js'
 import { PACE, PACE_SET, type Pace } from '../../../common/status/cluster-json.js'
 import { PACES } from '../../../common/status/terms.js'
-import type { PaceSet } from '../../../node/administration.js'
+import type { PaceSet } from '../../../node/1-base/api/administration.js'
 import { TIMEOUT } from '../../parameter.js'
 import {
   defineRoute,

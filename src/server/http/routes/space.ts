@@ -6,7 +6,7 @@ import {
   USAGE,
   type UsageJson,
 } from '../../../common/status/cluster-json.js'
-import type { Compacting, CompactRequest, Usage } from '../../../node/administration.js'
+import type { Compacting, CompactRequest, Usage } from '../../../node/1-base/api/administration.js'
 import { bucketNameJson } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../../../wire/space.js'

@@ -6,7 +6,7 @@
 import { beginsWithDay } from '../../../common/encoding/iso-time.js'
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import type { TokenChanged } from '../../../node/administration.js'
+import type { TokenChanged } from '../../../node/1-base/api/administration.js'
 import {
   type Grant,
   idOf,

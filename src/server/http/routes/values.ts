@@ -3,7 +3,7 @@
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
-import type { GetRequest, Written } from '../../../node/requests.js'
+import type { GetRequest, Written } from '../../../node/1-base/api/requests.js'
 import { badParameter, flag } from '../../parameter.js'
 import { contextOf, TTL_SYNTAX } from '../../values.js'
 import { readBody, refuseBody } from '../body-reader.js'

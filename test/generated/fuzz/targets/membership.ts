@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert'
 import { WireError } from '../../../../src/formats/bytes.js'
-import { decodeRestarts, encodeRestarts } from '../../../../src/node/records.js'
+import { decodeRestarts, encodeRestarts } from '../../../../src/node/1-base/records.js'
 import { decodePace, encodePace } from '../../../../src/protocol/background/pace-setting.js'
 import { decodeProgressRecord, encodeProgressRecord } from '../../../../src/protocol/identity/rollback.js'
 import { decodeDiskLosses, encodeDiskLosses } from '../../../../src/protocol/losses/disk-losses.js'

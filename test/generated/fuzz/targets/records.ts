@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { decodeResult, encodeResult } from '../../../../src/formats/atomic-result.js'
 import { WireError } from '../../../../src/formats/bytes.js'
 import { checkObject, KernelError } from '../../../../src/kernel/index.js'
+import { decodeView } from '../../../../src/node/1-base/api/view-codec.js'
 import {
   decodeIdentity,
   decodeStandalone,
@@ -10,10 +11,9 @@ import {
   encodeIdentity,
   encodeStandalone,
   encodeStarts,
-} from '../../../../src/node/records.js'
-import * as boot from '../../../../src/node/storage/format.js'
-import { openPayload, openRecord, sealRecord } from '../../../../src/node/storage/format.js'
-import { decodeView } from '../../../../src/node/view-codec.js'
+} from '../../../../src/node/1-base/records.js'
+import * as boot from '../../../../src/node/1-base/storage/format.js'
+import { openPayload, openRecord, sealRecord } from '../../../../src/node/1-base/storage/format.js'
 import { NO_NAMES, withName } from '../../../../src/protocol/atomic/names.js'
 import { decodeReceipts, encodeReceipts } from '../../../../src/protocol/atomic/receipts.js'
 import {

@@ -1,7 +1,7 @@
 /** Bugs in hash trees and exchanges: trees that miss something, exchanges that do harm or nothing. */
 import { type Canary, CROWD, plus } from './canary.js'
 
-const REPLICA = 'src/node/replica/replica.js'
+const REPLICA = 'src/node/2-local/replica/replica.js'
 
 const EXCHANGES = plus(CROWD, ['anti-entropy'], { exchangeEveryMs: 500 })
 
@@ -49,7 +49,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: plus(EXCHANGES, ['clean-restart', 'kill'], { spanMs: 8_000 }),
     patches: [
       {
-        file: 'src/node/replica/tree-store.js',
+        file: 'src/node/2-local/replica/tree-store.js',
         find: "mark?.commit !== validStamp('trees', report) || !isSplitOf(mark.partitions, partitions)",
         replace: "mark === undefined || report.lost !== 'nothing'",
       },

@@ -7,8 +7,8 @@ const DECIDE = 'src/protocol/atomic/decide.js'
 const ELECTORATE = 'src/protocol/atomic/electorate.js'
 const STREAK = 'src/protocol/atomic/streak.js'
 const RECEIPTS = 'src/protocol/atomic/receipts.js'
-const KEYS = 'src/node/atomic/atomic-keys.js'
-const VOTER = 'src/node/atomic/voter.js'
+const KEYS = 'src/node/6-features/atomic/atomic-keys.js'
+const VOTER = 'src/node/6-features/atomic/voter.js'
 
 /** Three nodes that all lead one hot key. */
 const HOT: Focus = {
@@ -120,7 +120,11 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'early-refill',
     'An owner is refilled from peers that do not know of its loss yet.',
     clusterFor('late-commit'),
-    patch('src/node/atomic/adoptions.js', 'mayRefillFrom(peer) {', 'mayRefillFrom(peer) { return true;'),
+    patch(
+      'src/node/6-features/atomic/adoptions.js',
+      'mayRefillFrom(peer) {',
+      'mayRefillFrom(peer) { return true;',
+    ),
   ),
   canary(
     'no-floor',

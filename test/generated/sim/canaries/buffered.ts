@@ -25,7 +25,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     focus: BUFFERED,
     patches: [
       {
-        file: 'src/node/replica/replica.js',
+        file: 'src/node/2-local/replica/replica.js',
         find: 'if (this.isBuffered && needsDisk(operation))',
         replace: 'if (false)',
       },
@@ -41,7 +41,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/storage/opening.js',
+        file: 'src/node/1-base/storage/opening.js',
         find: 'if (watermark.buffered && !clean)',
         replace: 'if (false)',
       },
@@ -55,7 +55,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     focus: plus(BUFFERED, ['odd-quorums', 'io-error', 'full-disk'], { keys: 8 }),
     patches: [
       {
-        file: 'src/node/storage/guard.js',
+        file: 'src/node/1-base/storage/guard.js',
         find: 'this.#commits.restore(this.#buffer?.takeKept() ?? []);',
         replace: 'this.#buffer?.abandon();',
       },

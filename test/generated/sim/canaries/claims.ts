@@ -31,7 +31,7 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     description: '`leave --cancel` succeeds, and the member goes on leaving.',
     patches: [
       {
-        file: 'src/node/membership/changes.js',
+        file: 'src/node/3-cluster/membership/changes.js',
         find: 'acts.set(member.id, cancel)',
         replace: 'acts.set(member.id, [])',
       },
@@ -45,7 +45,7 @@ export const CLAIM_CANARIES: readonly Canary[] = [
       "From its second page on, cleanup's scan has no upper bound, and drops rows that the node owns.",
     patches: [
       {
-        file: 'src/node/rebalance/cleanup.js',
+        file: 'src/node/4-upkeep/rebalance/cleanup.js',
         find: '...(to && { to })',
         replace: '...(to && !unowned.cursor && { to })',
       },
@@ -57,7 +57,11 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     name: 'overwrites-unread-row',
     description: 'A row counts as damaged, and is written over, when the queue of reads is full.',
     patches: [
-      { file: 'src/node/replica/replica.js', find: "row === 'unreadable' && !isDamaged", replace: 'false' },
+      {
+        file: 'src/node/2-local/replica/replica.js',
+        find: "row === 'unreadable' && !isDamaged",
+        replace: 'false',
+      },
     ],
     test: {
       file: 'unit/node/replica/replica-faults',
@@ -69,7 +73,7 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     description: 'The tombstone index drops the entry of a row after an I/O error.',
     patches: [
       {
-        file: 'src/node/replica/tombstones.js',
+        file: 'src/node/2-local/replica/tombstones.js',
         find: "rows[at] !== 'unreadable' || isDamaged",
         replace: 'true',
       },
@@ -82,7 +86,7 @@ export const CLAIM_CANARIES: readonly Canary[] = [
   {
     name: 'overwrites-unread-record',
     description: "One of a node's own records counts as damaged, and is written over, after an I/O error.",
-    patches: [{ file: 'src/node/storage/guard.js', find: "value !== 'unreadable'", replace: 'true' }],
+    patches: [{ file: 'src/node/1-base/storage/guard.js', find: "value !== 'unreadable'", replace: 'true' }],
     test: {
       file: 'unit/node/read-errors',
       title: 'a running node reads a record again after a read error, and keeps what it holds',
@@ -107,7 +111,7 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     description: 'A replica acknowledges the rows of repairs and transfers before it stores them.',
     patches: [
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: 'this.#deps.replica.submit(rowKey, merge);',
         replace:
           'if (durable) { this.stored(from, id, undefined, false); merge.messageId = 0 } this.#deps.replica.submit(rowKey, merge);',

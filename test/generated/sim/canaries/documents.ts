@@ -33,11 +33,15 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'A change is applied to what its coordinator holds, so a removal misses what other replicas have acknowledged.',
     { ...APART, hintBytes: 0, exchangeEveryMs: 5_000 },
     {
-      file: 'src/node/documents/change-writer.js',
+      file: 'src/node/5-requests/documents/change-writer.js',
       find: "reads = 'near'",
       replace: "reads = 'fewer'",
     },
-    { file: 'src/node/documents/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
+    {
+      file: 'src/node/5-requests/documents/change-writer.js',
+      find: ': { r: needed };',
+      replace: ': { r: 1 };',
+    },
   ),
   canary(
     'greater-total-stays',
@@ -131,7 +135,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description: 'Each owner coordinates the updates with rerun that it gets, so they merge.',
     patches: [
       {
-        file: 'src/node/requests/write-route.js',
+        file: 'src/node/5-requests/write-route.js',
         find: 'if (!write.isOrdered)',
         replace: 'if (true)',
       },
@@ -154,7 +158,11 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     name: 'expiry-forgets-delete',
     description: 'An expired document is removed with its record of a delete while a member is down.',
     patches: [
-      { file: 'src/node/expiry/expired-rows.js', find: 'Boolean(without?.length)', replace: 'false' },
+      {
+        file: 'src/node/4-upkeep/expiry/expired-rows.js',
+        find: 'Boolean(without?.length)',
+        replace: 'false',
+      },
     ],
     test: {
       file: 'unit/node/documents/document-routing',

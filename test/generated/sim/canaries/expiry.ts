@@ -49,7 +49,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'A touch raises what its coordinator holds, without reading a quorum.',
     [
       {
-        file: 'src/node/requests/write-runner.js',
+        file: 'src/node/5-requests/write-runner.js',
         find: 'new TouchMachine(write, plan, this.#firstRead(write, plan, true))',
         replace:
           'new TouchMachine(write, plan, { ...this.#firstRead(write, plan, true), r: 1, readChoice: 1 })',
@@ -85,11 +85,17 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
   canary(
     'expires-by-one-clock',
     'Members take the word of the proposer that an end is past.',
-    [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.expiryMs > pastMs', replace: 'false' }],
+    [
+      {
+        file: 'src/node/4-upkeep/tombstone-gc/gc-responder.js',
+        find: 'expiry.expiryMs > pastMs',
+        replace: 'false',
+      },
+    ],
     skewed(3_600_000),
   ),
   canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
-    { file: 'src/node/replica/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
+    { file: 'src/node/2-local/replica/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
   ]),
   canary(
     'expiry-waits-for-all',
@@ -128,7 +134,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'Expired values leave the rows and stay in the hints, which fill the member that returns.',
     [
       {
-        file: 'src/node/tombstone-gc/gc-responder.js',
+        file: 'src/node/4-upkeep/tombstone-gc/gc-responder.js',
         find: 'replica.hints.count.hints > 0',
         replace: 'false',
       },
@@ -144,11 +150,11 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/tombstone-gc/gc-responder.js',
+        file: 'src/node/4-upkeep/tombstone-gc/gc-responder.js',
         find: '=== 0 : hintAgrees(object, key)',
         replace: '=== 0 : false',
       },
-      { file: 'src/node/expiry/expired-rows.js', find: 'cleanupWaits && ', replace: 'false && ' },
+      { file: 'src/node/4-upkeep/expiry/expired-rows.js', find: 'cleanupWaits && ', replace: 'false && ' },
     ],
   },
   {
@@ -160,7 +166,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/expiry/expired-rows.js',
+        file: 'src/node/4-upkeep/expiry/expired-rows.js',
         find: 'resolvesNewest(membership, rowKey)',
         replace: 'false',
       },

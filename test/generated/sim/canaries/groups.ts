@@ -28,7 +28,7 @@ export const GROUP_CANARIES: readonly Canary[] = [
     description: 'A watch within a group keeps its subscriptions when the group moves.',
     patches: [
       {
-        file: 'src/node/watch/topic.js',
+        file: 'src/node/6-features/watch/topic.js',
         find: 'this.scope = scopeOf(membership, this.range);',
         replace: 'if (!wasInGroup) this.scope = scopeOf(membership, this.range);',
       },
@@ -76,7 +76,7 @@ export const GROUP_CANARIES: readonly Canary[] = [
     'A bucket is grouped although a hint of an earlier release has a key of it.',
     FIRST_USE,
     'an old bucket is found if only a hint has it',
-    { file: 'src/node/groups/find-buckets.js', find: 'inHints(FIRST);', replace: 'inRows(FIRST);' },
+    { file: 'src/node/3-cluster/groups/find-buckets.js', find: 'inHints(FIRST);', replace: 'inRows(FIRST);' },
   ),
   tested(
     'exchange-never-ends-group',

@@ -7,7 +7,7 @@ import { PROTOCOL_CANARIES } from './protocol.js'
 import { STORAGE_CANARIES } from './storage.js'
 
 const QUORUM = 'src/protocol/coordinator/quorum.js'
-const COORDINATOR = 'src/node/requests/coordinator.js'
+const COORDINATOR = 'src/node/5-requests/coordinator.js'
 const SLOPPY_GETS = 'const sloppy = request.sloppy ?? set?.sloppy ?? true;'
 
 /** N=3, sloppy quorums of two, and every option of the nodes as shipped. */
@@ -77,7 +77,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'A replacing put with w=one reads one owner, and leaves what the others hold.',
     'replacing puts work as the table says',
     {
-      file: 'src/node/requests/write-runner.js',
+      file: 'src/node/5-requests/write-runner.js',
       find: 'findsContext ? majority :',
       replace: 'false ? majority :',
     },
@@ -125,7 +125,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'A watch does not start while one member is down.',
     'watches start as the table says',
     {
-      file: 'src/node/watch/topic.js',
+      file: 'src/node/6-features/watch/topic.js',
       find: 'hasMajorities(this.scope, isLive)',
       replace: 'membership.ring.members.every(isLive)',
     },
@@ -150,7 +150,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'two-members-find-none-slow',
       'A node that reaches one peer takes its own slow disk for usual.',
       'a slow disk and a cut link',
-      { file: 'src/node/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
+      { file: 'src/node/4-upkeep/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
     ),
   ],
   "a key's first owner is sick": [
@@ -159,7 +159,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'A failing owner goes on ordering the updates of its own clients.',
       'a member that keeps pausing',
       {
-        file: 'src/node/health/health-probes.js',
+        file: 'src/node/4-upkeep/health/health-probes.js',
         find: 'failing: self || you ?',
         replace: 'failing: false ?',
       },
@@ -171,7 +171,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         file: 'unit/node/documents/document-routing',
         title: 'of updates with one digest, one is written whichever link of the first owner is cut',
       },
-      patches: [{ file: 'src/node/requests/forwarder.js', find: 'relays.length === 0', replace: 'true' }],
+      patches: [{ file: 'src/node/5-requests/forwarder.js', find: 'relays.length === 0', replace: 'true' }],
     },
   ],
   'no member is sick': [
@@ -202,7 +202,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'No fallback stands in for owners that answer after every deadline.',
       'two members with slow links',
       {
-        file: 'src/node/requests/request-path.js',
+        file: 'src/node/5-requests/request-path.js',
         find: 'giveUpOnSickReplicas(this.conversations, this.#node, nowMs);',
         replace: ';',
       },
@@ -271,7 +271,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         file: 'unit/node/late-attempts',
         title: 'a late attempt of a blind write undoes no later write, among 5 members',
       },
-      patches: [{ file: 'src/node/requests/forwarder.js', find: 'write.isRetry ?', replace: 'false ?' }],
+      patches: [{ file: 'src/node/5-requests/forwarder.js', find: 'write.isRetry ?', replace: 'false ?' }],
     },
   ],
   '`fsync` (default)': [

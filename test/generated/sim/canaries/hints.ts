@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const HINT_QUEUES = 'src/protocol/hints/hint-queues.js'
-const HINTS = 'src/node/hints/hints.js'
+const HINTS = 'src/node/2-local/hints/hints.js'
 
 /** Owners are often down, and there are spare nodes to act as fallbacks. */
 const AWAY = plus(CROWD, ['sloppy', 'kill', 'partition-single'], {
@@ -36,7 +36,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     description: 'Compaction merges the present values into all hints, whatever their capacity is.',
     breaks: ['A11'],
     focus: plus(AWAY, ['compact', 'large-values'], { hintBytes: 3_000 }),
-    patches: [{ file: 'src/node/space/old-values.js', find: 'growth > 0', replace: 'false' }],
+    patches: [{ file: 'src/node/6-features/space/old-values.js', find: 'growth > 0', replace: 'false' }],
   },
   {
     name: 'hints-in-flight-take-no-room',
@@ -117,7 +117,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     focus: plus(AWAY, ['slow-disk']),
     patches: [
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: '        else\n            hints.submit(rowKey, {',
         replace:
           '        else\n            this.#replyWritten(from, id, 0, NOTHING);\n        if (fault === undefined)\n            hints.submit(rowKey, {',
@@ -150,7 +150,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/hints/hint-effects.js',
+        file: 'src/node/2-local/hints/hint-effects.js',
         find: "hints.submit(rowKey, { kind: 'keep', conversation: 0, ...LOCAL, object: base, targets });",
         replace: "this.store({ kind: 'merge', conversation: 0, rowKey, object: base }, targets);",
       },
@@ -164,7 +164,7 @@ export const HINT_CANARIES: readonly Canary[] = [
       title: 'HintReplay delivers nothing while the hints are counted',
     },
     patches: [
-      { file: 'src/node/hints/hint-replay.js', find: 'deps.replica.hints.mayReplay &&', replace: '' },
+      { file: 'src/node/2-local/hints/hint-replay.js', find: 'deps.replica.hints.mayReplay &&', replace: '' },
     ],
   },
   {

@@ -23,7 +23,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: plus(BACKED, ['power-cut', 'slow-sync']),
     patches: [
       {
-        file: 'src/node/tombstone-gc/gc-responder.js',
+        file: 'src/node/4-upkeep/tombstone-gc/gc-responder.js',
         find: 'this.saveHistory(history, (isSaved) => {',
         replace: 'this.saveHistory(history, () => { });\n        ((done) => done(true))((isSaved) => {',
       },
@@ -37,13 +37,13 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: plus(BACKED, ['lost-tail'], { thinkMs: 300, calmMs: 3_000, spanMs: 8_000 }),
     patches: [
       {
-        file: 'src/node/startup.js',
+        file: 'src/node/2-local/startup.js',
         find: " || validStamp('gcHistory', report) === NO_STAMP",
         replace: '',
       },
       // The marks of GC rounds would have most such directories set aside.
       {
-        file: 'src/node/identity/progress-book.js',
+        file: 'src/node/3-cluster/identity/progress-book.js',
         find: 'rounds: this.#nextMark.rounds + 1',
         replace: 'rounds: this.#nextMark.rounds',
       },
@@ -57,7 +57,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: plus(BACKED, ['join-leave', 'wipe'], { nodes: 4, changes: 2, calmMs: 3_000 }),
     patches: [
       {
-        file: 'src/node/startup.js',
+        file: 'src/node/2-local/startup.js',
         find: 'this.#history ?? new GcHistory(this.#hex(8), false, report.boot)',
         replace: 'this.#history ?? new GcHistory(this.#hex(8), true, report.boot)',
       },
@@ -71,7 +71,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: BACKED,
     patches: [
       {
-        file: 'src/node/backups/restorer.js',
+        file: 'src/node/6-features/backups/restorer.js',
         find: 'const isFree = request.allowReaped',
         replace: 'const isFree = true || request.allowReaped',
       },
@@ -85,7 +85,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: BACKED,
     patches: [
       {
-        file: 'src/node/backups/restorer.js',
+        file: 'src/node/6-features/backups/restorer.js',
         find: "done('held')",
         replace: "done('known')",
       },

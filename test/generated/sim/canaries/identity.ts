@@ -94,7 +94,7 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     focus: { nodes: 3, clients: 1, writes: 6, only: ['lost-founders'] },
     patches: [
       {
-        file: 'src/node/identity/identity-service.js',
+        file: 'src/node/3-cluster/identity/identity-service.js',
         find: 'nowMs - firstMs < STRANGER_MS',
         replace: 'true',
       },
@@ -105,6 +105,8 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     description: 'A change of N is acknowledged before a second member has it.',
     breaks: ['A4'],
     focus: { nodes: 3, n: 3, clients: 1, writes: 6, only: ['change-n', 'wipe'] },
-    patches: [{ file: 'src/node/identity/second-copy.js', find: 'others.length === 0', replace: 'true' }],
+    patches: [
+      { file: 'src/node/3-cluster/identity/second-copy.js', find: 'others.length === 0', replace: 'true' },
+    ],
   },
 ]

@@ -4,9 +4,9 @@ import { type Canary, CROWD, type Focus, plus } from './canary.js'
 
 const LIST = 'src/protocol/coordinator/list.js'
 const EXTRACT = 'src/protocol/indexes/extract.js'
-const BUILDS = 'src/node/replica/index-builds.js'
-const BUILDER = 'src/node/indexes/index-builder.js'
-const STEPS = 'src/node/indexes/index-steps.js'
+const BUILDS = 'src/node/2-local/replica/index-builds.js'
+const BUILDER = 'src/node/6-features/indexes/index-builder.js'
+const STEPS = 'src/node/6-features/indexes/index-steps.js'
 const RACES = 'unit/node/listing/query-races'
 const MACHINE = 'unit/protocol/coordinator/list-machine'
 
@@ -26,7 +26,11 @@ export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = 
       breaks: ['queries'],
       focus: querying(['as-shipped', 'slow-disk']),
       patches: [
-        { file: 'src/node/listing/key-lister.js', find: 'if (build?.isBuilt)', replace: 'if (build)' },
+        {
+          file: 'src/node/6-features/listing/key-lister.js',
+          find: 'if (build?.isBuilt)',
+          replace: 'if (build)',
+        },
       ],
     },
     {
@@ -112,7 +116,7 @@ export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = 
       focus: plus(querying([]), [], { limits: { storageScanRows: 2 }, spanMs: 500, linkMs: 8 }),
       patches: [
         {
-          file: 'src/node/listing/listing.js',
+          file: 'src/node/6-features/listing/listing.js',
           find: 'return query !== undefined && !isOneTerm(query);',
           replace: 'return false;',
         },

@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const LIST = 'src/protocol/coordinator/list.js'
-const GUARD = 'src/node/storage/guard.js'
+const GUARD = 'src/node/1-base/storage/guard.js'
 const ATTENDANCE = 'src/protocol/tombstone-gc/attendance.js'
 
 /** Keys keep being added. */
@@ -46,7 +46,7 @@ export const LISTING_CANARIES: readonly Canary[] = [
     description: 'A scan is cached as its snapshot was, without the commits since then.',
     patches: [
       {
-        file: 'src/node/storage/range-cache.js',
+        file: 'src/node/1-base/storage/range-cache.js',
         find: 'for (const change of changes)',
         replace: 'for (const change of [])',
       },
@@ -75,7 +75,11 @@ export const LISTING_CANARIES: readonly Canary[] = [
     name: 'listing-spares-too-many',
     description: 'A listing asks one owner of each partition, and misses the keys that this one lacks.',
     patches: [
-      { file: 'src/node/listing/spare-members.js', find: "owned, 'quorum',", replace: "owned, 'one'," },
+      {
+        file: 'src/node/6-features/listing/spare-members.js',
+        find: "owned, 'quorum',",
+        replace: "owned, 'one',",
+      },
     ],
     breaks: ['A1'],
     focus: plus(GROWING, ['slow-disk', 'clog'], { steadyMs: 0 }),

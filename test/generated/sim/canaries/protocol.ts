@@ -66,7 +66,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['slow-disk']),
     patches: [
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: 'this.#deps.replica.submit(rowKey, merge);',
         replace:
           'if (id !== 0)\n            this.#replyWritten(from, id, 0, NOTHING);\n        this.#deps.replica.submit(rowKey, merge);',
@@ -86,7 +86,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     }),
     patches: [
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: 'if (!mayWait || !this.gathered.hold(from, message))',
         replace:
           'if (mayWait) this.#replyWritten(from, message.id, 0, NOTHING);\n        if (!mayWait || !this.gathered.hold(from, message))',
@@ -106,7 +106,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
           "    pending(rowKey) { return this.queues.get(rowKey, rowKey.toString('latin1'))?.row }\n    submit(rowKey, operation, cached, out) {",
       },
       {
-        file: 'src/node/replica/replica.js',
+        file: 'src/node/2-local/replica/replica.js',
         find: 'readOwn(rowKey, done, isWanted, lane) {\n        const cached = this.#guard.readCached(rowKey);',
         replace:
           'readOwn(rowKey, done, isWanted, lane) {\n        const cached = this.#queues.pending(rowKey) ?? this.#guard.readCached(rowKey);',
@@ -270,7 +270,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: RETRIES,
     patches: [
       {
-        file: 'src/node/replica/prunable-fingerprints.js',
+        file: 'src/node/2-local/replica/prunable-fingerprints.js',
         find: 'return { beforeMs, table: this.#table };',
         replace: 'return undefined;',
       },
@@ -341,7 +341,11 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     // A member that fails is soon suspected, which ends a request too. Slow links keep it open.
     focus: plus(CROWD, ['clog'], { isSmall: true, nodes: 4, linkMs: 600, clogsAll: true, spanMs: 12_000 }),
     patches: [
-      { file: 'src/node/peers/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
+      {
+        file: 'src/node/2-local/peers/conversations.js',
+        find: 'nowMs >= machine.deadlineMs)',
+        replace: 'false)',
+      },
     ],
   },
   {
@@ -351,7 +355,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: CROWD,
     patches: [
       {
-        file: 'src/node/running.js',
+        file: 'src/node/7-assembly/running.js',
         find: 'this.#cancelTick = this.#ports.scheduler.after(',
         replace:
           'this.#ports.scheduler.after(3_600_000, () => {});\n        this.#cancelTick = this.#ports.scheduler.after(',

@@ -11,7 +11,7 @@ function canary(
 }
 
 const JOIN_RECORDS_NO_LOSS = {
-  file: 'src/node/membership/membership-service.js',
+  file: 'src/node/3-cluster/membership/membership-service.js',
   find: 'if (freshlyJoined)\n            this.#noteSavedLoss();',
   replace: '',
 }
@@ -24,7 +24,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/storage/guard-scan',
       'an index row that cannot be read is written anew, and the next listing is whole',
     ],
-    { file: 'src/node/storage/scan-queue.js', find: 'if (healed.length > 0)', replace: 'if (false)' },
+    { file: 'src/node/1-base/storage/scan-queue.js', find: 'if (healed.length > 0)', replace: 'if (false)' },
   ),
   canary(
     'late-read-forgets-tombstone',
@@ -34,7 +34,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'TombstoneGc keeps a tombstone that is written while an older row is being read',
     ],
     {
-      file: 'src/node/tombstone-gc/tombstone-gc.js',
+      file: 'src/node/4-upkeep/tombstone-gc/tombstone-gc.js',
       find: 'if (!replica.tombstones.has(tombstone))',
       replace: 'if (false)',
     },
@@ -46,7 +46,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/storage/guard-buffered',
       'a write does not overtake one that found the buffer full, and the buffer catches up',
     ],
-    { file: 'src/node/storage/write-buffer.js', find: '!this.hasOverflow && ', replace: '' },
+    { file: 'src/node/1-base/storage/write-buffer.js', find: '!this.hasOverflow && ', replace: '' },
   ),
   canary(
     'congested-answer-says-missing',
@@ -56,7 +56,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'the answer to a write never says that its key is missing because the link is congested',
     ],
     {
-      file: 'src/node/peers/outbox.js',
+      file: 'src/node/2-local/peers/outbox.js',
       find: "case 'forwardWriteDone':\n            return { ...message, outcome: remoteFailure(RESULT_NOT_SENT, true) };",
       replace:
         "case 'forwardWriteDone':\n            return { ...message, outcome: { ...message.outcome, known: false, object: NOTHING } };",
@@ -69,7 +69,11 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/replica/replica-faults',
       'a replica that is renewed twice in one incarnation gives no actor out twice',
     ],
-    { file: 'src/node/replica/replica.js', find: 'if (actors.repeats(this.#actors))', replace: 'if (false)' },
+    {
+      file: 'src/node/2-local/replica/replica.js',
+      find: 'if (actors.repeats(this.#actors))',
+      replace: 'if (false)',
+    },
   ),
   canary(
     'dropped-tombstone-stays-counted',
@@ -78,7 +82,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/replica/replica-faults',
       'a tombstone is no longer counted after a failed write has dropped it all the same',
     ],
-    { file: 'src/node/replica/replica.js', find: 'this.tombstones.forget(rowKey);', replace: '' },
+    { file: 'src/node/2-local/replica/replica.js', find: 'this.tombstones.forget(rowKey);', replace: '' },
   ),
   canary(
     'read-ignores-incomplete-row',
@@ -88,7 +92,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'every read reports an incomplete row for recovery, from the disk or from the cache',
     ],
     {
-      file: 'src/node/replica/replica.js',
+      file: 'src/node/2-local/replica/replica.js',
       find: "this.#listener.keyEffect({ kind: 'suspect', rowKey });",
       replace: '{}',
     },
@@ -101,7 +105,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a scan reports an incomplete row for recovery, and does not count it as damage',
     ],
     {
-      file: 'src/node/storage/scan-queue.js',
+      file: 'src/node/1-base/storage/scan-queue.js',
       find: 'this.#deps.damage.incompleteRow(rowKey);',
       replace: '{}',
     },
@@ -113,14 +117,18 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/cluster-races',
       'the first node starts again wherever its first start was killed, in mode buffered',
     ],
-    { file: 'src/node/startup.js', find: "(lost === 'tail' && lastCommit <= boot)", replace: 'false' },
+    {
+      file: 'src/node/2-local/startup.js',
+      find: "(lost === 'tail' && lastCommit <= boot)",
+      replace: 'false',
+    },
   ),
   canary(
     'forward-taken-twice',
     'A forwarded write that arrives twice is carried out and answered twice.',
     ['node/cluster-races', 'a forwarded write that arrives twice is stored once'],
     {
-      file: 'src/node/requests/forward-handler.js',
+      file: 'src/node/5-requests/forward-handler.js',
       find: 'seenMs !== undefined',
       replace: 'false',
     },
@@ -133,7 +141,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a forwarded write that waited in a cut connection beyond its deadline is not stored',
     ],
     {
-      file: 'src/node/peers/peers.js',
+      file: 'src/node/2-local/peers/peers.js',
       find: '                this.requireRoundTrip(peer);',
       replace: '',
     },
@@ -178,13 +186,17 @@ export const RARE_CANARIES: readonly Canary[] = [
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
     ['node/hints/hints', 'a hint that is committed during the count is counted once'],
-    { file: 'src/node/hints/hints.js', find: 'return this.recount();', replace: '{}' },
+    { file: 'src/node/2-local/hints/hints.js', find: 'return this.recount();', replace: '{}' },
   ),
   canary(
     'damaged-hint-stays-counted',
     'A hint whose record was damaged stays in the count, so its node can never leave.',
     ['node/hints/hints', 'a hint whose record was damaged or lost is no longer counted once it is gone'],
-    { file: 'src/node/hints/hints.js', find: 'hasNone && this.count.foundNone(target)', replace: 'false' },
+    {
+      file: 'src/node/2-local/hints/hints.js',
+      find: 'hasNone && this.count.foundNone(target)',
+      replace: 'false',
+    },
   ),
   canary(
     'exchange-takes-old-answer',
@@ -205,7 +217,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'transfer-waits-for-hints',
     'A transfer waits up to ten minutes for the replay of hints.',
     ['node/cluster-races', 'a transfer does not wait for hints that are replayed slowly'],
-    { file: 'src/node/anti-entropy/anti-entropy.js', find: 'isMoving !== true && ', replace: '' },
+    { file: 'src/node/6-features/anti-entropy/anti-entropy.js', find: 'isMoving !== true && ', replace: '' },
   ),
   canary(
     'unreadable-row-blocks-other-partitions',
@@ -215,7 +227,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'an unreadable row in a partition that stays does not block the transfer of others',
     ],
     {
-      file: 'src/node/repair/unreadable-rows.js',
+      file: 'src/node/4-upkeep/repair/unreadable-rows.js',
       find: 'ring.holders.keys()',
       replace: 'ring.moving.keys()',
     },
@@ -227,14 +239,14 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/rebalance/cleanup',
       'so is one that could not be read, and was fetched after its partition had moved away',
     ],
-    { file: 'src/node/replica/replica.js', find: 'this.onWritten(commit.rowKey);', replace: '{}' },
+    { file: 'src/node/2-local/replica/replica.js', find: 'this.onWritten(commit.rowKey);', replace: '{}' },
   ),
   canary(
     'hand-over-outlasts-a-write',
     'A former owner drops a row that came after it had compared the partition with the owners.',
     ['node/rebalance/cleanup', 'a write, a lost connection or another owner makes the comparison void'],
     {
-      file: 'src/node/rebalance/cleanup.js',
+      file: 'src/node/4-upkeep/rebalance/cleanup.js',
       find: 'this.handOver.remove(ring.partitionOf(rowKey));',
       replace: '',
     },
@@ -265,13 +277,17 @@ export const RARE_CANARIES: readonly Canary[] = [
     'dropped-row-leaves-a-hole',
     'A row whose drop is still in memory is not counted as read, so a listing shows a later key twice.',
     ['node/storage/guard-buffered', 'a dropped row leaves no hole among the rows of a read'],
-    { file: 'src/node/storage/read-queue.js', find: 'rows[slot] = undefined;', replace: '' },
+    { file: 'src/node/1-base/storage/read-queue.js', find: 'rows[slot] = undefined;', replace: '' },
   ),
   canary(
     'stray-switches-back',
     'A node returns to the cluster that it founded by mistake, when a last member of that one calls.',
     ['node/cluster-races', 'a node does not switch back to the cluster that it has given up'],
-    { file: 'src/node/supervisor.js', find: 'caller.clusterId === this.#givenUp', replace: 'false' },
+    {
+      file: 'src/node/7-assembly/supervisor.js',
+      find: 'caller.clusterId === this.#givenUp',
+      replace: 'false',
+    },
   ),
   canary(
     'transfer-takes-every-turn',
@@ -280,7 +296,11 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/anti-entropy/anti-entropy',
       'a transfer that keeps failing leaves turns to cleanup and to scheduled exchanges',
     ],
-    { file: 'src/node/anti-entropy/anti-entropy.js', find: 'true, YIELDS_MS)', replace: 'true, Infinity)' },
+    {
+      file: 'src/node/6-features/anti-entropy/anti-entropy.js',
+      find: 'true, YIELDS_MS)',
+      replace: 'true, Infinity)',
+    },
   ),
   canary(
     'chunk-waits-for-stalled-move',
@@ -290,7 +310,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a chunk with a stalled move gets its exchange although other chunks of that peer have theirs',
     ],
     {
-      file: 'src/node/anti-entropy/anti-entropy.js',
+      file: 'src/node/6-features/anti-entropy/anti-entropy.js',
       find: 'this.#startsWith(peer)[number] = nowMs',
       replace: 'this.#startsWith(peer).fill(nowMs)',
     },
@@ -321,7 +341,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/rebalance/cleanup',
       'a partition whose page keeps failing leaves turns to the others, and is tried again',
     ],
-    { file: 'src/node/rebalance/cleanup.js', find: 'unowned.dueMs = this.#pageAtMs;', replace: '' },
+    { file: 'src/node/4-upkeep/rebalance/cleanup.js', find: 'unowned.dueMs = this.#pageAtMs;', replace: '' },
   ),
   canary(
     'replay-repeats-first-hints',
@@ -344,7 +364,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a refilled node does not count while it has heard only one of two other owners',
     ],
     {
-      file: 'src/node/repair/rebuilder.js',
+      file: 'src/node/4-upkeep/repair/rebuilder.js',
       find: "if (state === 'streamed')",
       replace: "if (state === 'streamed') this.#complete(); else if (false)",
     },
@@ -353,14 +373,14 @@ export const RARE_CANARIES: readonly Canary[] = [
     'left-node-takes-hints',
     'A node that has left acts as a fallback in its last second, and takes the write with it.',
     ['node/cluster-races', 'a node that has left acknowledges no write as a fallback'],
-    { file: 'src/node/replica/replica.js', find: 'retire() {', replace: 'retire() { return;' },
+    { file: 'src/node/2-local/replica/replica.js', find: 'retire() {', replace: 'retire() { return;' },
   ),
   canary(
     'left-node-hands-over-old-rows',
     'A node that has left returns from a snapshot, and the owners take values from it that were deleted since.',
     ['node/identity/former-member', 'a snapshot with hints from before a leave brings no deleted value back'],
     {
-      file: 'src/node/requests/replica-handler.js',
+      file: 'src/node/5-requests/replica-handler.js',
       find: 'gone(this.#deps.membership.state).has(sender)',
       replace: 'false',
     },
@@ -370,7 +390,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A node that has left ends before any member knows, and the others wait for it for ever.',
     ['node/cluster-races', 'a node that has left ends only when another member knows it'],
     {
-      file: 'src/node/membership/membership-service.js',
+      file: 'src/node/3-cluster/membership/membership-service.js',
       find: 'return membership.isKnownToHaveLeft &&',
       replace: 'return',
     },
@@ -379,7 +399,11 @@ export const RARE_CANARIES: readonly Canary[] = [
     'leaver-ends-in-a-minority',
     'A node that has left ends on the word of a member that is cut off with it, and the others never hear of it.',
     ['node/cluster-races', 'a node that has left does not end in a minority'],
-    { file: 'src/node/membership/membership-service.js', find: '2 * got >= members', replace: 'true' },
+    {
+      file: 'src/node/3-cluster/membership/membership-service.js',
+      find: '2 * got >= members',
+      replace: 'true',
+    },
   ),
   canary(
     'old-copy-admits-new-node',
@@ -444,7 +468,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'Partitions wait for ever for a replacement that has joined under another id.',
     ['node/joining/joining', 'a host that a place is kept for in vain has the place removed, once'],
     {
-      file: 'src/node/membership/changes.js',
+      file: 'src/node/3-cluster/membership/changes.js',
       find: 'confirmed ? staleReservation(latest, self) : undefined',
       replace: 'undefined',
     },
@@ -498,7 +522,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'Replicas do not tell an expiry that comes minutes after the first of its row.',
     ['node/cluster-races', 'a resumed watch shows an expiry that came long after that of a sibling'],
     {
-      file: 'src/node/watch/expiry-notices.js',
+      file: 'src/node/6-features/watch/expiry-notices.js',
       find: 'expiryMs > sinceMs ?',
       replace: 'expiryMs > sinceMs && expiryMs <= this.#horizonMs + 240_000 ?',
     },
@@ -511,7 +535,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a resumed watch shows the second expiry of a key although its node has restarted since the first',
     ],
     {
-      file: 'src/node/watch/expiry-notices.js',
+      file: 'src/node/6-features/watch/expiry-notices.js',
       find: 'this.#readPast(expiryKey(0, NOTHING), LATER_ROWS);',
       replace: '',
     },
@@ -521,7 +545,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A tombstone goes while a watch remembers the deleted value, which it then merges with the next write.',
     ['node/tombstone-gc/gc-responder', 'a key whose state a watch remembers is not agreed to'],
     {
-      file: 'src/node/tombstone-gc/gc-responder.js',
+      file: 'src/node/4-upkeep/tombstone-gc/gc-responder.js',
       find: 'if (this.#deps.isRemembered(rowKey))',
       replace: 'if (false)',
     },
@@ -533,7 +557,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/watch/watch-races',
       'a watch that resumes between a timer and the notices of an expiry is shown it',
     ],
-    { file: 'src/node/watch/topic.js', find: 'this.#keys.showAgain();', replace: '' },
+    { file: 'src/node/6-features/watch/topic.js', find: 'this.#keys.showAgain();', replace: '' },
   ),
   canary(
     'state-older-than-cursor',
@@ -543,7 +567,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a resumed watch is not shown a state without a majority from before its cursor',
     ],
     {
-      file: 'src/node/watch/prefix-watcher.js',
+      file: 'src/node/6-features/watch/prefix-watcher.js',
       find: 'if (this.#mayPredateCursor(basis))',
       replace: 'if (false)',
     },
@@ -555,14 +579,18 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/watch/watch-races',
       'a cursor does not pass a change that a replay has left out for an older state',
     ],
-    { file: 'src/node/watch/prefix-watcher.js', find: 'if (!isPartial ||', replace: 'if (true ||' },
+    {
+      file: 'src/node/6-features/watch/prefix-watcher.js',
+      find: 'if (!isPartial ||',
+      replace: 'if (true ||',
+    },
   ),
   canary(
     'state-before-marks',
     'A watch takes a state before it has a position in the logs, so a later delete may never be replayed.',
     ['node/watch/watch-races', 'a watch takes no state before it has a position in the logs'],
     {
-      file: 'src/node/watch/prefix-watcher.js',
+      file: 'src/node/6-features/watch/prefix-watcher.js',
       find: "'paused' && this.#progress !== undefined",
       replace: "'paused'",
     },
@@ -575,7 +603,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a slow client gets a key from its page although the topic has shown it to others meanwhile',
     ],
     {
-      file: 'src/node/watch/watcher.js',
+      file: 'src/node/6-features/watch/watcher.js',
       find: "if (this.#phase === 'restarting' || !this.takesStates)",
       replace:
         "this.#page.overtaken?.add(change.name); if (this.#phase === 'restarting' || !this.takesStates)",
@@ -585,7 +613,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'watch-reads-at-each-promise',
     'Watches read an atomic key at each promise, and so outbid every write.',
     ['node/cluster-races', 'a watch of atomic keys is not told of a promise'],
-    { file: 'src/node/watch/publisher.js', find: ' && !changesOnlyBallots(commit)', replace: '' },
+    { file: 'src/node/6-features/watch/publisher.js', find: ' && !changesOnlyBallots(commit)', replace: '' },
   ),
   canary(
     'restored-tombstone-hides-writes',
@@ -607,7 +635,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/cluster-races',
       'a counter keeps the increments of a fallback that becomes an owner before its hint is delivered',
     ],
-    { file: 'src/node/documents/change-writer.js', find: ' as a fallback`', replace: '`' },
+    { file: 'src/node/5-requests/documents/change-writer.js', find: ' as a fallback`', replace: '`' },
   ),
   canary(
     'new-member-links-with-staging',
@@ -626,14 +654,14 @@ export const RARE_CANARIES: readonly Canary[] = [
     'build-waits-for-left-behind-row',
     'An index build waits for ever at a damaged row that its node no longer owns.',
     ['node/indexes/index-life', 'a build passes over a damaged row that a move has left behind'],
-    { file: 'src/node/indexes/index-steps.js', find: 'done: passLostRow', replace: 'done: write' },
+    { file: 'src/node/6-features/indexes/index-steps.js', find: 'done: passLostRow', replace: 'done: write' },
   ),
   canary(
     'build-waits-for-row-of-missing-key',
     'An index build waits for ever at a damaged row whose key no other owner has.',
     ['node/indexes/index-life', 'a build passes over a damaged row whose key no other owner has'],
     {
-      file: 'src/node/indexes/index-steps.js',
+      file: 'src/node/6-features/indexes/index-steps.js',
       find: ' && !rebuilder.isMissingElsewhere(rowKey)',
       replace: '',
     },
@@ -642,7 +670,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'ordered-write-meets-a-stop',
     'Updates with rerun go on to a first owner that stops, and end in doubt when it closes its connections.',
     ['node/documents/document-routing', 'no write is forwarded to a first owner that has said that it stops'],
-    { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner) &&', replace: '' },
+    { file: 'src/node/5-requests/forwarder.js', find: '!peers.isStopping(owner) &&', replace: '' },
   ),
   canary(
     'stop-outruns-its-notice',
@@ -652,7 +680,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a clean stop leaves no forwarded write in doubt, however far its sender is',
     ],
     {
-      file: 'src/node/requests/forward-handler.js',
+      file: 'src/node/5-requests/forward-handler.js',
       find: 'peers.isUp(peer) && peers.owesRoundTrip(peer)',
       replace: 'false',
     },
@@ -664,7 +692,11 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/hints/hints',
       'the count of hints returns to zero, whichever of their entries were damaged before a start',
     ],
-    { file: 'src/node/hints/hints.js', find: 'this.count.replace(key, undefined, record);', replace: '' },
+    {
+      file: 'src/node/2-local/hints/hints.js',
+      find: 'this.count.replace(key, undefined, record);',
+      replace: '',
+    },
   ),
   canary(
     'expiry-overfills-hints',
@@ -692,13 +724,17 @@ export const RARE_CANARIES: readonly Canary[] = [
     'ended-node-awaits-pings',
     'A node that has left keeps its connections open for five seconds, and its peers suspect it.',
     ['node/requests/clean-stop', 'a node that has left stops without waiting for pings'],
-    { file: 'src/node/supervisor.js', find: "(this.#life.phase === 'ended' || running", replace: '(running' },
+    {
+      file: 'src/node/7-assembly/supervisor.js',
+      find: "(this.#life.phase === 'ended' || running",
+      replace: '(running',
+    },
   ),
   canary(
     'bug-aborts-its-frame',
     'A bug in one message loses the later ones of its frame, while the connection stays open.',
     ['node/requests/request-path', 'a bug in one message spares the others of its frame'],
-    { file: 'src/node/requests/request-path.js', find: 'if (isMalformed(error))', replace: 'if (true)' },
+    { file: 'src/node/5-requests/request-path.js', find: 'if (isMalformed(error))', replace: 'if (true)' },
   ),
   canary(
     'lost-hint-entries-stay-lost',
@@ -707,13 +743,17 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/hints/hints',
       'a start derives the hints from their records, whichever entries and marks are lost',
     ],
-    { file: 'src/node/hints/hints.js', find: 'mayWrite &&', replace: 'false &&' },
+    { file: 'src/node/2-local/hints/hints.js', find: 'mayWrite &&', replace: 'false &&' },
   ),
   canary(
     'restart-shows-no-members',
     'A node shows an empty cluster while it restarts after a table repair.',
     ['node/repair/restart-hold', 'a restarting node shows its last known members at every moment'],
-    { file: 'src/node/supervisor.js', find: 'return this.#lastKnown;', replace: 'return undefined;' },
+    {
+      file: 'src/node/7-assembly/supervisor.js',
+      find: 'return this.#lastKnown;',
+      replace: 'return undefined;',
+    },
   ),
   canary(
     'gc-blames-its-own-node',
@@ -723,7 +763,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a round that loses a member during the flush blames that member, and not its own node',
     ],
     {
-      file: 'src/node/peers/conversations.js',
+      file: 'src/node/2-local/peers/conversations.js',
       find: "(this.rowKeyOf(id) === undefined) === (of === 'services')",
       replace: 'true',
     },
@@ -732,19 +772,19 @@ export const RARE_CANARIES: readonly Canary[] = [
     'subscription-id-reissued',
     'After ids have wrapped, a new subscription silences the old one with its id.',
     ['node/watch/wrapped-ids', 'a watch goes on when the ids of its subscriptions come round again'],
-    { file: 'src/node/watch/watches.js', find: 'this.#feeds.idsInUse()', replace: '[]' },
+    { file: 'src/node/6-features/watch/watches.js', find: 'this.#feeds.idsInUse()', replace: '[]' },
   ),
   canary(
     'former-member-denies-its-writes',
     'A former member says that others have the writes that it took while cut off.',
     ['node/identity/former-member', 'a former member that took writes keeps them, and says so at each start'],
-    { file: 'src/node/membership/departure.js', find: '? LEFT_WITH_ROWS :', replace: '? LEFT :' },
+    { file: 'src/node/3-cluster/membership/departure.js', find: '? LEFT_WITH_ROWS :', replace: '? LEFT :' },
   ),
   canary(
     'uncounted-hints-stop-gc',
     'A node that cannot scan collects no tombstones.',
     ['node/repair/bad-disk', 'a single node that starts with a damaged table collects new tombstones'],
-    { file: 'src/node/hints/hints.js', find: "record && 'unreadable'", replace: "'unreadable'" },
+    { file: 'src/node/2-local/hints/hints.js', find: "record && 'unreadable'", replace: "'unreadable'" },
   ),
   canary(
     'mark-overwritten-unread',
@@ -754,7 +794,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'a database that goes back under a running node is noticed, with or without a write',
     ],
     {
-      file: 'src/node/storage/guard.js',
+      file: 'src/node/1-base/storage/guard.js',
       find: '(done) => this.#checkMark(done)',
       replace: '(done) => done()',
     },
@@ -766,7 +806,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/repair/bad-disk',
       'a table repair keeps records and keys, and reports its loss, wherever a stop or a kill meets it',
     ],
-    { file: 'src/node/storage/format.js', find: 'LOST_TAIL | LOST_TABLE', replace: 'LOST_TAIL' },
+    { file: 'src/node/1-base/storage/format.js', find: 'LOST_TAIL | LOST_TABLE', replace: 'LOST_TAIL' },
   ),
   canary(
     'refilling-owner-is-not-asked-again',
@@ -775,7 +815,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/repair/bad-disk',
       'with two owners, a row that both have lost is given up after the refill, named and reported',
     ],
-    { file: 'src/node/repair/rebuilder.js', find: 'machine.awaitsRefill', replace: 'false' },
+    { file: 'src/node/4-upkeep/repair/rebuilder.js', find: 'machine.awaitsRefill', replace: 'false' },
   ),
   canary(
     'sole-member-stops-dialling',
@@ -784,31 +824,43 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/repair/bad-disk',
       'a snapshot of a single node is set aside, however long before its cluster it starts',
     ],
-    { file: 'src/node/joining/seed-dialer.js', find: ' && !mayHaveGrown', replace: '' },
+    { file: 'src/node/3-cluster/joining/seed-dialer.js', find: ' && !mayHaveGrown', replace: '' },
   ),
   canary(
     'old-copy-goes-in-silence',
     'A directory with acknowledged writes is set aside without a report.',
     ['node/repair/bad-disk', 'a directory that is set aside for a damaged record of progress is reported'],
-    { file: 'src/node/identity/identity-service.js', find: ", unmerged: 'old-copy'", replace: '' },
+    { file: 'src/node/3-cluster/identity/identity-service.js', find: ", unmerged: 'old-copy'", replace: '' },
   ),
   canary(
     'joiner-trusts-its-first-state',
     'A node whose join is void from its start counts as a member, and owns nothing.',
     ['node/joining/void-join', 'a node renews a join that is already void when it is let in'],
-    { file: 'src/node/membership/membership-service.js', find: 'this.changes.correct();', replace: ';' },
+    {
+      file: 'src/node/3-cluster/membership/membership-service.js',
+      find: 'this.changes.correct();',
+      replace: ';',
+    },
   ),
   canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],
-    { file: 'src/node/peers/peers.js', find: 'peer.owedRoundTrips++', replace: 'peer.owedRoundTrips = 1' },
+    {
+      file: 'src/node/2-local/peers/peers.js',
+      find: 'peer.owedRoundTrips++',
+      replace: 'peer.owedRoundTrips = 1',
+    },
   ),
   canary(
     'stop-skips-new-peers',
     'A peer that connects during a stop is not told of it, and forwards writes until the connection closes.',
     ['node/requests/clean-stop', 'a clean stop is announced to a peer that connects meanwhile'],
-    { file: 'src/node/running.js', find: 'this.parts.requests.forwards.announceStop(peer);', replace: '' },
+    {
+      file: 'src/node/7-assembly/running.js',
+      find: 'this.parts.requests.forwards.announceStop(peer);',
+      replace: '',
+    },
   ),
   canary(
     'stopping-owner-accepts-an-offer',
@@ -817,14 +869,14 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/requests/clean-stop',
       'a clean stop leaves no forwarded write in doubt, however far its sender is',
     ],
-    { file: 'src/node/requests/forward-handler.js', find: 'isStopping ? stopRefusal(id) : ', replace: '' },
+    { file: 'src/node/5-requests/forward-handler.js', find: 'isStopping ? stopRefusal(id) : ', replace: '' },
   ),
   canary(
     'failed-batch-counts-as-damage',
     'A scan shows the rows of a failed batch as unreadable, so a refill leaves them out and reports a loss.',
     ['node/storage/guard', 'a row of a batch that fails is never shown, however early the engine showed it'],
     {
-      file: 'src/node/storage/scan-queue.js',
+      file: 'src/node/1-base/storage/scan-queue.js',
       find: 'done({ rows: [], ...FAILED });\n            const',
       replace:
         "done({ rows: rows.map(({ rowKey }) => ({ rowKey, row: 'unreadable' })), ...pageEnd(range, result, true) });\n            const",
@@ -834,14 +886,14 @@ export const RARE_CANARIES: readonly Canary[] = [
     'refill-leaves-its-loss-unrecorded',
     'A node whose short refill has ended takes its data for lost again at its next start.',
     ['node/repair/refill-pages', 'a node that has been refilled still counts after its next start'],
-    { file: 'src/node/repair/rebuilder.js', find: 'this.#deps.guard.lossRecorded();', replace: '' },
+    { file: 'src/node/4-upkeep/repair/rebuilder.js', find: 'this.#deps.guard.lossRecorded();', replace: '' },
     JOIN_RECORDS_NO_LOSS,
   ),
   canary(
     'full-disk-ends-table-repair',
     'A table repair that has met a full disk is never tried again, so its node can neither list nor leave.',
     ['node/repair/table-repair', 'TableRepair repeats a repair that a full disk has stopped'],
-    { file: 'src/node/storage/recovery.js', find: "error.kind !== 'corrupt'", replace: 'false' },
+    { file: 'src/node/1-base/storage/recovery.js', find: "error.kind !== 'corrupt'", replace: 'false' },
   ),
   canary(
     'one-of-two-owners-keeps-a-damaged-row',
@@ -850,7 +902,7 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/indexes/index-life',
       'of two owners, one gives up a damaged row whose key the other lacks, and no other row',
     ],
-    { file: 'src/node/repair/rebuilder.js', find: 'isMissing && isInEveryQuorum', replace: 'false' },
+    { file: 'src/node/4-upkeep/repair/rebuilder.js', find: 'isMissing && isInEveryQuorum', replace: 'false' },
   ),
   canary(
     'refill-begins-anew',

@@ -1,7 +1,7 @@
 /** Bugs in the readiness probe of Kubernetes. */
 import type { Canary } from './canary.js'
 
-const READINESS = 'src/node/health/readiness.js'
+const READINESS = 'src/node/4-upkeep/health/readiness.js'
 const TESTS = 'unit/node/health/readiness'
 
 export const READINESS_CANARIES: readonly Canary[] = [

@@ -73,7 +73,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     focus: { ...MOVES, n: 2 },
     patches: [
       {
-        file: 'src/node/rebalance/cleanup.js',
+        file: 'src/node/4-upkeep/rebalance/cleanup.js',
         find: 'if (!ring.holders[p].includes(self))',
         replace: 'if (!ring.table.lists[p].includes(self))',
       },
@@ -127,7 +127,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     }),
     patches: [
       {
-        file: 'src/node/membership/membership-service.js',
+        file: 'src/node/3-cluster/membership/membership-service.js',
         find: 'if (removed(membership.state).includes(membership.self)) {',
         replace: 'if (false) {',
       },
@@ -261,7 +261,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     focus: plus(ANOTHER_N, ['slow-disk', 'slow-sync'], { nodes: 5, n: 3, copies: [1] }),
     patches: [
       {
-        file: 'src/node/requests/forwarder.js',
+        file: 'src/node/5-requests/forwarder.js',
         find: 'this.#forward(forwardBody(write),',
         replace:
           'const body = forwardBody(write); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1; this.#forward(body,',
@@ -307,7 +307,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/rebalance/room.js',
+        file: 'src/node/4-upkeep/rebalance/room.js',
         find: 'spareBytes - keptBytes',
         replace: 'spareBytes',
       },
@@ -322,7 +322,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/membership/changes.js',
+        file: 'src/node/3-cluster/membership/changes.js',
         find: 'this.#removeLeaver();',
         replace: '',
       },
@@ -352,7 +352,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/anti-entropy/anti-entropy.js',
+        file: 'src/node/6-features/anti-entropy/anti-entropy.js',
         find: '2 * answerMs',
         replace: 'answerMs',
       },
@@ -392,7 +392,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['islands'], { nodes: 4, writes: 20 }),
     patches: [
       {
-        file: 'src/node/joining/seed-dialer.js',
+        file: 'src/node/3-cluster/joining/seed-dialer.js',
         find: 'addresses.length === 0',
         replace: 'true',
       },
@@ -408,12 +408,12 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: 'return sameDigest(ring, this.#deps.membership.ring.placementOf(rowKey).ring);',
         replace: 'return true;',
       },
       {
-        file: 'src/node/requests/replica-handler.js',
+        file: 'src/node/5-requests/replica-handler.js',
         find: 'if (!sameDigest(ring, placement.ring)) {',
         replace: 'if (sameDigest(ring, NOTHING)) {',
       },

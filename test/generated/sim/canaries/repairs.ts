@@ -18,7 +18,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['repairs'],
     patches: [
       {
-        file: 'src/node/repair/table-repair.js',
+        file: 'src/node/4-upkeep/repair/table-repair.js',
         find: 'if (this.#canBeSpared(holdsUpRefill))',
         replace: 'if (this.#canBeSpared(false))',
       },
@@ -44,7 +44,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['losses'],
     patches: [
       {
-        file: 'src/node/repair/rebuilder.js',
+        file: 'src/node/4-upkeep/repair/rebuilder.js',
         find: "losses.found('disks', withCopy(Copy.none));",
         replace: '',
       },
@@ -56,7 +56,11 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     description:
       'Two of three owners come back empty and refill from the third, and the cluster says that all is well.',
     patches: [
-      { file: 'src/node/repair/rebuilder.js', find: '.filter(isShort)', replace: '.filter(() => false)' },
+      {
+        file: 'src/node/4-upkeep/repair/rebuilder.js',
+        find: '.filter(isShort)',
+        replace: '.filter(() => false)',
+      },
     ],
     test: {
       file: 'unit/protocol/losses/disk-losses',
@@ -69,7 +73,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
       'An emptied owner restarts after its copy and says that it has only crashed, so two empty disks are no lost majority.',
     patches: [
       {
-        file: 'src/node/repair/rebuilder.js',
+        file: 'src/node/4-upkeep/repair/rebuilder.js',
         find: ' && factsOf(state, own.id)?.incomplete === false)',
         replace: ')',
       },
@@ -83,7 +87,9 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     name: 'versions-follow-slow-clocks',
     description:
       'New machines set the time back after a loss, and a lock gets a lower fencing token than before.',
-    patches: [{ file: 'src/node/wiring/health.js', find: 'clock.fastestMs()', replace: 'clock.wallMs()' }],
+    patches: [
+      { file: 'src/node/7-assembly/wiring/health.js', find: 'clock.fastestMs()', replace: 'clock.wallMs()' },
+    ],
     test: {
       file: 'unit/protocol/losses/disk-losses',
       title: 'versions grow after two of three machines come back empty with their clocks behind',
@@ -96,7 +102,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['losses'],
     patches: [
       {
-        file: 'src/node/repair/rebuilder.js',
+        file: 'src/node/4-upkeep/repair/rebuilder.js',
         find: "this.copies.lost(lost === 'everything' ? Copy.none : Copy.part);",
         replace: 'this.copies.lost(Copy.none);',
       },

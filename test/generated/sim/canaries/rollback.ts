@@ -14,7 +14,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/identity/progress-book.js',
+        file: 'src/node/3-cluster/identity/progress-book.js',
         find: 'rounds: this.#nextMark.rounds + 1',
         replace: 'rounds: this.#nextMark.rounds',
       },
@@ -29,7 +29,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/identity/rollback-check.js',
+        file: 'src/node/3-cluster/identity/rollback-check.js',
         find: 'book.isNewLoss(marks.heard)',
         replace: 'false',
       },
@@ -44,7 +44,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/storage/commit-queue.js',
+        file: 'src/node/1-base/storage/commit-queue.js',
         find: 'sync ||= operations.some(asksForSync);',
         replace: '',
       },

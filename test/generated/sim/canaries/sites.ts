@@ -13,7 +13,7 @@ export const SITE_CANARIES: readonly Canary[] = [
     patches: [
       { file: QUORUM, find: 'needed: quorum(voters.length)', replace: 'needed: 1' },
       {
-        file: 'src/node/requests/coordinator.js',
+        file: 'src/node/5-requests/coordinator.js',
         find: 'quorumOf(order.r, withinZone(placement, order.zone).owners.length)',
         replace: 'order.zone === undefined ? quorumOf(order.r, placement.owners.length) : 1',
       },

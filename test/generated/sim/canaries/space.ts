@@ -4,7 +4,9 @@ import { type Canary, CROWD, plus } from './canary.js'
 const COMPACTION = 'unit/node/space/compaction'
 
 function without(check: string) {
-  return [{ file: 'src/node/space/compaction.js', find: `oldValues.${check}(done)`, replace: 'done()' }]
+  return [
+    { file: 'src/node/6-features/space/compaction.js', find: `oldValues.${check}(done)`, replace: 'done()' },
+  ]
 }
 
 export const SPACE_CANARIES: readonly Canary[] = [
@@ -21,7 +23,7 @@ export const SPACE_CANARIES: readonly Canary[] = [
     test: { file: COMPACTION, title: 'a node with an outdated ring does not call its compaction complete' },
     patches: [
       {
-        file: 'src/node/space/old-values.js',
+        file: 'src/node/6-features/space/old-values.js',
         find: 'sameDigest(report.holders, ring.holdersDigest)',
         replace: 'true',
       },

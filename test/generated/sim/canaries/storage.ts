@@ -23,7 +23,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: CROWD,
     patches: [
       {
-        file: 'src/node/storage/commit-queue.js',
+        file: 'src/node/1-base/storage/commit-queue.js',
         find: 'batch(batch, sync,',
         replace: 'batch(batch, false,',
       },
@@ -32,7 +32,9 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'trusts-old-row-bounds',
     description: 'The stored bounds of rows count although an earlier release has written larger rows since.',
-    patches: [{ file: 'src/node/storage/row-bounds.js', find: 'read?.boot === stamp', replace: 'read' }],
+    patches: [
+      { file: 'src/node/1-base/storage/row-bounds.js', find: 'read?.boot === stamp', replace: 'read' },
+    ],
     test: {
       file: 'unit/node/storage/row-bounds',
       title: 'no stored row exceeds a known bound, after any stops, failures, losses and earlier releases',
@@ -42,7 +44,11 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'loses-raised-row-bound',
     description: 'A bound that was raised in a failed batch counts as saved.',
     patches: [
-      { file: 'src/node/storage/commit-queue.js', find: 'this.#deps.bounds.notWritten();', replace: '' },
+      {
+        file: 'src/node/1-base/storage/commit-queue.js',
+        find: 'this.#deps.bounds.notWritten();',
+        replace: '',
+      },
     ],
     test: {
       file: 'unit/node/storage/row-bounds',
@@ -63,7 +69,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     }),
     patches: [
       {
-        file: 'src/node/storage/opening.js',
+        file: 'src/node/1-base/storage/opening.js',
         find: 'incarnation: keeps ? watermark.incarnation : undefined,',
         replace: 'incarnation: watermark?.incarnation,',
       },
@@ -77,7 +83,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['io-error', 'full-disk']),
     patches: [
       {
-        file: 'src/node/running.js',
+        file: 'src/node/7-assembly/running.js',
         find: 'replica.renew(new ActorSource(incarnation, report.boot));',
         replace: '',
       },
@@ -90,7 +96,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(PAIR, ['old-copy'], { writes: 60, spanMs: 12_000 }),
     patches: [
       {
-        file: 'src/node/membership/membership-service.js',
+        file: 'src/node/3-cluster/membership/membership-service.js',
         find: 'this.#deps.overtaken(effect.from, effect.rival);',
         replace: 'this.#deps.confirmed();',
       },
@@ -132,12 +138,12 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['full-disk']),
     patches: [
       {
-        file: 'src/node/requests/request-path.js',
+        file: 'src/node/5-requests/request-path.js',
         find: 'const fault = this.replica.refusal(() => isRemoval(effect));',
         replace: 'const fault = undefined;',
       },
       {
-        file: 'src/node/replica/replica.js',
+        file: 'src/node/2-local/replica/replica.js',
         find: 'this.#committed(commits, fault), true,',
         replace: 'this.#committed(commits, fault), false,',
       },
@@ -150,7 +156,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(PAIR, ['damaged-row'], { keys: 4, calmMs: 200 }),
     patches: [
       {
-        file: 'src/node/storage/read-queue.js',
+        file: 'src/node/1-base/storage/read-queue.js',
         find: 'else if (checkRow(rowKey, row) !== 0) {',
         replace: 'else if (false) {',
       },
@@ -163,7 +169,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(PAIR, ['damaged-row'], { calmMs: 200 }),
     patches: [
       {
-        file: 'src/node/storage/read-queue.js',
+        file: 'src/node/1-base/storage/read-queue.js',
         find: "this.#deps.damage.row(rowKey, 'checksum');\n            this.#answer(miss, 'unreadable');",
         replace: 'this.#answer(miss, undefined);',
       },
@@ -177,12 +183,12 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['io-error', 'full-disk']),
     patches: [
       {
-        file: 'src/node/storage/guard.js',
+        file: 'src/node/1-base/storage/guard.js',
         find: "        if (this.#state === 'open')\n            this.#state = 'fenced';\n        const failed",
         replace: '        const failed',
       },
       {
-        file: 'src/node/storage/guard.js',
+        file: 'src/node/1-base/storage/guard.js',
         find: '        if (!alreadyFenced)\n            this.#fence(error);',
         replace: '',
       },
@@ -195,7 +201,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['io-error']),
     patches: [
       {
-        file: 'src/node/storage/recovery.js',
+        file: 'src/node/1-base/storage/recovery.js',
         find: '    begin(reason) {',
         replace: '    begin(reason) {\n        return;',
       },
@@ -224,7 +230,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, keys: 8, nodes: 1, n: 1 },
     patches: [
       {
-        file: 'src/node/storage/format.js',
+        file: 'src/node/1-base/storage/format.js',
         find: '    if (isNew)\n        batch.push(',
         replace: '    if (isNew && row.length % 3 !== 0)\n        batch.push(',
       },

@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const TIME = 'src/protocol/time/cluster-time.js'
-const CLOCK = 'src/node/time/cluster-clock.js'
+const CLOCK = 'src/node/3-cluster/time/cluster-clock.js'
 
 /** Leases on three nodes, of which one has a wrong clock. */
 const LEASES = plus(CROWD, ['atomic', 'wrong-clock'], {
@@ -59,7 +59,7 @@ export const TIME_CANARIES: readonly Canary[] = [
     'serves-before-it-has-measured',
     'A node that starts does not wait for the clocks of its peers.',
     'a node that starts with a wrong clock serves nothing before it knows the time',
-    { file: 'src/node/running.js', find: ' && !clocks.awaitsAnswers', replace: '' },
+    { file: 'src/node/7-assembly/running.js', find: ' && !clocks.awaitsAnswers', replace: '' },
   ),
   caughtByTest(
     'doubt-ends-leases',

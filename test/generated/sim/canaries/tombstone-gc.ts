@@ -1,8 +1,8 @@
 /** Bugs in tombstone GC and version-vector pruning. */
 import { type Canary, CROWD, plus } from './canary.js'
 
-const TOMBSTONE_GC = 'src/node/tombstone-gc/tombstone-gc.js'
-const ANSWERS = 'src/node/tombstone-gc/gc-responder.js'
+const TOMBSTONE_GC = 'src/node/4-upkeep/tombstone-gc/tombstone-gc.js'
+const ANSWERS = 'src/node/4-upkeep/tombstone-gc/gc-responder.js'
 const MEMBERS = 'const members = this.#membersWithout(without ?? []);'
 
 /** Many deletes, keys that go idle now and then, and quick tombstone GC. */
@@ -158,7 +158,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     }),
     patches: [
       {
-        file: 'src/node/replica/tombstones.js',
+        file: 'src/node/2-local/replica/tombstones.js',
         find: "return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined;",
         replace: 'return undefined;',
       },
@@ -171,7 +171,9 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
       file: 'unit/node/replica/indexes',
       title: 'TombstoneIndex rests for as long as a pass has worked, not as long as it has waited',
     },
-    patches: [{ file: 'src/node/replica/tombstone-index.js', find: 'pages * PAGE_MS', replace: 'Infinity' }],
+    patches: [
+      { file: 'src/node/2-local/replica/tombstone-index.js', find: 'pages * PAGE_MS', replace: 'Infinity' },
+    ],
   },
   {
     name: 'sheds-and-counts-on',

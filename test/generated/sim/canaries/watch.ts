@@ -23,12 +23,12 @@ const COLLECTS: ConfigOverrides = { with: ['tombstone-gc'], gcEveryMs: 100, gcAf
 
 const CHANGE_LOG = 'src/protocol/watch/change-log.js'
 const CURSOR = 'src/protocol/watch/cursor.js'
-const PUBLISHER = 'src/node/watch/publisher.js'
-const READS = 'src/node/watch/quorum-reads.js'
-const PREFIX_WATCHER = 'src/node/watch/prefix-watcher.js'
+const PUBLISHER = 'src/node/6-features/watch/publisher.js'
+const READS = 'src/node/6-features/watch/quorum-reads.js'
+const PREFIX_WATCHER = 'src/node/6-features/watch/prefix-watcher.js'
 const GAPS = 'src/protocol/watch/gaps.js'
-const TOPIC = 'src/node/watch/topic.js'
-const WATCHER = 'src/node/watch/watcher.js'
+const TOPIC = 'src/node/6-features/watch/topic.js'
+const WATCHER = 'src/node/6-features/watch/watcher.js'
 
 function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
   return { name, description, breaks: ['watch'], focus: { ...WATCHERS, ...focus }, patches }
@@ -173,7 +173,11 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'only-first-end-is-told',
     'Replicas tell only the first end of a row with siblings.',
     { with: ['expiry'] },
-    { file: 'src/node/watch/expiry-notices.js', find: 'due.expiriesMs.length === 0', replace: 'true' },
+    {
+      file: 'src/node/6-features/watch/expiry-notices.js',
+      find: 'due.expiriesMs.length === 0',
+      replace: 'true',
+    },
   ),
   canary(
     'resolve-changes-unnoticed',

@@ -52,7 +52,7 @@ export const WHOLENESS_CANARIES: readonly Canary[] = [
     'A reverted node tells its progress before it has saved that it is incomplete, so a crash hides the revert.',
     [ACCIDENTS, 'a crash right after a revert is noticed does not hide it'],
     {
-      file: 'src/node/identity/progress-book.js',
+      file: 'src/node/3-cluster/identity/progress-book.js',
       find: 'if (this.#unsavedAfter !== undefined)',
       replace: 'if (false)',
     },
@@ -67,7 +67,11 @@ export const WHOLENESS_CANARIES: readonly Canary[] = [
     'sole-member-outbids-the-majority',
     'What a snapshot of a single node wrote alone is merged into the cluster, and an atomic counter goes back.',
     [SOLE, 'a snapshot of a single node is set aside, whatever it did alone (without --join)'],
-    { file: 'src/node/identity/rollback-check.js', find: ' || this.#isOutgrown(nodeId, marks)', replace: '' },
+    {
+      file: 'src/node/3-cluster/identity/rollback-check.js',
+      find: ' || this.#isOutgrown(nodeId, marks)',
+      replace: '',
+    },
   ),
   canary(
     'lost-founder-heeds-no-caller',
@@ -86,7 +90,7 @@ export const WHOLENESS_CANARIES: readonly Canary[] = [
       'unit/node/storage/guard-fence',
       'a fenced guard reads nothing after a table repair until it has reported the loss',
     ],
-    { file: 'src/node/storage/recovery.js', find: '!hasLost &&', replace: '' },
+    { file: 'src/node/1-base/storage/recovery.js', find: '!hasLost &&', replace: '' },
   ),
   canary(
     'hint-goes-before-its-successor',
@@ -104,6 +108,6 @@ export const WHOLENESS_CANARIES: readonly Canary[] = [
       'unit/node/tombstone-gc/former-owners',
       'a former owner drops an expired value that the owners have replaced',
     ],
-    { file: 'src/node/expiry/expired-rows.js', find: 'cleanupWaits && ', replace: 'false && ' },
+    { file: 'src/node/4-upkeep/expiry/expired-rows.js', find: 'cleanupWaits && ', replace: 'false && ' },
   ),
 ]

@@ -1,6 +1,6 @@
 /** A11: checks resource bounds, during the run and when the cluster is idle. */
 import { limits } from '../../../../src/common/limits.js'
-import type { MetricName } from '../../../../src/node/metrics.js'
+import type { MetricName } from '../../../../src/node/1-base/metrics.js'
 import type { World } from '../world.js'
 import { checkDistinctHosts } from './distinct-hosts-check.js'
 import type { RowBook } from './row-book.js'

@@ -10,8 +10,8 @@
  * Nodes disagree about the owners during a move, so a node is judged by its own ring. An owner is a node id, not a
  * name: a host that comes back as a new node does not own what its namesake did.
  */
-import type { RingView } from '../../../../src/node/cluster-view.js'
-import { decodeIdentity } from '../../../../src/node/records.js'
+import type { RingView } from '../../../../src/node/1-base/api/cluster-view.js'
+import { decodeIdentity } from '../../../../src/node/1-base/records.js'
 import { Ring } from '../../../../src/protocol/membership/ring.js'
 import { movesOf, removed } from '../../../../src/protocol/membership/state.js'
 import { decodeState } from '../../../../src/protocol/membership/state-codec.js'

@@ -8,7 +8,7 @@
  */
 import { latin1 } from '../../../../src/common/encoding/bytes.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
-import type { Written } from '../../../../src/node/requests.js'
+import type { Written } from '../../../../src/node/1-base/api/requests.js'
 import { fallbackKey } from '../fallback-reader.js'
 import { type ReadObject, readClock } from '../object-reader.js'
 import type { World } from '../world.js'

@@ -6,7 +6,7 @@
  *   nothing is missed          after the faults a watcher's picture is what a read would show
  */
 
-import type { WatchEvent } from '../../../../src/node/requests.js'
+import type { WatchEvent } from '../../../../src/node/1-base/api/requests.js'
 import { type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
 import { isOwner } from './copies.js'

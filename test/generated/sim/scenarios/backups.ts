@@ -9,8 +9,8 @@ import type {
   CopyRequest,
   Restored,
   RestoreRequest,
-} from '../../../../src/node/administration.js'
-import type { Failure } from '../../../../src/node/requests.js'
+} from '../../../../src/node/1-base/api/administration.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
 import { type Backup, type BackupRow, backupRow, distinct, type Mark } from '../backup.js'
 import type { GcHistoryCheck } from '../check/gc-history-check.js'
 import type { Counters } from '../counters.js'

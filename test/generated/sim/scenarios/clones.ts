@@ -6,7 +6,7 @@
  * A copy that finds its original unreachable takes its place, by design, and the guarantees do not cover reads
  * meanwhile. So such cases, and halves that remove each other, are played after the last check.
  */
-import type { StartFailure } from '../../../../src/node/options.js'
+import type { StartFailure } from '../../../../src/node/1-base/options.js'
 import { BUCKET, type ClientWorld } from '../caller.js'
 import type { RunUntil } from '../final-phase.js'
 import { type HostWatcher, type NodeMaker, SimHost } from '../host.js'

@@ -3,7 +3,7 @@
  * disk. It is always the lossy host, so no other disk loses data. In some seeds it is only cut off, alone or with
  * others, and mistaken for dead: it serves clients until it learns of its removal.
  */
-import type { ChangeRequest } from '../../../../src/node/administration.js'
+import type { ChangeRequest } from '../../../../src/node/1-base/api/administration.js'
 import { siteOf } from '../check/site-check.js'
 import type { Counters } from '../counters.js'
 import { DISASTERS } from '../faults.js'

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { limits } from '../../../../src/common/limits.js'
-import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/requests.js'
+import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import type { ClientWorld } from '../caller.js'
 import { DOCUMENTS } from '../check/document-check.js'

@@ -2,7 +2,7 @@
 
 import { ERRORS, writtenOf } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
-import type { Failure, Found, Written } from '../../../../src/node/requests.js'
+import type { Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'

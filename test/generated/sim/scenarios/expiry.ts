@@ -1,6 +1,6 @@
 /** Clients that write values with ends, touch, read and delete them, on clocks that are far apart and are set back. */
 
-import type { Found, WriteRequest, Written } from '../../../../src/node/requests.js'
+import type { Found, WriteRequest, Written } from '../../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { CACHE, ExpiryCheck, SESSIONS, Session, type Value } from '../check/expiry-check.js'
 import { engineKeyIn, type HasWrite, Spread, spreadOf } from '../check/spread.js'

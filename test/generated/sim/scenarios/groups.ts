@@ -1,5 +1,5 @@
 /** A client lists the quiet keys of a grouped bucket while they are written, within groups and across them. */
-import type { Listed } from '../../../../src/node/requests.js'
+import type { Listed } from '../../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { WriteHistory } from '../check/watch-check.js'
 import type { Prng } from '../prng.js'

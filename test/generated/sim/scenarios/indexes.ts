@@ -3,8 +3,8 @@
  * drops the indexes. The keys are plain ones and documents, and atomic ones if the seed has any others. One of the
  * fields also has a grouped index.
  */
-import type { IndexChange, IndexesListed, Recorded } from '../../../../src/node/administration.js'
-import type { Listed } from '../../../../src/node/requests.js'
+import type { IndexChange, IndexesListed, Recorded } from '../../../../src/node/1-base/api/administration.js'
+import type { Listed } from '../../../../src/node/1-base/api/requests.js'
 import { isAtomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { queryOf } from '../../../../src/server/indexes.js'
 import type { ClientWorld } from '../caller.js'

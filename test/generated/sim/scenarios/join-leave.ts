@@ -1,8 +1,8 @@
 /** Has hosts join and leave while clients work, also with disks that are too small for it, and takes leaves back. */
 
 import type { ErrorCode } from '../../../../src/common/errors.js'
-import type { ChangeRequest, ClusterChangeRequest } from '../../../../src/node/administration.js'
-import type { MemberView } from '../../../../src/node/cluster-view.js'
+import type { ChangeRequest, ClusterChangeRequest } from '../../../../src/node/1-base/api/administration.js'
+import type { MemberView } from '../../../../src/node/1-base/api/cluster-view.js'
 import type { Violations } from '../check/violation.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'

@@ -3,7 +3,7 @@
  * a page is judged as a strict read of its key, and so is every key that a page passes over.
  */
 
-import type { Listed, ListRequest } from '../../../../src/node/requests.js'
+import type { Listed, ListRequest } from '../../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { AskedRead } from '../check/answer-check.js'
 import type { SimHost } from '../host.js'

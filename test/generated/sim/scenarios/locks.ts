@@ -1,8 +1,8 @@
 /** Workers that take turns at one lock through any node. They hang up, lose answers, repeat requests and die. */
 import { limits } from '../../../../src/common/limits.js'
 import { isGrantedTo, lockIn } from '../../../../src/common/values/lock-value.js'
-import type { Database } from '../../../../src/node/database.js'
-import type { AtomicDone, Failure, LockSeen } from '../../../../src/node/requests.js'
+import type { Database } from '../../../../src/node/1-base/api/database.js'
+import type { AtomicDone, Failure, LockSeen } from '../../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { type AtomicCheck, LOCK_BUCKET, LOCK_KEY } from '../check/atomic-check.js'
 import { LockCheck } from '../check/lock-check.js'

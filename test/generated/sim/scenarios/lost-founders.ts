@@ -4,7 +4,7 @@
  * or all nodes report that there are two.
  */
 import { limits } from '../../../../src/common/limits.js'
-import type { Written } from '../../../../src/node/requests.js'
+import type { Written } from '../../../../src/node/1-base/api/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'

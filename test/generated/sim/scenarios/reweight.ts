@@ -1,5 +1,5 @@
 /** Changes weights and zones while clients work, sometimes concurrently through two nodes. */
-import type { ChangeRequest } from '../../../../src/node/administration.js'
+import type { ChangeRequest } from '../../../../src/node/1-base/api/administration.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'

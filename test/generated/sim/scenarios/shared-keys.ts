@@ -5,7 +5,7 @@
 import { writtenOf } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
 import { encodeAttributes } from '../../../../src/kernel/index.js'
-import type { Failure, Found, Written } from '../../../../src/node/requests.js'
+import type { Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { fieldOf, SHARED, SharedKeyCheck, type SharedWrite, writesIn } from '../check/shared-key-check.js'

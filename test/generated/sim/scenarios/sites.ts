@@ -5,7 +5,7 @@
  *   two zones    a `zones` write is on the disks of two zones when it is acknowledged, and outside a site that is lost
  */
 import { encodeAttributes } from '../../../../src/kernel/index.js'
-import type { Failure, Found, Written } from '../../../../src/node/requests.js'
+import type { Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { Excuse } from '../check/excuses.js'

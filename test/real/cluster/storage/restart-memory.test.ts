@@ -6,8 +6,8 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { startNode } from '../../../../src/embedded/start-node.js'
-import { RunningNode } from '../../../../src/node/running.js'
-import type { StorageGuard } from '../../../../src/node/storage/index.js'
+import type { StorageGuard } from '../../../../src/node/1-base/storage/index.js'
+import { RunningNode } from '../../../../src/node/7-assembly/running.js'
 import { until } from '../../../support/processes/until.js'
 
 test('a restart after a repair keeps nothing of the closed run in memory', async (t) => {

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import type { OpenReport } from '../../../../src/node/storage/index.js'
+import type { OpenReport } from '../../../../src/node/1-base/storage/index.js'
 import { killChildren, StorageChild, writtenValue } from '../../../support/processes/storage-child.js'
 import { rowText, StorageNode } from '../../../support/processes/storage-node.js'
 

@@ -2,9 +2,9 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { rowObject } from '../../../../src/kernel/index.js'
-import { AntiEntropy } from '../../../../src/node/anti-entropy/anti-entropy.js'
-import { SegmentLister } from '../../../../src/node/anti-entropy/segment-lister.js'
-import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
+import { BucketCounts } from '../../../../src/node/2-local/replica/bucket-counts.js'
+import { AntiEntropy } from '../../../../src/node/6-features/anti-entropy/anti-entropy.js'
+import { SegmentLister } from '../../../../src/node/6-features/anti-entropy/segment-lister.js'
 import {
   COPYING_ROOT,
   Exchange,

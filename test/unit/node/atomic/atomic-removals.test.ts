@@ -1,8 +1,8 @@
 /** Removals that would take the majority of the owners of atomic keys. */
 import test from 'ava'
 import { majorityLossForecast } from '../../../../src/diagnostics/storage/losses.js'
-import type { ChangeRequest } from '../../../../src/node/administration.js'
-import { MembershipChanges } from '../../../../src/node/membership/changes.js'
+import type { ChangeRequest } from '../../../../src/node/1-base/api/administration.js'
+import { MembershipChanges } from '../../../../src/node/3-cluster/membership/changes.js'
 import { ANNOUNCED, withFloor } from '../../../../src/protocol/atomic/floor.js'
 import {
   AGREEMENT_MS,

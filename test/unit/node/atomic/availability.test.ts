@@ -3,8 +3,14 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { liveCount, readContext } from '../../../../src/kernel/index.js'
-import type { Explained } from '../../../../src/node/administration.js'
-import type { Found, QuorumChoice, Watch, WriteRequest, Written } from '../../../../src/node/requests.js'
+import type { Explained } from '../../../../src/node/1-base/api/administration.js'
+import type {
+  Found,
+  QuorumChoice,
+  Watch,
+  WriteRequest,
+  Written,
+} from '../../../../src/node/1-base/api/requests.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import type { SimHost } from '../../../generated/sim/host.js'

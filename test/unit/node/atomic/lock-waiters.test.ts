@@ -1,8 +1,8 @@
 /** Requests that wait for a lock at a node, in a scripted cluster. */
 import test from 'ava'
 import { ANY } from '../../../../src/common/values/atomic-operation.js'
-import type { RotundaNode } from '../../../../src/node/node.js'
-import type { LockSeen } from '../../../../src/node/requests.js'
+import type { LockSeen } from '../../../../src/node/1-base/api/requests.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const LOCK = { bucket: BUCKET, key: Buffer.from('job') }

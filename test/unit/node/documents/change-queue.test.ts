@@ -1,8 +1,12 @@
 /** How a coordinator gathers the changes of a document. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { ChangeQueue, type Ended, type QueuedChange } from '../../../../src/node/documents/change-queue.js'
-import type { Failure, Written } from '../../../../src/node/requests.js'
+import type { Failure, Written } from '../../../../src/node/1-base/api/requests.js'
+import {
+  ChangeQueue,
+  type Ended,
+  type QueuedChange,
+} from '../../../../src/node/5-requests/documents/change-queue.js'
 import type { Clock } from '../../../../src/ports/clock.js'
 
 const WRITTEN: Written = { status: 'ok', context: new Uint8Array(0), object: undefined, fastest: '' }

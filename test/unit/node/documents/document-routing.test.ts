@@ -2,7 +2,7 @@
 import test from 'ava'
 import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import { limits } from '../../../../src/common/limits.js'
-import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/requests.js'
+import type { DocumentRequest, Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import type { SimHost } from '../../../generated/sim/host.js'

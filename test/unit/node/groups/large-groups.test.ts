@@ -1,7 +1,7 @@
 /** What operators are told about a large group. */
 import test from 'ava'
 import { largeGroups } from '../../../../src/diagnostics/storage/groups.js'
-import type { Planned } from '../../../../src/node/administration.js'
+import type { Planned } from '../../../../src/node/1-base/api/administration.js'
 import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { keysOf, problemsOf, ScriptedBucket } from './grouped-cluster.js'

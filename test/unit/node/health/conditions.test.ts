@@ -1,8 +1,8 @@
 import test from 'ava'
-import { ConditionLog, type Trouble } from '../../../../src/node/health/condition-log.js'
-import { PoorLinks } from '../../../../src/node/health/poor-links.js'
-import { SlowDisk } from '../../../../src/node/health/slow-disk.js'
-import type { GuardStats } from '../../../../src/node/storage/index.js'
+import type { GuardStats } from '../../../../src/node/1-base/storage/index.js'
+import { ConditionLog, type Trouble } from '../../../../src/node/4-upkeep/health/condition-log.js'
+import { PoorLinks } from '../../../../src/node/4-upkeep/health/poor-links.js'
+import { SlowDisk } from '../../../../src/node/4-upkeep/health/slow-disk.js'
 
 const FULL = { condition: 'disk-full', member: 'n1' }
 

@@ -1,7 +1,7 @@
 /** The count of overdue values follows the background rate limit. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { ExpiryBacklog, type ExpiryBacklogDeps } from '../../../../src/node/health/expiry-backlog.js'
+import { ExpiryBacklog, type ExpiryBacklogDeps } from '../../../../src/node/4-upkeep/health/expiry-backlog.js'
 
 /** The pages of an endless backlog that are counted in ten seconds, and the units that they cost. */
 function countedAt(rateLimit: number): { pages: number; units: number } {

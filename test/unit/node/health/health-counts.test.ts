@@ -1,8 +1,8 @@
 /** What a node counts for the doctor: its clients' outcomes, unanswered requests to peers, and restarts. */
 import test from 'ava'
-import { ClientOutcomes } from '../../../../src/node/health/client-outcomes.js'
-import { ReplicaAnswers } from '../../../../src/node/health/replica-answers.js'
-import { Restarts } from '../../../../src/node/health/restarts.js'
+import { ClientOutcomes } from '../../../../src/node/4-upkeep/health/client-outcomes.js'
+import { ReplicaAnswers } from '../../../../src/node/4-upkeep/health/replica-answers.js'
+import { Restarts } from '../../../../src/node/4-upkeep/health/restarts.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 
 test('failures count for a minute, by kind and cause, and client errors do not count', (t) => {

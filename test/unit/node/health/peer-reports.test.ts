@@ -1,5 +1,5 @@
 import test from 'ava'
-import { PeerReports } from '../../../../src/node/peer-reports.js'
+import { PeerReports } from '../../../../src/node/1-base/peer-reports.js'
 
 test('PeerReports tells a peer of each change, and again after its first report or a new connection', (t) => {
   const sent: string[] = []

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Settling } from '../../../../src/node/health/settling.js'
+import { Settling } from '../../../../src/node/4-upkeep/health/settling.js'
 import { Ring } from '../../../../src/protocol/membership/ring.js'
 import {
   type Act,

@@ -1,7 +1,7 @@
 /** What the replay of hints makes of each outcome, and what it tells other services. */
 import test from 'ava'
-import { HintReplay } from '../../../../src/node/hints/hint-replay.js'
-import { OVERLOADED } from '../../../../src/node/refusals.js'
+import { OVERLOADED } from '../../../../src/node/1-base/api/refusals.js'
+import { HintReplay } from '../../../../src/node/2-local/hints/hint-replay.js'
 import type { HintRef } from '../../../../src/protocol/hints/replay.js'
 import { AS_IS, B, C, FakeNode } from '../../../support/scripted/fake-node.js'
 import { KEY } from '../../protocol/state-machines.js'

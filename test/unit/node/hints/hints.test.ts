@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import { rowObject } from '../../../../src/kernel/index.js'
-import { type FallbackRead, Hints } from '../../../../src/node/hints/hints.js'
-import type { RecordRead } from '../../../../src/node/storage/index.js'
+import type { RecordRead } from '../../../../src/node/1-base/storage/index.js'
+import { type FallbackRead, Hints } from '../../../../src/node/2-local/hints/hints.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import type { HintEffect } from '../../../../src/protocol/hints/hint-queues.js'
 import type { FallbackRecord } from '../../../../src/protocol/hints/record.js'

@@ -1,6 +1,6 @@
 /** Tombstone GC does not ask former members, so a machine that returns from a snapshot may hold deleted values. */
 import test from 'ava'
-import type { Changed } from '../../../../src/node/administration.js'
+import type { Changed } from '../../../../src/node/1-base/api/administration.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

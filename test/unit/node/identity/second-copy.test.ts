@@ -1,8 +1,8 @@
 /** An operator's change is answered once a second member has it, or with a warning. */
 import test from 'ava'
-import type { Recorded } from '../../../../src/node/administration.js'
-import type { RotundaNode } from '../../../../src/node/node.js'
-import type { Failure } from '../../../../src/node/requests.js'
+import type { Recorded } from '../../../../src/node/1-base/api/administration.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import type { Prng } from '../../../generated/sim/prng.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

@@ -1,7 +1,7 @@
 /** The record of builds, and which keys a build concerns. */
 import test from 'ava'
-import { IndexBuilds } from '../../../../src/node/replica/index-builds.js'
-import type { OpenReport } from '../../../../src/node/storage/index.js'
+import type { OpenReport } from '../../../../src/node/1-base/storage/index.js'
+import { IndexBuilds } from '../../../../src/node/2-local/replica/index-builds.js'
 import { indexName } from '../../../../src/protocol/indexes/definitions.js'
 
 const bucket = Buffer.from('b')

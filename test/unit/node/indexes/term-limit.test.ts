@@ -1,7 +1,7 @@
 /** The limit of terms in an indexed field, for puts. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { mayHaveTooManyTerms, withinTermLimit } from '../../../../src/node/indexes/term-limit.js'
+import { mayHaveTooManyTerms, withinTermLimit } from '../../../../src/node/6-features/indexes/term-limit.js'
 import { termsOfValue } from '../../../../src/protocol/indexes/extract.js'
 import { DocumentReplica } from '../../../support/model/document-replica.js'
 

@@ -1,7 +1,7 @@
 /** The addresses that a joining node dials, and the status that it reports. */
 import test from 'ava'
 import { ByteWriter } from '../../../../src/formats/bytes.js'
-import { Joiner } from '../../../../src/node/joining/joiner.js'
+import { Joiner } from '../../../../src/node/3-cluster/joining/joiner.js'
 import type { Hello, Network } from '../../../../src/ports/network.js'
 import { encodeMessage } from '../../../../src/wire/messages.js'
 

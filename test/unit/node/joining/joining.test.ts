@@ -1,6 +1,6 @@
 /** Hosts that join while a member has not yet learned, or cannot save, an earlier change about them. */
 import test from 'ava'
-import { MembershipChanges } from '../../../../src/node/membership/changes.js'
+import { MembershipChanges } from '../../../../src/node/3-cluster/membership/changes.js'
 import { Sponsor, type SponsorView } from '../../../../src/protocol/joining/sponsor.js'
 import { Membership, type MembershipEffect } from '../../../../src/protocol/membership/membership.js'
 import {

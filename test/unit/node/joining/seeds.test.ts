@@ -1,7 +1,7 @@
 /** When a member dials its seeds, and how it picks the peers for a rumour. */
 import test from 'ava'
-import { SeedDialer } from '../../../../src/node/joining/seed-dialer.js'
-import { randomSample } from '../../../../src/node/membership/membership-service.js'
+import { SeedDialer } from '../../../../src/node/3-cluster/joining/seed-dialer.js'
+import { randomSample } from '../../../../src/node/3-cluster/membership/membership-service.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 import { Prng } from '../../../generated/sim/prng.js'
 

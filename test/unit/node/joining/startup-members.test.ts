@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { StartupMembers } from '../../../../src/node/joining/startup-members.js'
+import { StartupMembers } from '../../../../src/node/3-cluster/joining/startup-members.js'
 import type { Clock } from '../../../../src/ports/clock.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 

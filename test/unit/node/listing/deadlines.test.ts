@@ -1,8 +1,8 @@
 /** Work for a request ends with its deadline, on every member. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { Listed } from '../../../../src/node/requests.js'
-import { StorageGuard } from '../../../../src/node/storage/index.js'
+import type { Listed } from '../../../../src/node/1-base/api/requests.js'
+import { StorageGuard } from '../../../../src/node/1-base/storage/index.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

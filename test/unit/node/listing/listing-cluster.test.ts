@@ -8,7 +8,7 @@ import type {
   ListRequest,
   WriteRequest,
   Written,
-} from '../../../../src/node/requests.js'
+} from '../../../../src/node/1-base/api/requests.js'
 import { Patience } from '../../../../src/protocol/tombstone-gc/attendance.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

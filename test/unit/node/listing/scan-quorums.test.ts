@@ -1,6 +1,6 @@
 /** The quorums of listings and of the first state of watches: while partitions move, and by a bucket's R. */
 import test from 'ava'
-import type { ListRequest } from '../../../../src/node/requests.js'
+import type { ListRequest } from '../../../../src/node/1-base/api/requests.js'
 import { countedOwners, cutoverReport } from '../../../../src/protocol/membership/cutovers.js'
 import type { Ring } from '../../../../src/protocol/membership/ring.js'
 import { clearStep } from '../../../../src/server/buckets.js'

@@ -1,6 +1,6 @@
 /** Which members a listing may leave out. */
 import test from 'ava'
-import { SpareMembers, type SpareMembersDeps } from '../../../../src/node/listing/spare-members.js'
+import { SpareMembers, type SpareMembersDeps } from '../../../../src/node/6-features/listing/spare-members.js'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { Scope } from '../../../../src/protocol/membership/scope.js'
 

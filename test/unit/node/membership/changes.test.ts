@@ -1,9 +1,13 @@
 /** What an operator's changes of the membership are refused for, and what their answers say. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { Changed, ChangeRequest, ClusterChangeRequest } from '../../../../src/node/administration.js'
-import { lossOfRemoval, MembershipChanges } from '../../../../src/node/membership/changes.js'
-import type { Failure } from '../../../../src/node/requests.js'
+import type {
+  Changed,
+  ChangeRequest,
+  ClusterChangeRequest,
+} from '../../../../src/node/1-base/api/administration.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
+import { lossOfRemoval, MembershipChanges } from '../../../../src/node/3-cluster/membership/changes.js'
 import { AgreedRemovals } from '../../../../src/protocol/atomic/removals.js'
 import { Membership } from '../../../../src/protocol/membership/membership.js'
 import {

@@ -2,7 +2,7 @@
 import test from 'ava'
 import type { Pace } from '../../../../src/common/status/cluster-json.js'
 import { PACES } from '../../../../src/common/status/terms.js'
-import type { PaceSet } from '../../../../src/node/administration.js'
+import type { PaceSet } from '../../../../src/node/1-base/api/administration.js'
 import { decodePace, encodePace, paceAt, withPace } from '../../../../src/protocol/background/pace-setting.js'
 import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
 import type { SimHost } from '../../../generated/sim/host.js'

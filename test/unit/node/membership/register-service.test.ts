@@ -1,7 +1,7 @@
 /** What a node saves of a register, when it answers, and whom it tells. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { RegisterService } from '../../../../src/node/membership/register-service.js'
+import { RegisterService } from '../../../../src/node/3-cluster/membership/register-service.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import type { Message } from '../../../../src/wire/messages.js'
 import { World } from '../storage/storage-world.js'

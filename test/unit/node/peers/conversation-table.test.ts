@@ -1,7 +1,7 @@
 /** Compares the table with a Map under inserts and deletes. */
 import test from 'ava'
 import fc from 'fast-check'
-import { ConversationTable } from '../../../../src/node/peers/conversations.js'
+import { ConversationTable } from '../../../../src/node/2-local/peers/conversations.js'
 
 type Step = { readonly do: 'begin' | 'end' | 'get' | 'skip'; readonly which: number }
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Conversations } from '../../../../src/node/peers/conversations.js'
+import { Conversations } from '../../../../src/node/2-local/peers/conversations.js'
 import { AskAll } from '../../../../src/protocol/ask-all.js'
 
 /** How many conversations an abort ends, if the end of each begins another, up to `chained` in all. */

@@ -2,9 +2,13 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { ByteWriter } from '../../../../src/formats/bytes.js'
-import { type Answered, MemberProxy, type MemberProxyDeps } from '../../../../src/node/peers/member-proxy.js'
-import type { Failure } from '../../../../src/node/requests.js'
-import { Services } from '../../../../src/node/service.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
+import { Services } from '../../../../src/node/1-base/service.js'
+import {
+  type Answered,
+  MemberProxy,
+  type MemberProxyDeps,
+} from '../../../../src/node/2-local/peers/member-proxy.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
 import {
   decodeBatch,

@@ -1,7 +1,7 @@
 /** Backpressure: messages for a peer that reads too slowly. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { Outbox } from '../../../../src/node/peers/outbox.js'
+import { Outbox } from '../../../../src/node/2-local/peers/outbox.js'
 import type { Network, SendResult } from '../../../../src/ports/network.js'
 import { decodeBatch, type Message, ReplicaStatus } from '../../../../src/wire/messages.js'
 import { KEY } from '../../protocol/state-machines.js'

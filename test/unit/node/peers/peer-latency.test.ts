@@ -1,7 +1,7 @@
 /** Latency samples of peer requests. On a node without clients they are the governor's only signal. */
 
 import test from 'ava'
-import { PeerLatencySampler } from '../../../../src/node/peers/peer-latency-sampler.js'
+import { PeerLatencySampler } from '../../../../src/node/2-local/peers/peer-latency-sampler.js'
 
 class World {
   nowMs = 1_000

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Peers } from '../../../../src/node/peers/peers.js'
+import { Peers } from '../../../../src/node/2-local/peers/peers.js'
 import type { Hello } from '../../../../src/ports/network.js'
 
 test('a peer counts as near if its round trip is not much longer than the shortest', (t) => {

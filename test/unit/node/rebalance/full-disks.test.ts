@@ -1,9 +1,9 @@
 /** Moves in a cluster whose disks are full, or nearly so. */
 import test from 'ava'
-import type { Changed, ChangeRequest, Planned } from '../../../../src/node/administration.js'
-import type { Series } from '../../../../src/node/metrics.js'
-import type { RotundaNode } from '../../../../src/node/node.js'
-import type { NodeOptions } from '../../../../src/node/options.js'
+import type { Changed, ChangeRequest, Planned } from '../../../../src/node/1-base/api/administration.js'
+import type { Series } from '../../../../src/node/1-base/metrics.js'
+import type { NodeOptions } from '../../../../src/node/1-base/options.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

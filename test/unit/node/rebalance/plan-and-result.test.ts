@@ -1,8 +1,8 @@
 /** Plans every kind of change, makes it on the scripted cluster, and compares. Nodes have the defaults of `rotunda start`. */
 import test from 'ava'
 import { setting } from '../../../../src/config/settings.js'
-import type { Changed, Planned, PlanRequest } from '../../../../src/node/administration.js'
-import type { RotundaNode } from '../../../../src/node/node.js'
+import type { Changed, Planned, PlanRequest } from '../../../../src/node/1-base/api/administration.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const ZONE = setting('zone').fallback!

@@ -5,7 +5,7 @@ import type {
   ChangeRequest,
   ClusterChangeRequest,
   Planned,
-} from '../../../../src/node/administration.js'
+} from '../../../../src/node/1-base/api/administration.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 
 const LEAVE = { kind: 'leave', member: 'n3' } as const

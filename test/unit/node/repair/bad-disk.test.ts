@@ -1,8 +1,8 @@
 /** One disk that goes back or loses rows, in whole clusters. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { Changed, Repaired } from '../../../../src/node/administration.js'
-import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/records.js'
+import type { Changed, Repaired } from '../../../../src/node/1-base/api/administration.js'
+import { OWN_RECORDS, type OwnRecord } from '../../../../src/node/1-base/records.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { Prng } from '../../../generated/sim/prng.js'

@@ -1,7 +1,7 @@
 /** A lookup that finds nothing during a refill, and returns only after the refill has brought the row and ended. */
 import test from 'ava'
 import { liveCount } from '../../../../src/kernel/index.js'
-import type { Found } from '../../../../src/node/requests.js'
+import type { Found } from '../../../../src/node/1-base/api/requests.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

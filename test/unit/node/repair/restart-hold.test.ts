@@ -1,7 +1,7 @@
 /** Requests that reach a node while it restarts within its process, after a table repair. */
 import test from 'ava'
-import type { RotundaNode } from '../../../../src/node/node.js'
-import type { Failure } from '../../../../src/node/requests.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

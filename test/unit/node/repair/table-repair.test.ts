@@ -1,7 +1,7 @@
 /** When a node gives up a damaged table, and what it tells the operator who asks for that. */
 import test from 'ava'
-import { RepairHistory, TableRepair } from '../../../../src/node/repair/table-repair.js'
-import type { ReopenReport } from '../../../../src/node/storage/index.js'
+import type { ReopenReport } from '../../../../src/node/1-base/storage/index.js'
+import { RepairHistory, TableRepair } from '../../../../src/node/4-upkeep/repair/table-repair.js'
 import { SimEngine } from '../../../generated/sim/engine.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import {

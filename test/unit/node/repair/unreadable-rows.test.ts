@@ -1,6 +1,6 @@
 /** An unreadable row blocks a move only while another replica may have it. */
 import test from 'ava'
-import { UnreadableRows } from '../../../../src/node/repair/unreadable-rows.js'
+import { UnreadableRows } from '../../../../src/node/4-upkeep/repair/unreadable-rows.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import type { Effect, StateMachine } from '../../../../src/protocol/effects.js'
 import { RecoverRowMachine } from '../../../../src/protocol/replica/recover-row.js'

@@ -2,9 +2,9 @@
 
 import test from 'ava'
 import { setIncomplete } from '../../../../src/kernel/index.js'
-import { Replica } from '../../../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
-import { Publisher, type PublisherDeps } from '../../../../src/node/watch/publisher.js'
+import { Replica } from '../../../../src/node/2-local/replica/replica.js'
+import { UnseenRanges } from '../../../../src/node/2-local/replica/tombstones.js'
+import { Publisher, type PublisherDeps } from '../../../../src/node/6-features/watch/publisher.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { WatchRows } from '../../../../src/wire/messages.js'

@@ -1,7 +1,7 @@
 /** Jobs read hundreds of single keys at once. On a disk that answers nothing, a get still has a lookup of its own. */
 import test from 'ava'
-import { Replica } from '../../../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { Replica } from '../../../../src/node/2-local/replica/replica.js'
+import { UnseenRanges } from '../../../../src/node/2-local/replica/tombstones.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import { objectOf } from '../../../support/model/objects.js'

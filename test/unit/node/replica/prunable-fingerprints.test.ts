@@ -1,5 +1,5 @@
 import test from 'ava'
-import { PrunableFingerprints } from '../../../../src/node/replica/prunable-fingerprints.js'
+import { PrunableFingerprints } from '../../../../src/node/2-local/replica/prunable-fingerprints.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 
 const AFTER_MS = 60_000

@@ -1,9 +1,9 @@
 /** What a replica must keep right when its storage fails and is opened again. */
 import test from 'ava'
 import { digestOf, liveCount } from '../../../../src/kernel/index.js'
-import { DiskStallMonitor } from '../../../../src/node/replica/disk-stall-monitor.js'
-import { Replica } from '../../../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { DiskStallMonitor } from '../../../../src/node/2-local/replica/disk-stall-monitor.js'
+import { Replica } from '../../../../src/node/2-local/replica/replica.js'
+import { UnseenRanges } from '../../../../src/node/2-local/replica/tombstones.js'
 import { EngineError } from '../../../../src/ports/engine.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'

@@ -1,11 +1,11 @@
 /** Tombstone tracking across restarts: a start reads only the keys that the previous stop recorded. */
 
 import test from 'ava'
-import { RECORDS } from '../../../../src/node/records.js'
-import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
-import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
-import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
-import { type OpenReport, StorageFault } from '../../../../src/node/storage/index.js'
+import { RECORDS } from '../../../../src/node/1-base/records.js'
+import { type OpenReport, StorageFault } from '../../../../src/node/1-base/storage/index.js'
+import { BucketCounts } from '../../../../src/node/2-local/replica/bucket-counts.js'
+import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/2-local/replica/tombstones.js'
+import { loadTrees, TreeStore } from '../../../../src/node/2-local/replica/tree-store.js'
 import { EngineError } from '../../../../src/ports/engine.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'

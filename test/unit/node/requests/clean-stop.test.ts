@@ -1,8 +1,8 @@
 /** A clean stop of an owner, beside writes that other nodes forward to it. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { PING } from '../../../../src/node/peers/peers.js'
-import type { Failure, Written } from '../../../../src/node/requests.js'
+import type { Failure, Written } from '../../../../src/node/1-base/api/requests.js'
+import { PING } from '../../../../src/node/2-local/peers/peers.js'
 import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
 import { inFullRun } from '../../../support/full-run.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

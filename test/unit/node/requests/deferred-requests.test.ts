@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { DeferredRequests } from '../../../../src/node/requests/deferred-requests.js'
+import { DeferredRequests } from '../../../../src/node/5-requests/deferred-requests.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 import type { Digest64 } from '../../../../src/wire/messages.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { isOutOfRange } from '../../../../src/node/refusals.js'
+import { isOutOfRange } from '../../../../src/node/1-base/api/refusals.js'
 import { choiceOf, forwardedChoice } from '../../../../src/protocol/coordinator/forward.js'
 
 test('quorum is forwarded by name, so the coordinator counts it for each owner list', (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { LargeWriteQueue } from '../../../../src/node/requests/large-write-queue.js'
+import { LargeWriteQueue } from '../../../../src/node/5-requests/large-write-queue.js'
 
 const MiB = 1024 * 1024
 

@@ -1,6 +1,6 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { Limiter, RetryJitter } from '../../../../src/node/requests/admission.js'
+import { Limiter, RetryJitter } from '../../../../src/node/5-requests/admission.js'
 
 const LOOK_MS = 25
 const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000, burst: 0, burstMs: 0 }

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ReadReplicaSelector } from '../../../../src/node/requests/read-replica-selector.js'
+import { ReadReplicaSelector } from '../../../../src/node/5-requests/read-replica-selector.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf } from '../../../../src/kernel/index.js'
-import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
+import { ReplicaHandler } from '../../../../src/node/5-requests/replica-handler.js'
 import { objectOf } from '../../../support/model/objects.js'
 import {
   A,

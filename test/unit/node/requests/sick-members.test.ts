@@ -1,7 +1,7 @@
 /** Single rules for sick members. test/generated/liveness/ has all calls beside all faults. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { RotundaNode } from '../../../../src/node/node.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

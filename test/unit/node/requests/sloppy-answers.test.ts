@@ -1,8 +1,8 @@
 /** Which answers are marked as resting on fallbacks, in simulated clusters of five. */
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
-import type { Explained } from '../../../../src/node/administration.js'
-import type { Found, WriteRequest, Written } from '../../../../src/node/requests.js'
+import type { Explained } from '../../../../src/node/1-base/api/administration.js'
+import type { Found, WriteRequest, Written } from '../../../../src/node/1-base/api/requests.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

@@ -1,8 +1,8 @@
 /** Both sides of a write that an owner may gather: who is spare, and how long its write waits. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { GatheredWrites } from '../../../../src/node/requests/gathered-writes.js'
-import { SpareOwners } from '../../../../src/node/requests/spare-owners.js'
+import { GatheredWrites } from '../../../../src/node/5-requests/gathered-writes.js'
+import { SpareOwners } from '../../../../src/node/5-requests/spare-owners.js'
 import type { Placement } from '../../../../src/protocol/effects.js'
 import { MemberHealth } from '../../../../src/protocol/liveness/member-health.js'
 import type { ReplicaWrite } from '../../../../src/wire/messages.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { AtomicDone, Failure, Written } from '../../../../src/node/requests.js'
+import type { AtomicDone, Failure, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

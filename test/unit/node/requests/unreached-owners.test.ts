@@ -1,8 +1,8 @@
 /** What writes are told, in simulated clusters, when the owners of their key are down. */
 import test from 'ava'
 import { type Failure, writtenOf } from '../../../../src/common/errors.js'
-import type { Explained } from '../../../../src/node/administration.js'
-import type { WriteRequest, Written } from '../../../../src/node/requests.js'
+import type { Explained } from '../../../../src/node/1-base/api/administration.js'
+import type { WriteRequest, Written } from '../../../../src/node/1-base/api/requests.js'
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import type { SimHost } from '../../../generated/sim/host.js'

@@ -1,7 +1,7 @@
 /** What `rotunda compact` waits for, on simulated clusters. Their disks hold only rows and hints, and no dead bytes. */
 import test from 'ava'
-import type { Changed, Compacting, CompactRequest } from '../../../../src/node/administration.js'
-import type { Found, Written } from '../../../../src/node/requests.js'
+import type { Changed, Compacting, CompactRequest } from '../../../../src/node/1-base/api/administration.js'
+import type { Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../../src/server/values.js'
 import type { SimHost } from '../../../generated/sim/host.js'

@@ -1,7 +1,7 @@
 /** What keeps `rotunda compact` from calling a node free of old values. */
 import test from 'ava'
-import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
-import { OldValues } from '../../../../src/node/space/old-values.js'
+import { BucketCounts } from '../../../../src/node/2-local/replica/bucket-counts.js'
+import { OldValues } from '../../../../src/node/6-features/space/old-values.js'
 import { objectOf } from '../../../support/model/objects.js'
 import { FakeNode, INCOMPLETE } from '../../../support/scripted/fake-node.js'
 import { KEY, NOTHING } from '../../protocol/state-machines.js'

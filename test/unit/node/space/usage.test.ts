@@ -2,7 +2,7 @@
 import test from 'ava'
 import { ByteReader, ByteWriter } from '../../../../src/formats/bytes.js'
 import { applyWrite, makeRowKey } from '../../../../src/kernel/index.js'
-import type { Usage } from '../../../../src/node/administration.js'
+import type { Usage } from '../../../../src/node/1-base/api/administration.js'
 import { BucketTally, largestBuckets } from '../../../../src/protocol/replica/bucket-tally.js'
 import { NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 import { write } from './writes.js'

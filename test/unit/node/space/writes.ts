@@ -1,4 +1,4 @@
-import type { WriteRequest, Written } from '../../../../src/node/requests.js'
+import type { WriteRequest, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { NO_ATTRIBUTES, type ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

@@ -8,8 +8,8 @@ import {
   encodeWatermark,
   sealRecord,
   type Watermark,
-} from '../../../../src/node/storage/format.js'
-import { assessDirectory } from '../../../../src/node/storage/opening.js'
+} from '../../../../src/node/1-base/storage/format.js'
+import { assessDirectory } from '../../../../src/node/1-base/storage/opening.js'
 
 const INCARNATION = '00112233445566ff'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { FreeSpaceTrend } from '../../../../src/node/storage/free-space.js'
+import { FreeSpaceTrend } from '../../../../src/node/1-base/storage/free-space.js'
 
 const MINUTE_MS = 60_000
 

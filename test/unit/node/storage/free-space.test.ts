@@ -1,8 +1,8 @@
 /** When free space is measured, what is refused in between, and when the reserve is held. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { FreeSpace } from '../../../../src/node/storage/free-space.js'
-import type { GuardStats } from '../../../../src/node/storage/types.js'
+import { FreeSpace } from '../../../../src/node/1-base/storage/free-space.js'
+import type { GuardStats } from '../../../../src/node/1-base/storage/types.js'
 import { EngineError } from '../../../../src/ports/engine.js'
 import { Timeline } from './scripted-engine.js'
 

@@ -3,7 +3,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { rowObject } from '../../../../src/kernel/index.js'
-import { measurements } from '../../../../src/node/collect-metrics.js'
+import { measurements } from '../../../../src/node/7-assembly/collect-metrics.js'
 import { rowKeyOf, World } from './storage-world.js'
 
 function opened(disk?: World['disk']): World {

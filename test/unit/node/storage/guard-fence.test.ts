@@ -1,5 +1,5 @@
 import test from 'ava'
-import { findBatch } from '../../../../src/node/storage/opening.js'
+import { findBatch } from '../../../../src/node/1-base/storage/opening.js'
 import type { BatchFailure } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 

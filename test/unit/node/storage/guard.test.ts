@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { WriteOperation } from '../../../../src/node/storage/index.js'
+import type { WriteOperation } from '../../../../src/node/1-base/storage/index.js'
 import { makeRow, nameOf, rowKeyOf, World } from './storage-world.js'
 
 function opened(options = {}): World {

@@ -2,7 +2,7 @@
 import ava, { type ExecutionContext } from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
-import type { ReadLane } from '../../../../src/node/storage/index.js'
+import type { ReadLane } from '../../../../src/node/1-base/storage/index.js'
 import { Prng } from '../../../generated/sim/prng.js'
 import { World } from './storage-world.js'
 

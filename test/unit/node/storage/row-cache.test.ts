@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { hashOf, RowCache, RowIndex } from '../../../../src/node/storage/row-cache.js'
+import { hashOf, RowCache, RowIndex } from '../../../../src/node/1-base/storage/row-cache.js'
 
 const BUDGET_BYTES = 64_000
 

@@ -17,7 +17,7 @@ import {
   type StorageFault,
   StorageGuard,
   type WriteOperation,
-} from '../../../../src/node/storage/index.js'
+} from '../../../../src/node/1-base/storage/index.js'
 import type { SideFile, Space } from '../../../../src/ports/disk.js'
 import { type Completion, EngineError, type EngineErrorKind } from '../../../../src/ports/engine.js'
 import { type BatchFailure, bytesOf, Disk, ScriptedEngine, Timeline, textOf } from './scripted-engine.js'

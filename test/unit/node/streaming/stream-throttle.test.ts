@@ -1,7 +1,7 @@
 /** How streamed rows are counted and throttled. */
 import test from 'ava'
-import { ExchangeThrottle, type Sender } from '../../../../src/node/anti-entropy/anti-entropy.js'
-import { type OutgoingRow, StreamThrottle } from '../../../../src/node/streaming/stream-throttle.js'
+import { type OutgoingRow, StreamThrottle } from '../../../../src/node/4-upkeep/streaming/stream-throttle.js'
+import { ExchangeThrottle, type Sender } from '../../../../src/node/6-features/anti-entropy/anti-entropy.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 import type { Message } from '../../../../src/wire/messages.js'

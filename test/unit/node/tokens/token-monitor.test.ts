@@ -1,6 +1,6 @@
 /** Last uses and expiry warnings of API tokens, on the scripted cluster. */
 import test from 'ava'
-import type { RotundaNode } from '../../../../src/node/node.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { idOf, type TokenRecord } from '../../../../src/protocol/tokens/tokens.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

@@ -1,7 +1,7 @@
 /** The token service of several members, with clocks, disks and a network that the test controls. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { TokenService, type TokenServiceDeps } from '../../../../src/node/tokens/tokens.js'
+import { TokenService, type TokenServiceDeps } from '../../../../src/node/3-cluster/tokens/tokens.js'
 import type { Hello } from '../../../../src/ports/network.js'
 import {
   decodeTokens,

@@ -1,7 +1,7 @@
 /** Expired values on members that do not own them, in scripted clusters. */
 import test from 'ava'
 import { objectClock } from '../../../../src/kernel/index.js'
-import type { Found } from '../../../../src/node/requests.js'
+import type { Found } from '../../../../src/node/1-base/api/requests.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

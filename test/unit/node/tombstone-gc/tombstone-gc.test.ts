@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
-import { TombstoneGc, type TombstoneGcDeps } from '../../../../src/node/tombstone-gc/tombstone-gc.js'
+import { TombstoneGc, type TombstoneGcDeps } from '../../../../src/node/4-upkeep/tombstone-gc/tombstone-gc.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { Effect } from '../../../../src/protocol/effects.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'

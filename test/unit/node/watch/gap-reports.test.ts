@@ -1,6 +1,6 @@
 /** Which report on a gap a watch gets, when a hurried question and a full one overlap. */
 import test from 'ava'
-import { GapReports, type GapReportsDeps } from '../../../../src/node/watch/gap-reports.js'
+import { GapReports, type GapReportsDeps } from '../../../../src/node/6-features/watch/gap-reports.js'
 
 test('a watch that is not ready gets the report that was asked for last', (t) => {
   let nowMs = 0

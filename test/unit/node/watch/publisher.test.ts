@@ -1,8 +1,8 @@
 /** The bounds of a member's subscriptions. A subscriber is told of each one that is dropped. */
 import test from 'ava'
-import { ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
-import type { Started } from '../../../../src/node/startup.js'
-import { Publisher } from '../../../../src/node/watch/publisher.js'
+import { ExpiryIndex } from '../../../../src/node/2-local/replica/expiry-index.js'
+import type { Started } from '../../../../src/node/2-local/startup.js'
+import { Publisher } from '../../../../src/node/6-features/watch/publisher.js'
 import type { KeyCommit } from '../../../../src/protocol/replica/key-queues.js'
 import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
 import { putRow } from '../../../support/model/objects.js'

@@ -1,7 +1,7 @@
 /** A watch that goes on from a cursor, beside a sick member that cannot tell what it has changed since. */
 import test from 'ava'
-import type { RotundaNode } from '../../../../src/node/node.js'
-import type { Watch } from '../../../../src/node/requests.js'
+import type { Watch } from '../../../../src/node/1-base/api/requests.js'
+import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { decodeProgress } from '../../../../src/protocol/watch/cursor.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'

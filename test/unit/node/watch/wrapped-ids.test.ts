@@ -1,7 +1,7 @@
 /** A node whose request ids have wrapped, so that it meets those of its first requests again. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { Watch } from '../../../../src/node/requests.js'
+import type { Watch } from '../../../../src/node/1-base/api/requests.js'
 import { imposeLimits } from '../../../generated/sim/drawn-limits.js'
 import { BUCKET, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
 

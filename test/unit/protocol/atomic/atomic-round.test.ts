@@ -1,7 +1,7 @@
 /** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
 import test from 'ava'
 import { ABSENT, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
-import type { Failure } from '../../../../src/node/requests.js'
+import type { Failure } from '../../../../src/node/1-base/api/requests.js'
 import { encodeAccepted, encodeRemoved } from '../../../../src/protocol/atomic/register.js'
 import { AtomicRound, type RoundOutcome, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
 import type { Effect, Input } from '../../../../src/protocol/effects.js'

@@ -9,7 +9,7 @@ import {
   objectDigest,
   rowObject,
 } from '../../../../src/kernel/index.js'
-import { isBegun, OVERLOADED } from '../../../../src/node/refusals.js'
+import { isBegun, OVERLOADED } from '../../../../src/node/1-base/api/refusals.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../../../src/protocol/coordinator/explain.js'
 import { ForwardMachine, remoteFailure } from '../../../../src/protocol/coordinator/forward.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { OVERLOADED } from '../../../../src/node/refusals.js'
+import { OVERLOADED } from '../../../../src/node/1-base/api/refusals.js'
 import {
   agreedState,
   type ListEffect,

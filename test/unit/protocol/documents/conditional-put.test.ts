@@ -1,6 +1,6 @@
 /** The put of an update, beside deletes and other writes. */
 import test from 'ava'
-import { putUpdate } from '../../../../src/node/documents/update-put.js'
+import { putUpdate } from '../../../../src/node/5-requests/documents/update-put.js'
 import { conditionalContent } from '../../../../src/protocol/documents/conditional-put.js'
 import { isDeleted } from '../../../../src/protocol/documents/versions.js'
 import { DocumentReplica, exchange } from '../../../support/model/document-replica.js'

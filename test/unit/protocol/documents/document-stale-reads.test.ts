@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { readContext } from '../../../../src/kernel/index.js'
-import type { Failure, Written } from '../../../../src/node/requests.js'
+import type { Failure, Written } from '../../../../src/node/1-base/api/requests.js'
 import type { Change, JsonObject } from '../../../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DocumentReplica, exchange, START_MS } from '../../../support/model/document-replica.js'

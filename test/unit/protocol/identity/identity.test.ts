@@ -1,7 +1,7 @@
 /** The rules that tell a member from its clone, case by case. */
 import test from 'ava'
 import type { Hello, PeerView } from '../../../../src/common/network/hello.js'
-import { answerHello } from '../../../../src/node/identity/handshake.js'
+import { answerHello } from '../../../../src/node/3-cluster/identity/handshake.js'
 import {
   HANDSHAKE_CASES,
   type HandshakeAction,

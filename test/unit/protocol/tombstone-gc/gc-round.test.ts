@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../../../src/kernel/index.js'
-import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
+import { InFlightTracker } from '../../../../src/node/1-base/in-flight-tracker.js'
 import type { Input } from '../../../../src/protocol/effects.js'
 import {
   allKeys,

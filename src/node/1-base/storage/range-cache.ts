@@ -1,0 +1,230 @@
+/**
+ * Remembers which keys lie in the ranges that listings have scanned. An iterator of RocksDB costs as much as the rest of
+ * a page, and more where it steps over deleted keys.
+ *
+ * A *span* is a range of engine keys that is known in full. Commits change its keys, so it never goes stale:
+ *
+ *     engine   a  b  c  d  e  f  g  h
+ *     spans      [b  c  d]      [g  h     )
+ *
+ * Keys are latin1 strings, which sort like their bytes.
+ */
+import { latin1 } from '../../../common/encoding/bytes.js'
+import { limits } from '../../../common/limits.js'
+import type { BatchOperation } from '../../../ports/engine.js'
+import { isIndexKey } from './format.js'
+
+export interface TextRange {
+  /** Included and excluded. */
+  readonly from: string
+  readonly to: string
+  readonly reverse: boolean
+  readonly maxRows: number
+}
+
+/** In the order of the scan. */
+export interface FoundKeys {
+  readonly keys: readonly string[]
+  readonly done: boolean
+}
+
+interface Span {
+  readonly from: string
+  readonly to: string
+  readonly keys: string[]
+  /** Its neighbours in the order of use. A Set would slow down as it fills with deleted entries. */
+  older?: Span
+  newer?: Span
+}
+
+type Change = readonly [key: string, isPut: boolean]
+
+/** What the heap needs beside the characters. */
+const KEY_BYTES = 32
+const SPAN_BYTES = 256
+
+export class RangeCache {
+  bytes = 0
+  readonly #budget: number
+  /** Sorted spans that neither overlap nor touch, in chunks, so that an insertion moves few. No chunk is empty. */
+  #chunks: Span[][] = []
+  /** Closes the ring of use: its `newer` is the least recently used span. */
+  readonly #ends: Span = { from: '', to: '', keys: [] }
+  /** For each scan under way, the commits in its range. Its snapshot may lack them. */
+  readonly #scans = new Map<TextRange, Change[]>()
+
+  constructor(budget: number) {
+    this.#budget = budget
+  }
+
+  /** What a scan would give; undefined if that is not known. */
+  find(range: TextRange): FoundKeys | undefined {
+    const span = this.#atStartOf(range)
+    if (span === undefined) return undefined
+    const { from, to, reverse, maxRows } = range
+    const [first, end] = [placeOf(span.keys, from), placeOf(span.keys, to)]
+    const done = span.from <= from && to <= span.to && end - first <= maxRows
+    if (!done && end - first < maxRows) return undefined
+    link(span.older!, span.newer!)
+    this.#used(span)
+    if (reverse) return { keys: span.keys.slice(Math.max(first, end - maxRows), end).reverse(), done }
+    return { keys: span.keys.slice(first, Math.min(end, first + maxRows)), done }
+  }
+
+  /** The range without its known beginning. The head of a queue then costs no walk over all that has left it. */
+  unknownPart(range: TextRange): TextRange {
+    const span = this.#atStartOf(range)
+    if (span === undefined) return range
+    return range.reverse ? { ...range, to: span.from } : { ...range, from: span.to }
+  }
+
+  /** Call before a scan. The returned function must get its result, or undefined if that cannot be trusted. */
+  expect(range: TextRange): (found: FoundKeys | undefined) => void {
+    if (this.#budget > 0 && range.from < range.to && this.#scans.size < limits.rangeCacheScans)
+      this.#scans.set(range, [])
+    return (found) => {
+      const changes = this.#scans.get(range)
+      this.#scans.delete(range)
+      if (changes === undefined || found === undefined) return
+      const span = spanOf(range, found)
+      for (const change of changes) if (holds(span, change[0])) apply(span, change)
+      this.#add(span)
+    }
+  }
+
+  committed(batch: readonly BatchOperation[]): void {
+    if (this.#chunks.length === 0 && this.#scans.size === 0) return
+    for (const { type, key } of batch) if (isIndexKey(key)) this.#changed([latin1(key), type === 'put'])
+    this.#evict()
+  }
+
+  /** Also discards the scans under way. */
+  clear(): void {
+    this.#chunks = []
+    link(this.#ends, this.#ends)
+    this.#scans.clear()
+    this.bytes = 0
+  }
+
+  #changed(change: Change): void {
+    const [key] = change
+    for (const [range, changes] of this.#scans)
+      if (holds(range, key) && changes.push(change) > limits.rangeCacheSpanKeys) this.#scans.delete(range)
+    const span = this.#firstReaching(key).span
+    if (span === undefined || !holds(span, key)) return
+    this.bytes += apply(span, change) * (key.length + KEY_BYTES)
+    if (span.keys.length > limits.rangeCacheSpanKeys) this.#remove(span)
+  }
+
+  /** Joins it with the spans that it meets. */
+  #add(added: Span): void {
+    const met: Span[] = []
+    const next = () => this.#firstReaching(added.from).span
+    for (let span = next(); span !== undefined && span.from <= added.to; span = next()) {
+      met.push(span)
+      this.#remove(span)
+    }
+    const [first = added, last = added] = [met[0], met.at(-1)]
+    const before = first.keys.slice(0, placeOf(first.keys, added.from))
+    const keys = before.concat(added.keys, last.keys.slice(placeOf(last.keys, added.to)))
+    const from = first.from < added.from ? first.from : added.from
+    const to = last.to > added.to ? last.to : added.to
+    const spans = split({ from, to, keys }, before.length, before.length + added.keys.length)
+    const { chunk, chunkAt, at } = this.#firstReaching(from)
+    chunk.splice(at, 0, ...spans)
+    this.#chunks[chunkAt] = chunk
+    if (chunk.length > limits.rangeCacheChunkSpans)
+      this.#chunks.splice(chunkAt + 1, 0, chunk.splice(chunk.length >> 1))
+    for (const span of spans) {
+      this.#used(span)
+      this.bytes += bytesOf(span)
+    }
+    this.#evict()
+  }
+
+  #used(span: Span): void {
+    link(this.#ends.older ?? this.#ends, span)
+    link(span, this.#ends)
+  }
+
+  #evict(): void {
+    while (this.bytes > this.#budget) this.#remove(this.#ends.newer!)
+  }
+
+  #remove(span: Span): void {
+    const { chunk, chunkAt, at } = this.#firstReaching(span.to)
+    chunk.splice(at, 1)
+    if (chunk.length === 0) this.#chunks.splice(chunkAt, 1)
+    link(span.older!, span.newer!)
+    this.bytes -= bytesOf(span)
+  }
+
+  #atStartOf({ from, to, reverse }: TextRange): Span | undefined {
+    const start = reverse ? to : from
+    const span = this.#firstReaching(start).span
+    return span !== undefined && span.from <= start ? span : undefined
+  }
+
+  /** The first span that ends at or after the key, and its place. Without one, the place after the last span. */
+  #firstReaching(key: string): { span: Span | undefined; chunk: Span[]; chunkAt: number; at: number } {
+    const last = this.#chunks.at(-1)
+    const chunkAt = firstWhere(this.#chunks, (chunk) => chunk === last || chunk.at(-1)!.to >= key)
+    const chunk = this.#chunks[chunkAt] ?? []
+    const at = firstWhere(chunk, ({ to }) => to >= key)
+    return { span: chunk[at], chunk, chunkAt, at }
+  }
+}
+
+function link(older: Span, newer: Span): void {
+  older.newer = newer
+  newer.older = older
+}
+
+function spanOf({ from, to, reverse }: TextRange, { keys, done }: FoundKeys): Span {
+  if (reverse) return { from: done ? from : keys.at(-1)!, to, keys: keys.toReversed() }
+  return { from, to: done ? to : `${keys.at(-1)}\0`, keys: [...keys] }
+}
+
+/** Cuts a span that is too long, well away from the keys from `first` to `end`. Each cut forgets one key. */
+function split({ from, to, keys }: Span, first: number, end: number): Span[] {
+  const margin = Math.floor(limits.rangeCacheSpanKeys / 4)
+  const isLong = keys.length > limits.rangeCacheSpanKeys
+  const cuts = [first - margin, end + margin].filter((at) => isLong && at > 0 && at < keys.length - 1)
+  return [-1, ...cuts].map((cut, at) => ({
+    from: cut < 0 ? from : `${keys[cut]}\0`,
+    to: at < cuts.length ? keys[cuts[at]!]! : to,
+    keys: keys.slice(cut + 1, cuts[at]),
+  }))
+}
+
+function holds({ from, to }: Span | TextRange, key: string): boolean {
+  return from <= key && key < to
+}
+
+/** Returns by how much the number of keys has changed. */
+function apply({ keys }: Span, [key, isPut]: Change): number {
+  const at = placeOf(keys, key)
+  if ((keys[at] === key) === isPut) return 0
+  if (isPut) keys.splice(at, 0, key)
+  else keys.splice(at, 1)
+  return isPut ? 1 : -1
+}
+
+function bytesOf({ from, to, keys }: Span): number {
+  return keys.reduce((sum, key) => sum + key.length + KEY_BYTES, SPAN_BYTES + from.length + to.length)
+}
+
+function placeOf(keys: readonly string[], key: string): number {
+  return firstWhere(keys, (other) => other >= key)
+}
+
+/** A binary search. It gives the length if no item is reached. */
+function firstWhere<Item>(items: readonly Item[], isReached: (item: Item) => boolean): number {
+  let [low, high] = [0, items.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (isReached(items[middle]!)) high = middle
+    else low = middle + 1
+  }
+  return low
+}

@@ -1,0 +1,207 @@
+/**
+ * Forwards a request to an owner of its key. It picks the order in which owners are tried. forward-handler.ts is the
+ * other end.
+ */
+
+import type { Clock } from '../../ports/clock.js'
+import type { Random } from '../../ports/random.js'
+import {
+  type ForwardAnswer,
+  type ForwardBody,
+  type ForwardedWrite,
+  ForwardMachine,
+  forwardedChoice,
+  isOrdered,
+} from '../../protocol/coordinator/forward.js'
+import { withinZone } from '../../protocol/coordinator/quorum.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
+import type { Placement } from '../../protocol/effects.js'
+import { unless } from '../../protocol/liveness/member-health.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
+import type { Counts } from '../1-base/metrics.js'
+import type { Conversations } from '../2-local/peers/conversations.js'
+import type { Peers } from '../2-local/peers/peers.js'
+import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
+
+export interface ForwarderDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly membership: Membership
+  readonly peers: Peers
+  readonly conversations: Conversations
+  readonly counts: Pick<Counts, 'coordinatedAsFallback'>
+}
+
+/** Runs if no owner begins the request. Without one, the request fails. */
+type Fallback = (() => void) | undefined
+
+const NOTHING = new Uint8Array(0)
+const RETRY = Uint8Array.of(1)
+/** An owner that has refused a forwarded write is avoided at least this long. */
+const REFUSED_MS = 1_000
+const OPERATION_BYTES = 8
+/** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
+const UNNAMED = Uint8Array.of(0)
+
+export class Forwarder {
+  readonly #deps: ForwarderDeps
+
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps
+  }
+
+  read(read: CoordinatedRead, placement: Placement, done: ReadDone, fallback: Fallback): void {
+    const { rowKey, sloppy, deadlineMs } = read
+    const r = forwardedChoice(read.r)
+    const body = { type: 'forwardRead', r, strict: !sloppy, rowKey } as const
+    this.#forward(body, withinZone(placement, read.zone), { deadlineMs }, done, fallback)
+  }
+
+  write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
+    this.#forward(forwardBody(write), withinZone(placement, write.zone), write, done, fallback)
+  }
+
+  /**
+   * For an ordered write at an owner. It runs here only if no owner that comes before this one begins it. Links break and
+   * come back one by one, so an earlier owner that is out of reach from here may be ordering the writes of others. A
+   * later owner then relays the write to it.
+   */
+  toEarlierOwner(write: CoordinatedWrite, placement: Placement, done: WriteDone, runHere: () => void): void {
+    const { membership, peers } = this.#deps
+    const { owners } = withinZone(placement, write.zone)
+    const orderers = this.#orderers(owners)
+    const place = orderers.indexOf(membership.self)
+    const isOther = (owner: string) => owner !== membership.self && owner !== write.sender
+    const earlier = (place < 0 ? orderers : orderers.slice(0, place)).filter(isOther)
+    if (earlier.length > 0) return this.#forwardOrdered(write, earlier, done, runHere)
+    const isLost = (owner: string) => !peers.isUp(owner) && peers.absenceOf(owner) !== 'stopped'
+    const canRelay = (owner: string) => isOther(owner) && !peers.health.isSick(owner)
+    const relays = before(membership.self, owners).some(isLost) ? orderers.filter(canRelay) : []
+    if (relays.length === 0) runHere()
+    else this.#forwardOrdered(write, relays, done, runHere, true)
+  }
+
+  /** Passes an ordered write on to an owner that comes before its sender. Without one it is refused, and not begun. */
+  relay(write: CoordinatedWrite, placement: Placement, done: WriteDone): void {
+    const { owners } = withinZone(placement, write.zone)
+    const orderers = this.#orderers(owners)
+    const earlier = before(write.sender!, owners).filter((owner) => orderers.includes(owner))
+    this.#forwardOrdered(write, earlier, done, undefined)
+  }
+
+  #forwardOrdered(
+    write: CoordinatedWrite,
+    owners: readonly string[],
+    done: WriteDone,
+    fallback: Fallback,
+    isRelayed = false,
+  ): void {
+    const body = { ...forwardBody(this.withOperationId(write)), isRelayed }
+    this.#forward(body, { owners }, write, done, fallback)
+  }
+
+  /** True if this node has told the others to pass it over, and a forwarded ordered write has another owner to go to. */
+  isPassedOver({ zone }: CoordinatedWrite, placement: Placement): boolean {
+    const { peers, membership } = this.#deps
+    if (!peers.health.of(membership.self).saysFailing) return false
+    const orderers = this.#orderers(withinZone(placement, zone).owners)
+    return orderers.length > 0 && !orderers.includes(membership.self)
+  }
+
+  /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
+  writeDone(from: string, { id, outcome }: ForwardWriteDone | ForwardAtomicDone): void {
+    if (outcome.status !== 'error' || outcome.code !== 'NOT_READY' || outcome.begun) return
+    const { peers, clock } = this.#deps
+    if (id === 0) peers.noteStopping(from)
+    else peers.health.doubt(from, clock.monotonicMs(), REFUSED_MS)
+  }
+
+  /**
+   * Gives a write an operation id before it is forwarded, unless it has one. A duplicated frame is then still one
+   * write. A change gets none, since it would take the place of a client's name in the document.
+   */
+  withOperationId(write: CoordinatedWrite): CoordinatedWrite {
+    if (write.operation.length > 0 || write.kind === 'change') return write
+    const operation = Buffer.concat([UNNAMED, this.#deps.random.bytes(OPERATION_BYTES)])
+    return { ...write, operation, operationIsClients: true }
+  }
+
+  /** In the order of the preference list. An owner that stops could close its connection on a write, and leave it in doubt. */
+  #orderers(owners: readonly string[]): readonly string[] {
+    const { peers, membership } = this.#deps
+    const isThere = (owner: string) =>
+      !peers.isStopping(owner) && (owner === membership.self || peers.isUp(owner))
+    return peers.health.orderers(owners.filter(isThere))
+  }
+
+  #forward<Body extends ForwardBody>(
+    body: Body,
+    placement: Pick<Placement, 'owners'>,
+    { preferred = '', deadlineMs }: Partial<CoordinatedWrite> & { deadlineMs: number },
+    done: (outcome: ForwardAnswer<Body>) => void,
+    fallback: Fallback,
+  ): void {
+    const { conversations, peers, clock, random } = this.#deps
+    const nowMs = clock.monotonicMs()
+    const id = conversations.nextId()
+    const up = placement.owners.filter((owner) => peers.isUp(owner))
+    const willing = unless((owner) => peers.isStopping(owner), up)
+    // A write cannot be hedged, so it rather goes far than to an owner that may have just frozen.
+    const isAwaited = (owner: string) => body.type === 'forwardWrite' && peers.health.of(owner).isAwaited
+    const near = peers.near(unless(isAwaited, unless(peers.health.isSick, willing)))
+    // The changes of a document still meet at one owner if the preferred one is passed over.
+    const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
+    const first = near.includes(preferred) ? preferred : near[turn]
+    const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
+    const chosen = isOrdered(body) ? this.#orderers(up) : order
+    // Without a fallback, failing owners are the only chance.
+    const owners = chosen.length > 0 || fallback ? chosen : up.filter((owner) => !peers.isStopping(owner))
+    const targets = owners.map((owner) => ({
+      id: owner,
+      fresh: peers.isFresh(owner, nowMs),
+      lateAfterMs: peers.lateAfterMs(owner),
+    }))
+    const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
+    conversations.begin(machine, nowMs, (outcome) => {
+      const code = outcome.status === 'error' && isOrdered(body) ? outcome.code : ''
+      if (/^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(code))
+        for (const owner of machine.awaited)
+          peers.health.failed(owner, clock.monotonicMs(), code === 'TIMEOUT' ? deadlineMs - nowMs : undefined)
+      if (outcome.status !== 'unreached') done(outcome)
+      else if (fallback === undefined) done(outcome.failure)
+      else {
+        const { ring, self } = this.#deps.membership
+        // An owner that takes over an ordered write is no fallback.
+        if (!isOrdered(body) || !ring.ownersOf(body.rowKey).includes(self))
+          this.#deps.counts.coordinatedAsFallback++
+        fallback()
+      }
+    })
+  }
+}
+
+function before(owner: string, owners: readonly string[]): readonly string[] {
+  return owners.slice(0, Math.max(0, owners.indexOf(owner)))
+}
+
+function forwardBody(write: CoordinatedWrite): ForwardedWrite {
+  const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, context, returnObject } = write
+  const blind = context === undefined
+  return {
+    type: 'forwardWrite',
+    kind,
+    wallMs,
+    expiryMs,
+    operation,
+    attributes,
+    value,
+    rowKey,
+    w: forwardedChoice(write.w),
+    blind,
+    isOrdered: write.isOrdered,
+    returnObject,
+    strict: !write.sloppy,
+    context: context ?? (write.isRetry ? RETRY : NOTHING),
+  }
+}

@@ -1,0 +1,68 @@
+/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space, activity and the search for open members. */
+
+import { encodeSpaceReport } from '../../../wire/space.js'
+import { MemberProxy } from '../../2-local/peers/member-proxy.js'
+import { OpenMembers } from '../../4-upkeep/health/open-members.js'
+import { ClusterActivity } from '../../6-features/activity/cluster-activity.js'
+import { Backups } from '../../6-features/backups/backups.js'
+import type { Base } from './base.js'
+import type { Atomic } from './clients.js'
+import type { Cluster } from './cluster.js'
+import type { Gc } from './gc.js'
+import type { Health } from './health.js'
+import type { Handoff, Repair } from './repair.js'
+import { wireSpace } from './space.js'
+
+export function wireBackups(
+  base: Base,
+  cluster: Cluster,
+  { atomicKeys }: Atomic,
+  repair: Repair & Handoff & Health,
+  { tombstoneGc }: Gc,
+) {
+  const { guard, membership, peers, governor, requests } = base
+  const { membershipService } = cluster
+  const { clock, scheduler } = base.ports
+  const { conversations, perform, post } = requests
+  const { view, enter, lacksMembership } = base.hooks
+  const memberProxy: MemberProxy = new MemberProxy({
+    clock,
+    scheduler,
+    membership,
+    peers,
+    governor,
+    conversations,
+    perform,
+    post,
+    answer: (request, deadlineMs, done) => {
+      if (request.kind === 'activity') done({ status: 'ok', body: activity.encodeOwn() })
+      else if (request.kind === 'space')
+        space.spaceReports.answer(request, (report) =>
+          done({ status: 'ok', body: encodeSpaceReport(report) }),
+        )
+      else backups.answer(request, deadlineMs, done)
+    },
+  })
+  const backups = new Backups({
+    clock,
+    scheduler,
+    guard,
+    membership,
+    governor,
+    requests,
+    membershipService,
+    atomicKeys,
+    tableRepair: repair.tableRepair,
+    tombstoneGc,
+    memberProxy,
+    view,
+    enter,
+    lacksMembership,
+  })
+  const space = wireSpace(base, repair, memberProxy)
+  const { activitySource: source, busyPercent } = base.hooks
+  const thread = () => ({ busyPercent: busyPercent(), lateMs: requests.admission.meanLateMs })
+  const activity = new ClusterActivity({ membership, peers, memberProxy, source, thread })
+  const openMembers = new OpenMembers({ membership, peers, memberProxy, options: base.options })
+  return { memberProxy, backups, activity, openMembers, ...space }
+}

@@ -1,0 +1,113 @@
+/** What clients use besides plain reads and writes: buckets, tokens, atomic keys and listing. */
+
+import { limits } from '../../../common/limits.js'
+import { presentMembers } from '../../../protocol/membership/state.js'
+import { BucketSettings } from '../../3-cluster/buckets/bucket-settings.js'
+import { GroupsFirstUse } from '../../3-cluster/groups/first-use.js'
+import { LargeGroups } from '../../3-cluster/groups/large-groups.js'
+import { LastUses } from '../../3-cluster/tokens/last-uses.js'
+import { TokenMonitor } from '../../3-cluster/tokens/token-monitor.js'
+import { TokenService } from '../../3-cluster/tokens/tokens.js'
+import type { Rebuilder } from '../../4-upkeep/repair/rebuilder.js'
+import { Adoptions } from '../../6-features/atomic/adoptions.js'
+import { AtomicKeys } from '../../6-features/atomic/atomic-keys.js'
+import { Electorates } from '../../6-features/atomic/electorates.js'
+import { askBucketNames } from '../../6-features/listing/bucket-names.js'
+import { KeyLister } from '../../6-features/listing/key-lister.js'
+import { Listing } from '../../6-features/listing/listing.js'
+import { SpareMembers } from '../../6-features/listing/spare-members.js'
+import type { Base } from './base.js'
+import type { Cluster } from './cluster.js'
+
+interface Later {
+  readonly rebuilder: Rebuilder
+}
+
+export type Settings = ReturnType<typeof wireSettings>
+export type Atomic = ReturnType<typeof wireAtomic>
+
+export function wireSettings(base: Base, { membershipService }: Cluster) {
+  const { guard, membership, peers } = base
+  const { clock, log } = base.ports
+  const { outbox, wake } = base.requests
+  const buckets = new BucketSettings(membership, (bucket, properties) =>
+    membershipService.setBucket(bucket, properties),
+  )
+  const tokens = new TokenService({
+    clock,
+    log,
+    guard,
+    peers,
+    membership,
+    outbox,
+    others: () => presentMembers(membership.latest).flatMap(({ id }) => (id === membership.self ? [] : id)),
+    wake,
+  })
+  const lastUses = new LastUses({ clock, guard, peers, membership, tokens, send: base.send })
+  const tokenMonitor = new TokenMonitor(clock, tokens, lastUses)
+  const groups = new GroupsFirstUse({
+    clock,
+    guard,
+    membership,
+    peers,
+    membershipService,
+    send: base.send,
+  })
+  const largeGroups = new LargeGroups({ guard, membership, trees: base.started.trees })
+  return { buckets, tokens, tokenMonitor, groups, largeGroups }
+}
+
+export function wireAtomic(base: Base, { membershipService }: Cluster, later: Later) {
+  const { guard, options, membership, peers, startupMembers } = base
+  const { clock, random } = base.ports
+  const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
+  const adoptions = new Adoptions({ clock, membership, reply })
+  const raiseFloor = (floor: number) => membershipService.raiseFloor(floor)
+  const atomicKeys = new AtomicKeys({
+    clock,
+    random,
+    guard,
+    membership,
+    peers,
+    conversations,
+    replica,
+    reads,
+    reply,
+    forwards,
+    outbox,
+    admission,
+    startupMembers,
+    startingCores: base.requests.startingCores,
+    adoptions,
+    raiseFloor,
+    spareOwners: coordinator.spareOwners,
+    electorates: new Electorates(membership),
+    durability: options.durability,
+    allLead: options.atomicAllLead === true,
+    holdsWrites: () => membershipService.holdsWrites,
+    suspect: (rowKey) => later.rebuilder.suspect(rowKey),
+  })
+  return { adoptions, atomicKeys, raiseFloor }
+}
+
+export function wireListing(base: Base, { atomicKeys }: Atomic) {
+  const { guard, membership, peers } = base
+  const { clock } = base.ports
+  const { conversations, coordinator, replica, perform, reply } = base.requests
+  const { steadyMs = limits.steadyMs } = base.options
+  const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
+  return {
+    bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations }),
+    keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
+    listing: new Listing({
+      clock,
+      membership,
+      peers,
+      coordinator,
+      spareMembers: new SpareMembers({ membership, peers, steadyMs, holdsHintsFor }),
+      atomicKeys,
+      conversations,
+      perform,
+    }),
+  }
+}
