@@ -96,7 +96,7 @@ export class MergeTarget implements RestoreTarget {
         const history = (await members.view(member))?.reapHistory
         const noted = manifest.members.find(({ id }) => id === member.id)
         // A data directory does not know the other members' rounds, so all of them count.
-        const isSameRun = history?.run !== undefined && history.run === noted?.run
+        const isSameRun = history != null && history.run === noted?.run
         const known = isSameRun ? { history: history.history, rounds: 0 } : (noted?.reapHistory ?? undefined)
         const mark = known?.history === history?.history ? known : undefined
         return { member, mark, isHere: history !== undefined, knowsAll: history?.fromFoundation === true }

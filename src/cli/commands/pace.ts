@@ -20,11 +20,9 @@ async function show({ url, timeout: timeoutMs, json: asJson }: Settings): Promis
   if (typeof survey === 'string') throw new Fault(`the node is not a member of a cluster yet: ${survey}`)
   const members = pacesOf(survey)
   const asked = survey.members.find(({ liveness }) => liveness === 'self')?.report?.condition.pace
-  const {
-    pace = 'gentle',
-    untilMs = null,
-    afterwards = null,
-  } = asked ?? members.find((member) => member.pace !== null)?.pace ?? {}
+  const told = asked ?? members.find((member) => member.pace !== null)?.pace
+  if (told == null) throw new Fault('no member has told its pace: check them with "rotunda status"')
+  const { pace, untilMs, afterwards } = told
   const inEffect = { pace, untilMs, afterwards }
   if (asJson) return await printJson({ ...inEffect, members })
   const rows = table(['NAME', 'PACE', 'SHARE OF TIME', 'LIMITED BY'], members.map(paceRow))

@@ -39,8 +39,9 @@ export class HttpMembers implements Members {
     this.#url = url
     this.#routes = new MemberRoutes(url, (to) => this.#agentOf(to))
     this.#cluster = cluster
-    const { wallMs = Date.now(), time } = cluster.condition ?? {}
-    this.#wallOffsetMs = wallMs - (time?.hostAheadMs ?? 0) - performance.now()
+    const { condition } = cluster
+    const nowMs = condition ? condition.wallMs - condition.time.hostAheadMs : Date.now()
+    this.#wallOffsetMs = nowMs - performance.now()
     this.#updateMembers(cluster)
   }
 
