@@ -31,9 +31,11 @@ import {
 class Unpacked {
   readonly folder = mkdtempSync(join(tmpdir(), 'rotunda-test-'))
   readonly expected: Expected
+  readonly #t: ExecutionContext
   readonly #nodes: TestNode[] = []
 
   constructor(t: ExecutionContext, release: Release) {
+    this.#t = t
     t.teardown(() => this.#end(t))
     execFileSync('tar', ['-xzf', '-'], { cwd: this.folder, input: readFileSync(archiveOf(release)) })
     this.expected = JSON.parse(readFileSync(join(this.folder, 'expected.json'), 'utf8'))
@@ -53,6 +55,15 @@ class Unpacked {
     node!.launch()
     await node!.untilReady()
     return node!
+  }
+
+  /** On a machine whose date is before that of the archive, the key `expired` lives, and atomic keys show another expiry. */
+  assertSame(actual: unknown, expected: unknown, message?: string): void {
+    const madeMs = Date.parse(this.expected.saved.buckets.values!.named![0]!.writtenAt)
+    const ignored = Date.now() < madeMs + 600_000 ? ['expired', 'expiresAt'] : []
+    const comparable = (data: unknown) =>
+      JSON.parse(JSON.stringify(data, (name, value) => (ignored.includes(name) ? undefined : value)))
+    this.#t.deepEqual(comparable(actual), comparable(expected), message)
   }
 
   async #end(t: ExecutionContext): Promise<void> {
@@ -101,7 +112,7 @@ for (const release of STORED) {
     await until('the hints are delivered', async () => (await hintsOf(nodes)) === 0, 90_000)
     t.deepEqual(await layoutOf(n3), layout)
     await writeToNewGroupedBucket(n1)
-    t.deepEqual(await contentsOf(n3, has), contents)
+    unpacked.assertSame(await contentsOf(n3, has), contents)
     await goesOn(t, n2, has, contents)
     await honours(t, n3, held)
     if (has('expiry') && Date.now() < held.lastsUntilMs)
@@ -115,7 +126,7 @@ for (const release of STORED) {
       const [node] = await unpacked.nodes([engine], ['--engine', engine])
       node!.launch()
       await untilUp([node!], engine === 'log' ? 2 : 1)
-      t.deepEqual(await contentsOf(node!, has), unpacked.expected.engines[engine]!)
+      unpacked.assertSame(await contentsOf(node!, has), unpacked.expected.engines[engine]!)
     })
 
   testInTurn(
@@ -132,7 +143,7 @@ for (const release of STORED) {
         await run(node, 'restore', join(unpacked.folder, name))
         await untilIndexed(node, has)
         const { properties, ...data } = await contentsOf(node, has)
-        t.deepEqual(
+        unpacked.assertSame(
           { ...data, properties: has('savedProperties') ? properties : saved.properties },
           saved,
           name,
@@ -143,11 +154,11 @@ for (const release of STORED) {
       if (has('series')) await restored('series')
       if (has('exports')) {
         await run(node, 'import', 'imported', join(unpacked.folder, 'values.ndjson'))
-        t.deepEqual(undated(await bucketOf(node, 'imported')), undated(saved.buckets.values!))
+        unpacked.assertSame(undated(await bucketOf(node, 'imported')), undated(saved.buckets.values!))
       }
       if (has('atomicExports')) {
         await run(node, 'import', 'imported', join(unpacked.folder, 'names.ndjson'), '--atomic')
-        t.deepEqual(unversioned(await atomicOf(node, 'imported')), unversioned(saved.atomic))
+        unpacked.assertSame(unversioned(await atomicOf(node, 'imported')), unversioned(saved.atomic))
       }
     },
   )
@@ -183,7 +194,8 @@ async function goesOn(t: ExecutionContext, node: TestNode, has: Has, contents: C
 
 async function honours(t: ExecutionContext, node: TestNode, held: Held): Promise<void> {
   const { context, cursor, nextKeys, watchCursor, tokens, lock, lastsUntilMs } = held
-  t.like(await node.json(`/v1/kv/values?limit=5&cursor=${encodeURIComponent(cursor)}`), { keys: nextKeys })
+  const page = await node.json<{ keys: unknown[] }>(`/v1/kv/values?cursor=${encodeURIComponent(cursor)}`)
+  t.deepEqual(page.keys.filter((key) => key !== 'expired').slice(0, 5), nextKeys)
   await ask(node, 'PUT', '/v1/kv/values/siblings', {
     body: 'merged',
     headers: { 'rotunda-context': context },
@@ -233,12 +245,11 @@ async function untilIndexed(node: TestNode, has: Has): Promise<void> {
 
 /** An import writes the values anew. */
 function undated(bucket: Bucket): unknown {
-  return Object.entries(bucket).map(([key, versions]) => [
-    key,
-    versions.map(({ writtenAt: _, ...rest }) => rest),
-  ])
+  return Object.fromEntries(
+    Object.entries(bucket).map(([key, versions]) => [key, versions.map(({ writtenAt: _, ...rest }) => rest)]),
+  )
 }
 
 function unversioned(values: Contents['atomic']): unknown {
-  return Object.entries(values).map(([key, { etag: _, ...rest }]) => [key, rest])
+  return Object.fromEntries(Object.entries(values).map(([key, { etag: _, ...rest }]) => [key, rest]))
 }
