@@ -1,5 +1,5 @@
 /**
- * Builds that do not exist, for tests of mixed clusters: future ones, and this one on a faulty host. They are made by
+ * Builds that do not exist, for tests of mixed clusters: future and outdated ones, and this one on a faulty host. They are made by
  * patching the modules as they load. Earlier releases are real: see test/real/releases/.
  */
 import type { Patch } from '../../generated/sim/canaries/index.js'
@@ -28,6 +28,11 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   hurried: [{ file: 'src/io/clock.js', find: 'Date.now()', replace: 'Date.now() + 60_000' }],
   /** With a storage version of its own beside the present one. */
   next: [speaking('min: 19, max: 19', 'min: 1, max: 2')],
+  /** With the wire versions of a release that is too old to link with this one. */
+  bygone: [speaking('min: 2, max: 15', 'min: 1, max: 1')],
   /** A future build with no wire version in common. */
-  alien: [speaking('min: 98, max: 99', 'min: 1, max: 1')],
+  alien: [
+    speaking('min: 98, max: 99', 'min: 1, max: 1'),
+    { file: RANGES.file, find: "OLDEST_LINKED = '0.10.0'", replace: "OLDEST_LINKED = '9.0.0'" },
+  ],
 }

@@ -1,4 +1,4 @@
-/** Clusters of several builds: upgrades from real releases and back, and future builds with other versions. */
+/** Clusters of several builds: upgrades from real releases and back, and builds with other version ranges. */
 import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
@@ -12,6 +12,7 @@ import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { LAUNCHER, rotunda } from '../../../support/processes/run.js'
+import { keysOf, putAll, wrong } from '../../../support/processes/stored.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 import { buildRelease, launcherOf } from '../../releases/build.js'
@@ -299,8 +300,7 @@ test.serial(
   async (t) => {
     const cluster = await TestCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-    const sentence =
-      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 2 to 19: n4 is too new for n1/
+    const sentence = /n1 runs Rotunda [^ ]+, and this release links with 9\.0\.0 or later\./
     const n4 = as(
       new TestNode({
         ...{ name: 'n4', port: n3.setup.port, peerPort: n3.setup.peerPort },
@@ -316,7 +316,7 @@ test.serial(
     t.deepEqual(await n4.ended(), { code: 1, signal: null })
     t.true(n4.lines.some((line) => line.startsWith('rotunda: ') && sentence.test(line)))
     const backwards =
-      /n1 \(Rotunda [^ ]+\) speaks wire version 2 to 19 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
+      /n1 \(Rotunda [^ ]+\) speaks wire version 19 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
     t.true(n1.lines.some((line) => line.includes('"peer-refused"') && backwards.test(line)))
     t.like((await n1.json<Cluster>('/v1/cluster')).refused, [{ name: 'n4', why: 'no-common-version' }])
     t.regex(
@@ -324,17 +324,67 @@ test.serial(
       /^refused: n1 .* too old for n4$/m,
     )
 
-    // A member with its data: most of the others refuse it, so it is the one that goes.
+    // A member with its data ends too, and the others go on.
     const alien = as(n3, 'alien')
     alien.launch()
     t.teardown(() => alien.kill())
     t.deepEqual(await alien.ended(), { code: 1, signal: null })
-    t.true(alien.lines.some((line) => /^rotunda: .*no version in common.*n3 is too new for n[12]/.test(line)))
+    t.true(
+      alien.lines.some((line) => /^rotunda: n[12] runs Rotunda .* links with 9\.0\.0 or later/.test(line)),
+    )
     n3.launch()
     await cluster.untilWhole()
     t.is((await n1.json<Cluster>('/v1/cluster')).members.length, 3)
   },
 )
+
+test.serial('a cluster that is too old to link is upgraded only by stopping all members', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t), 'bygone')
+  await mixed.start()
+  const [old1, old2, old3] = mixed.nodes as [TestNode, TestNode, TestNode]
+  const [n1, n2, n3] = mixed.nodes.map((node) => as(node)) as [TestNode, TestNode, TestNode]
+  t.teardown(() => Promise.all([n1, n2, n3, old3].map((node) => node.kill())))
+  const keys = keysOf('key', 20)
+  await putAll(old1, keys)
+  const advice = (name: string) =>
+    new RegExp(
+      `${name} runs Rotunda [\\d.]+, and this release links with 0\\.10\\.0 or later\\. ` +
+        'Upgrade every member to 0\\.10\\.0 first, or stop all members and start them with this release',
+    )
+
+  // A node that is upgraded alone exits, and the old build starts on its directory again.
+  await old3.stop()
+  n3.launch()
+  t.deepEqual(await n3.ended(), { code: 1, signal: null })
+  t.regex(n3.lines.filter((line) => line.startsWith('rotunda: ')).join(), advice('n[12]'))
+  old3.launch()
+  await mixed.untilWhole()
+  t.deepEqual(await wrong(old3, keys, '?r=all'), [])
+
+  // All stop, and n3 stays down. Its recorded versions must not take the cluster below this build's.
+  await Promise.all([old1, old2, old3].map((node) => node.stop()))
+  for (const node of [n1, n2]) node.launch()
+  for (const node of [n1, n2]) await node.untilReady()
+  t.is((await n1.json<Cluster>('/v1/cluster')).versions.wire, SPEAKS.wire.min)
+  t.deepEqual(await wrong(n1, keys), [])
+
+  // n3 returns with the old build. Most members refuse it, so it is the one that exits.
+  old3.launch()
+  await until('n1 or n2 refuses n3', () =>
+    [...n1.lines, ...n2.lines].some((line) => line.includes('"peer-refused"') && advice('n3').test(line)),
+  )
+  t.deepEqual(await old3.ended(), { code: 1, signal: null })
+  t.true(old3.lines.some((line) => /^rotunda: .*no version in common.*n3 is too old for n[12]/.test(line)))
+  const later = keysOf('later', 5)
+  await putAll(n2, later)
+
+  n3.launch()
+  mixed.nodes.splice(0, 3, n1, n2, n3)
+  await mixed.untilWhole()
+  await mixed.untilInUse(WIRE, 1)
+  t.deepEqual(await wrong(n3, [...keys, ...later], '?r=all'), [])
+  t.deepEqual(mixed.faults, [])
+})
 
 test.serial(
   'a storage version is used when every member has recorded it, and from then on needs its builds',
