@@ -1,4 +1,10 @@
-{{- if .Values.backup.enabled }}
+{{- /* With --reuse-values Helm takes the defaults of the installed chart, and that of 0.2.0 has no `backup`. */ -}}
+{{- if (.Values.backup).enabled }}
+{{- range list "schedule" "keep" "overdueAfter" "storage" -}}
+{{- if not (hasKey $.Values.backup .) -}}
+{{- fail (printf "backup.%s is not set. Use --reset-then-reuse-values: --reuse-values leaves out the defaults of a newer chart." .) -}}
+{{- end -}}
+{{- end -}}
 {{- $name := printf "%s-backup" .Release.Name -}}
 {{- $scheme := ternary "https" "http" (not (empty .Values.tlsSecretName)) -}}
 {{- $hasCa := and .Values.tlsSecretName .Values.backup.caKey -}}

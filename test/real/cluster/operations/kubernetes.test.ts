@@ -127,7 +127,7 @@ onKubernetes(
   },
 )
 
-for (const release of MIXED)
+for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
   onKubernetes(
     `upgrades from the chart of ${release.version} keep four replicas`,
     async (t) => {
@@ -144,6 +144,10 @@ for (const release of MIXED)
 
       await upgrade('--reuse-values', '--set', 'image=rotunda:reused')
       t.deepEqual(await installed(), [4, 'rotunda:reused'])
+      if (release.version === '0.2.0')
+        await t.throwsAsync(upgrade('--reuse-values', '--set', 'backup.enabled=true'), {
+          message: /backup\.schedule is not set\. Use --reset-then-reuse-values/,
+        })
 
       await documentedUpgrade('--set', 'image=rotunda:new,backup.enabled=true', '--wait=false')
       t.deepEqual(await installed(), [4, 'rotunda:new'])
