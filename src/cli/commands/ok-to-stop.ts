@@ -73,8 +73,10 @@ async function verdictOf(
   const untilMs = performance.now() + patienceMs
   const get = (path: string, more?: object) =>
     askUntil(untilMs, url, { method: 'GET', path, timeoutMs, ...more })
-  const cluster = supportedCluster(await get('/v1/cluster'), url)
+  const before = supportedCluster(await get('/v1/cluster'), url)
   const answer = await get('/v1/cluster/ok-to-stop', { query })
+  // A node that had not joined yet has told nothing of the members' releases.
+  const cluster = before.waitsFor == null ? before : supportedCluster(await get('/v1/cluster'), url)
   const status = errorBody(answer)?.code === 'NOT_OK_TO_STOP' ? 200 : answer.status
   const { okToStop, members, reasons, waitingHelps, warnings } = json<StopVerdictJson>(
     { ...answer, status },

@@ -78,6 +78,12 @@ test('commands refuse an old cluster before they ask or write anything else', as
   t.deepEqual(readdirSync(folder).sort(), ['lines.ndjson', 'saved'])
 })
 
+test('ok-to-stop takes no yes of an old node that has joined between two requests', async (t) => {
+  const bodies = [{ self: 'n1', members: [], waitsFor: 'no cluster has been found' }, OLD, OLD]
+  const { url } = await node(() => ({ status: 200, headers: json, body: JSON.stringify(bodies.shift()) }))
+  isOneLine(t, await rotunda(['ok-to-stop', 'n1', '--url', url]), 1, REFUSAL)
+})
+
 test('status shows the members of an old cluster, and what to do', async (t) => {
   const { url } = await node({ status: 200, headers: json, body: JSON.stringify(OLD) })
   const said = (await rotunda(['status', '--url', url])).stdout.toString()
