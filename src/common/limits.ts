@@ -538,6 +538,8 @@ export const limits = {
    * while down.
    */
   hearMembersMs: 2_000,
+  /** The same beside members that may run an unsupported release. The first one takes no TLS, so it must call: every 5 s. */
+  hearUnsupportedMs: 6_000,
   /** Requests wait during this much of a restart within the process. It covers `hearMembersMs`. */
   restartHoldMs: 3_000,
   /** Such a request is refused when it has only this long left, so that its client can still ask another node. */

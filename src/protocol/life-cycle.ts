@@ -55,6 +55,8 @@ export interface LifeFacts {
   readonly hasAskedSeeds: boolean
   /** Each member is unreachable, or is connected and has told its time. */
   readonly hasTriedMembers: boolean
+  /** A member last ran a release that this one does not link with. It may still run it. */
+  readonly hasUnsupportedMember: boolean
 }
 
 const LOST =
@@ -98,7 +100,9 @@ export class LifeCycle {
     }
     if (this.#phase === 'lost' && facts.isConfirmed && facts.hasLearnedMembers) this.on('greet', nowMs)
     if (this.#phase === 'greeting') {
-      const isLate = nowMs - this.#sinceMs >= limits.hearMembersMs
+      const mayMeetUnsupported = !facts.isConfirmed && facts.hasUnsupportedMember
+      const isLate =
+        nowMs - this.#sinceMs >= (mayMeetUnsupported ? limits.hearUnsupportedMs : limits.hearMembersMs)
       if (isLate || (facts.isConfirmed && facts.hasTriedMembers)) this.on('serve', nowMs)
     }
   }

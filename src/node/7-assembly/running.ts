@@ -2,6 +2,7 @@
 
 import type { Channel, DialFailure, Hello } from '../../ports/network.js'
 import type { LifeCycle, LifeFacts, Phase } from '../../protocol/life-cycle.js'
+import { hasUnsupportedMember } from '../../protocol/membership/versions.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { ReopenReport } from '../1-base/storage/index.js'
 import { answerHello } from '../3-cluster/identity/handshake.js'
@@ -108,6 +109,9 @@ export class RunningNode implements LifeFacts {
     const isTried = (id: string) =>
       id === membership.self || peers.isConnected(id) || this.#unreachable.has(id)
     return membership.ring.members.every(isTried) && !clocks.awaitsAnswers
+  }
+  get hasUnsupportedMember(): boolean {
+    return hasUnsupportedMember(this.parts.membership.state)
   }
 
   #lostMembers(): void {

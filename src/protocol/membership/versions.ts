@@ -13,6 +13,7 @@
  * 2. Rows are written in v once every present member has done so.
  */
 import { FIRST, type SupportedVersions } from '../../formats/version-ranges.js'
+import { isUnsupported } from '../../wire/versions.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 
@@ -54,6 +55,11 @@ export function versionsInUse(
       before?.storage ?? 0,
     ),
   }
+}
+
+/** True if a member last ran a release that this one does not link with. */
+export function hasUnsupportedMember(state: ClusterState): boolean {
+  return arrived(state).some((facts) => isUnsupported(speaksOf(facts).wire.max))
 }
 
 /** The storage version that every member's build could read, by its facts. */

@@ -1,8 +1,10 @@
 /** Versions that nodes speak: what two have in common, what all use, and what facts and records say of them. */
 import test from 'ava'
+import { limits } from '../../../src/common/limits.js'
 import { WireError } from '../../../src/formats/bytes.js'
 import { FIRST, type SupportedVersions } from '../../../src/formats/version-ranges.js'
 import { decodeIdentity, encodeIdentity } from '../../../src/node/1-base/records.js'
+import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import type { ClusterState, MemberFacts } from '../../../src/protocol/membership/state.js'
 import { mergeStates } from '../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
@@ -83,7 +85,7 @@ test('a node ends its start if one running member has an unsupported release, an
   cluster.wait(3_000)
   t.deepEqual(
     cluster.ended.map(({ message }) => message),
-    [`n2 ${WAY_FORWARD}. This node has stopped, and its data is unchanged.`],
+    [`n2 ${WAY_FORWARD}. This node has stopped, and this start has changed no data.`],
   )
   cluster.options = OLD
   cluster.start([n1, n3])
@@ -98,7 +100,7 @@ test('after all members were stopped, a node serves alone, and goes on when an u
   cluster.options = {}
   for (const host of [n1, n2]) {
     cluster.start([host])
-    cluster.wait(3_000)
+    cluster.wait(7_000)
   }
   cluster.options = OLD
   cluster.start([n3])
@@ -109,6 +111,42 @@ test('after all members were stopped, a node serves alone, and goes on when an u
   )
   t.like(n1.node!.cluster().refused, [{ name: 'n3', reason: `n3 ${WAY_FORWARD}` }])
   cluster.write(n1, 'put', 'k', 'quorum')
+})
+
+for (const [cutMs, ending] of [
+  [4_000, /this start has changed no data\.$/],
+  [7_000, /may have taken writes .* do not go back with it\.$/],
+] as const)
+  test(`a node that reaches its unsupported members only after ${cutMs} ms says whether it has served`, (t) => {
+    const cluster = ScriptedCluster.formed(3, OLD)
+    const [n1, ...others] = cluster.hosts as Three
+    cluster.kill([n1])
+    cluster.options = {}
+    cluster.cut([n1], others)
+    cluster.start([n1])
+    cluster.wait(cutMs)
+    t.is(cluster.has(n1, 'k', 1), cutMs > limits.hearUnsupportedMs ? false : 'NOT_READY')
+    cluster.cut([n1], others, false)
+    cluster.until('ended', () => cluster.ended.length > 0)
+    t.regex(cluster.ended[0]!.message, ending)
+  })
+
+test('two nodes use the highest wire version of both, and a cluster that of all', (t) => {
+  const next = { speaks: speaks([SPEAKS.wire.min, SPEAKS.wire.max + 1]) }
+  const cluster = ScriptedCluster.formed(3)
+  const [n1, n2, n3] = cluster.hosts as Three
+  const upgrade = (hosts: readonly SimHost[]) => {
+    cluster.kill(hosts)
+    cluster.options = next
+    cluster.start(hosts)
+    cluster.settle()
+    cluster.wait(2_000)
+    const { versions } = (n1.node as RotundaNode).supervisor.running!.parts.membershipService
+    const wires = [versions.inUse.wire, ...[n2, n3].map(({ node }) => versions.wireWith(node!.nodeId))]
+    return wires.map((wire) => wire - SPEAKS.wire.max)
+  }
+  t.deepEqual(upgrade([n1, n2]), [0, 1, 0])
+  t.deepEqual(upgrade([n3]), [1, 1, 1])
 })
 
 test('a replacement that has not joined yet does not hold the version back', (t) => {

@@ -25,6 +25,7 @@ const STANDINGS: LifeFacts[] = every([
   'hasLearnedMembers',
   'hasAskedSeeds',
   'hasTriedMembers',
+  'hasUnsupportedMember',
 ]).map(({ objects, ...facts }) => ({ ...facts, objection: objects ? 'n2 objects' : undefined }))
 
 /** The shortest events that lead to each phase. */

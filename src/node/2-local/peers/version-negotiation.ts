@@ -140,10 +140,16 @@ export class VersionNegotiation {
     const { membership, isStarting, fatal } = this.#deps
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
     if (isUnsupported(wireMax) && isStarting() && others.some(({ id }) => id === nodeId))
-      return fatal({ kind: 'fault', message: `${reason}. This node has stopped, and its data is unchanged.` })
+      return fatal({
+        kind: 'fault',
+        message: `${reason}. This node has stopped, and this start has changed no data.`,
+      })
     const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
     if (!isIncompatibleNode(others.length, refusing.length, this.#wasHeard)) return
-    const message = `Most members of the cluster and this node have no version in common. ${reason}. Its data directory is untouched: start it with a build that they can talk to.`
+    const advice = isUnsupported(wireMax)
+      ? 'This node may have taken writes that an older release cannot read, so do not go back with it.'
+      : 'Its data directory is untouched: start it with a build that they can talk to.'
+    const message = `Most members of the cluster and this node have no version in common. ${reason}. ${advice}`
     fatal({ kind: 'fault', message })
   }
 }
