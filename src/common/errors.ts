@@ -311,7 +311,7 @@ export function messageOfRead(code: ErrorCode, message: string = ERRORS[code].se
 export function failedWrite(failure: Refusal): { readonly message: string; readonly written: WrittenState } {
   const { code, message = ERRORS[code].sentence } = failure
   const written = writtenOf(failure)
-  // The client of 0.10.0 tells a missing key from a wrong path by the exact sentence.
+  // Clients tell a missing key from a wrong path by the exact sentence.
   return {
     message: code === 'NOT_FOUND' && written === 'no' ? message : sayingWritten(message, written),
     written,

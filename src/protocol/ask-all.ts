@@ -7,8 +7,7 @@ export type Answers<Type extends Message['type']> = ReadonlyMap<string, Message 
 
 export interface Asking<Type extends Message['type']> {
   readonly members: readonly string[]
-  /** Undefined if this member cannot be asked. */
-  question(id: number, member: string): Message | undefined
+  question(id: number, member: string): Message
   readonly answerTypes: readonly Type[]
   readonly deadlineMs: number
   /** Ends it early. It is asked after each answer or loss of a member, and often from `patientUntilMs` on. */
@@ -36,7 +35,6 @@ export class AskAll<Type extends Message['type']> implements StateMachine<Outcom
   start(nowMs: number, out: Effect<Outcome<Type>>[]): void {
     for (const to of this.#asking.members) {
       const message = this.#asking.question(this.id, to)
-      if (message === undefined) continue
       this.#awaited.add(to)
       out.push({ kind: 'send', conversation: this.id, to, message })
     }

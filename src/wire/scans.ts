@@ -78,7 +78,7 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
 }
 /**
  * Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts).
- * From 16 on, the prefix tells whether the grouped index is meant.
+ * The prefix tells whether the grouped index is meant.
  */
 export interface ListIndex extends Omit<ListRange, 'type'> {
   readonly type: 'listIndex'

@@ -11,7 +11,6 @@ import { coreIn } from '../../common/network/core-address.js'
 import type { ClusterJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
 import { type Survey, surveyMembers, type View } from '../../diagnostics/survey.js'
-import { clientAddress } from '../../formats/client-address.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 import { supportedCluster } from './supported-cluster.js'
 
@@ -76,10 +75,8 @@ export class MemberRoutes {
   }
 
   /** A member without TLS is asked with the protocol of --url, since a proxy may terminate TLS for it. */
-  #addressOf(member: Member): URL | undefined {
-    const { address, tls } = clientAddress(member.address)
-    const isSecure = tls || member.tls
-    return address === '' ? undefined : new URL(`${isSecure ? 'https:' : this.#url.protocol}//${address}`)
+  #addressOf({ address, tls }: Member): URL | undefined {
+    return address === '' ? undefined : new URL(`${tls ? 'https:' : this.#url.protocol}//${address}`)
   }
 }
 

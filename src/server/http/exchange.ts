@@ -38,7 +38,7 @@ export interface ErrorDetails {
   readonly reason?: Failure['reason']
   readonly begun?: Failure['begun']
   readonly written?: Failure['written']
-  /** The next step, for people. It is no part of `message`, which the client of 0.10.0 compares. */
+  /** The next step, for people. It is no part of `message`, which clients compare. */
   readonly help?: string
   /** Further members of `error`. */
   readonly fields?: Readonly<Record<string, unknown>>

@@ -4,7 +4,7 @@
  *
  * An entry only says where to look: the row decides. Entries are not written with their rows, so a crash may lose some.
  * The scan that rebuilds the hash trees after a crash finds those rows again.
- * Entries that went stale under one of them are removed by the pass after the next start.
+ * Entries that went stale under a release without the index are removed by the pass after the next start.
  */
 
 import { latin1 } from '../../../common/encoding/bytes.js'

@@ -389,7 +389,6 @@ export class MembershipChanges {
   }
 }
 
-/** `--wait` of released commands knows this error by its sentence, so that must stay. */
 const STILL_MOVING: Failure = {
   ...notReady('Partitions are still moving because of an earlier change; nothing was recorded.'),
   reason: 'still-moving',

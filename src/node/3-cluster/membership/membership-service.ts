@@ -6,7 +6,7 @@
 import { hostName, isCoreName } from '../../../common/core-names.js'
 import { limits } from '../../../common/limits.js'
 import type { RefusedNode } from '../../../common/status/cluster-json.js'
-import { FIRST, type SupportedVersions } from '../../../formats/version-ranges.js'
+import type { SupportedVersions } from '../../../formats/version-ranges.js'
 import type { Audit } from '../../../ports/audit.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { Log } from '../../../ports/log.js'
@@ -471,7 +471,7 @@ export class MembershipService implements Service {
 const EMPTY = new Uint8Array(0)
 
 function versionsFromHello(hello: Hello | undefined): SupportedVersions {
-  if (hello === undefined) return FIRST
+  if (hello === undefined) return SPEAKS
   const { wireMin, wireMax, storageMin, storageMax } = hello
   return { wire: { min: wireMin, max: wireMax }, storage: { min: storageMin, max: storageMax } }
 }

@@ -107,7 +107,7 @@ export class Voter {
     const ballots = ballotsIn(before.object)
     if (ballots === undefined) return this.#decline(to, ask, ReplicaStatus.unknown)
     const { accepted, hasState } = ballots
-    // One prepare for each block, even if 0.2.0 asks, whose ballots may lie in the middle of a streak.
+    // One prepare for each block, also if the stored promise lies in the middle of a streak.
     const promised = ask.phase === 'prepare' ? endOfBlock(ballots.promised) : ballots.promised
     const isNews = hasState && ask.phase !== 'accept' && accepted !== ask.known
     const [{ id, step }, { floor }, status] = [ask, electorates, ReplicaStatus.ok]

@@ -118,12 +118,10 @@ export const listBucketProperties = defineRoute({
     200: {
       description: 'Each with the properties that are set, as `PUT /v1/buckets/{bucket}` takes them.',
       content: inJson(
-        object(
-          { buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) },
-          {
-            indexes: listOf(INDEX_DEFINITION, 'Absent until the node has read them.'),
-          },
-        ),
+        object({
+          buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })),
+          indexes: listOf(INDEX_DEFINITION),
+        }),
       ),
     },
   },

@@ -74,12 +74,10 @@ test('a distant owner is always the spare one', (t) => {
   t.deepEqual([write(), write()], ['c', 'c'])
 })
 
-test('no owner is spare when one is down or old, or while the partition moves', (t) => {
-  for (const change of [{ down: 'b' }]) {
-    const { write, world } = coordinator()
-    Object.assign(world, change)
-    t.deepEqual([write(), write()], ['', ''], JSON.stringify(change))
-  }
+test('no owner is spare when one is down, or while the partition moves', (t) => {
+  const beside = coordinator()
+  beside.world.down = 'b'
+  t.deepEqual([beside.write(), beside.write()], ['', ''])
   const { write } = coordinator()
   t.is(write(1, 2, { ...OWNERS, others: [['a', 'b', 'd']] }), '')
   t.is(write(1, 2, { ...OWNERS, owners: ['b', 'c', 'd'] }), '')
