@@ -69,7 +69,7 @@ const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = 
   ['src/config/parsers.ts', '../cli/terminal.js'],
   ['src/cli/commands/put.ts', '../../main.js'],
   ['src/backup/files/manifest.ts', '../../cli/terminal.js'],
-  ['src/node/6-features/backups/restorer.ts', '../../backup/members.js'],
+  ['src/node/6-features/backups/restorer.ts', '../../../backup/members.js'],
   ['src/server/state.ts', '../../test/unit/x.js'],
   ['src/wire/frame.ts', '../ports/clock.js'],
   ['src/node/turn.ts', 'node:fs/promises'],

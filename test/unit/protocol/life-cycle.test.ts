@@ -64,8 +64,11 @@ test('a wait ends in time, or names the objection or the remedy', (t) => {
   for (const phase of ['asking', 'lost', 'greeting'] as const)
     for (const standing of STANDINGS.filter(({ isOut }) => !isOut)) {
       const life = lifeIn(phase)
-      for (const nowMs of [limits.askSeedsMs, limits.askSeedsMs + limits.hearMembersMs])
-        life.advance(standing, nowMs)
+      const hearMs =
+        standing.hasUnsupportedMember && !standing.isConfirmed
+          ? limits.hearUnsupportedMs
+          : limits.hearMembersMs
+      for (const nowMs of [limits.askSeedsMs, limits.askSeedsMs + hearMs]) life.advance(standing, nowMs)
       const isLost = phase === 'lost' && !(standing.isConfirmed && standing.hasLearnedMembers)
       const said = standing.objection ?? (isLost ? 'start it with --join' : 'serves')
       t.true((life.refusal(standing) ?? 'serves').includes(said), `${phase} ${JSON.stringify(standing)}`)
