@@ -176,6 +176,6 @@ export const refusedNodes: Check = ({ members }) => {
     remedy:
       why === 'other-cluster'
         ? 'Give that node the --join of its own cluster: docs/operate/nodes.md#how-a-cluster-begins'
-        : `Start that node with the release of ${member}, or upgrade one release at a time: docs/operate/upgrading.md`,
+        : `Start that node with the release of ${member}. The other members can keep running: docs/operate/upgrading.md`,
   }))
 }

@@ -112,11 +112,11 @@ export const away: Check = (survey) => {
         }
       const absence = absenceOf(survey, member)
       const problem = `${name} has been unreachable ${since}${absence ? `: ${ABSENCES[absence]}` : ''}`
-      if (isRefused(survey, member, 'no-common-version'))
+      if (isRefused(survey, member, 'no-common-version') || ranUnsupportedRelease(survey, member))
         return {
           ...found,
           problem,
-          remedy: 'Start it with the release of the other members, which refuse its own',
+          remedy: 'The other members cannot link with its release. Install theirs on its host, and start it',
         }
       if (isSplit && !isCoreName(name))
         return {
@@ -258,4 +258,9 @@ function silence({ members }: Survey, { id }: MemberJson): number | undefined {
     return missed?.silentSeconds ?? []
   })
   return seconds.length === 0 ? undefined : Math.min(...seconds)
+}
+
+/** True if a member that is up speaks no wire version as low as those that this one spoke last. */
+function ranUnsupportedRelease({ members }: Survey, { address, speaks }: SurveyedMember): boolean {
+  return address !== '' && members.some((other) => isUp(other) && other.speaks.wire[0] > speaks.wire[1])
 }

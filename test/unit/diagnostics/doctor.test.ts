@@ -441,7 +441,18 @@ test('a member that is refused for its release needs another one, not a restart'
     refused: [{ id: old.id, why: 'no-common-version' as const, reason: 'too old' }],
   }
   const [found] = away(survey(well('n1', {}, told), well('n2', {}, told), { ...old, report: undefined }))
-  t.regex(found!.remedy, /^Start it with the release of the other members/)
+  t.regex(found!.remedy, /Install theirs on its host/)
+})
+
+test('a member that is down is told to upgrade only if the others cannot link with its last release', (t) => {
+  const speaking = (wire: [number, number]) => ({ speaks: { wire, storage: [1, 1] as [number, number] } })
+  const remedyFor = (wire: [number, number]) => {
+    const down = member('n3', { liveness: 'down', ...speaking(wire) })
+    const up = { ...well('n1', {}, { misses: [down] }), ...speaking([19, 19]) }
+    return away(survey(up, { ...down, report: undefined }))[0]!.remedy
+  }
+  t.regex(remedyFor([2, 15]), /Install theirs on its host/)
+  t.regex(remedyFor([2, 19]), /^Start it again by the same command/)
 })
 
 test('a machine that has not come yet is not away', (t) => {

@@ -85,7 +85,9 @@ test('a node ends its start if one running member has an unsupported release, an
   cluster.wait(3_000)
   t.deepEqual(
     cluster.ended.map(({ message }) => message),
-    [`n2 ${WAY_FORWARD}. This node has stopped, and this start has changed no data.`],
+    [
+      `n2 ${WAY_FORWARD}. This node has stopped before it served a request, so its last release can start on the same directory.`,
+    ],
   )
   cluster.options = OLD
   cluster.start([n1, n3])
@@ -114,7 +116,7 @@ test('after all members were stopped, a node serves alone, and goes on when an u
 })
 
 for (const [cutMs, ending] of [
-  [4_000, /this start has changed no data\.$/],
+  [4_000, /stopped before it served a request/],
   [7_000, /may have taken writes .* do not go back with it\.$/],
 ] as const)
   test(`a node that reaches its unsupported members only after ${cutMs} ms says whether it has served`, (t) => {

@@ -142,7 +142,7 @@ export class VersionNegotiation {
     if (isUnsupported(wireMax) && isStarting() && others.some(({ id }) => id === nodeId))
       return fatal({
         kind: 'fault',
-        message: `${reason}. This node has stopped, and this start has changed no data.`,
+        message: `${reason}. This node has stopped before it served a request, so its last release can start on the same directory.`,
       })
     const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
     if (!isIncompatibleNode(others.length, refusing.length, this.#wasHeard)) return
