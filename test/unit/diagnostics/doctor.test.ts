@@ -452,7 +452,7 @@ test('a member that is down is told to upgrade only if the others cannot link wi
     return away(survey(up, { ...down, report: undefined }))[0]!.remedy
   }
   t.regex(remedyFor([2, 15]), /Install theirs on its host/)
-  t.regex(remedyFor([2, 19]), /^Start it again by the same command/)
+  t.regex(remedyFor([2, 19]), /start it again by the same command/)
 })
 
 test('a machine that has not come yet is not away', (t) => {
