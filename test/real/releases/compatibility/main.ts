@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isInHistory, notRun, PREVIOUS, ROOT } from '../table.js'
-import { DIFFERENCES } from './differences.js'
+import { DIFFERENCES, UNSUPPORTED } from './differences.js'
 import { publicFiles } from './public-files.js'
 import { stage } from './stage.js'
 import { verdictOf } from './verdict.js'
@@ -15,8 +15,9 @@ const FILES_AT_ONCE = 2
 const FILE_DEADLINE_MS = 900_000
 const FOLDER = join(ROOT, 'target', 'compatibility')
 
-function tapOf(file: string): Promise<string> {
-  const args = ['node_modules/ava/entrypoints/cli.mjs', '--tap', `dist/test/${file}.test.js`]
+function tapOf(file: string, leftOut: readonly string[]): Promise<string> {
+  const matches = leftOut.map((title) => `--match=!${title}`)
+  const args = ['node_modules/ava/entrypoints/cli.mjs', '--tap', ...matches, `dist/test/${file}.test.js`]
   // The usual sizes and seeds, with which these tests passed at the release.
   const env = { ...process.env, FULL: undefined, PROPERTY_SEED: undefined, NODE_EXTRA_CA_CERTS: undefined }
   // At SIGINT ava ends its worker too.
@@ -49,7 +50,10 @@ const waiting = files.values()
 async function playFiles(): Promise<void> {
   for (const file of waiting) {
     const listed = differences.filter((difference) => difference.file === file).map(({ title }) => title)
-    const { passed, skipped, problems } = verdictOf(await tapOf(file), listed)
+    const { passed, skipped, problems } = verdictOf(
+      await tapOf(file, UNSUPPORTED[version]?.[file] ?? []),
+      listed,
+    )
     for (const title of skipped) console.log(`not run: ${version} › ${file} › ${title}`)
     for (const problem of problems) console.log(`  ✘ ${file} › ${problem}`)
     if (problems.length > 0) process.exitCode = 1
