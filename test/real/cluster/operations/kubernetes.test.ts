@@ -127,7 +127,7 @@ onKubernetes(
   },
 )
 
-for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
+for (const release of MIXED)
   onKubernetes(
     `upgrades from the chart of ${release.version} keep four replicas`,
     async (t) => {
