@@ -58,7 +58,7 @@ export interface Held {
   readonly context: string
   /** Of the first page of `values`, and the keys of the second page. */
   readonly cursor: string
-  readonly nextKeys: unknown
+  readonly nextKeys: readonly unknown[]
   /** Of a watch of `values`, from before the writes that n3 has missed. */
   readonly watchCursor?: string
   readonly tokens?: { readonly reader: string; readonly revoked: string }

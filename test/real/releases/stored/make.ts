@@ -199,7 +199,9 @@ async function takeLock(node: TestNode): Promise<NonNullable<Held['lock']>> {
 async function heldOf(node: TestNode): Promise<Held> {
   const { headers } = await ask(node, 'GET', '/v1/kv/values/siblings')
   const { cursor } = await node.json<{ cursor: string }>('/v1/kv/values?limit=5')
-  const { keys } = await node.json(`/v1/kv/values?limit=5&cursor=${encodeURIComponent(cursor)}`)
+  const { keys } = await node.json<{ keys: unknown[] }>(
+    `/v1/kv/values?limit=5&cursor=${encodeURIComponent(cursor)}`,
+  )
   const lastsUntilMs = Date.now() + NINE_YEARS_MS - 86_400_000
   return { context: String(headers['rotunda-context']), cursor, nextKeys: keys, lastsUntilMs }
 }

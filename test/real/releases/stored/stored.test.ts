@@ -195,7 +195,7 @@ async function goesOn(t: ExecutionContext, node: TestNode, has: Has, contents: C
 async function honours(t: ExecutionContext, node: TestNode, held: Held): Promise<void> {
   const { context, cursor, nextKeys, watchCursor, tokens, lock, lastsUntilMs } = held
   const page = await node.json<{ keys: unknown[] }>(`/v1/kv/values?cursor=${encodeURIComponent(cursor)}`)
-  t.deepEqual(page.keys.filter((key) => key !== 'expired').slice(0, 5), nextKeys)
+  t.deepEqual(page.keys.filter((key) => key !== 'expired').slice(0, nextKeys.length), nextKeys)
   await ask(node, 'PUT', '/v1/kv/values/siblings', {
     body: 'merged',
     headers: { 'rotunda-context': context },
