@@ -25,6 +25,7 @@ import {
   withFacts,
   withMoves,
 } from '../../../src/protocol/membership/state.js'
+import { SPEAKS } from '../../../src/wire/versions.js'
 
 export type Chance = (below: number) => number
 
@@ -314,5 +315,6 @@ function factsOf(number: number): ClusterState['facts'][number] {
     incarnation: '0'.repeat(16),
     session: '1'.repeat(16),
     incomplete: false,
+    speaks: SPEAKS,
   }
 }

@@ -1,11 +1,16 @@
 /** Encrypted links, plain links and men in the middle, over real sockets. */
+
+import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
+import { WebSocket } from 'ws'
+import { DiallerHandshake, Keyring } from '../../../../src/io/network/handshake.js'
 import { acceptEncrypted, bindingOf, dialEncrypted, ownIdentity } from '../../../../src/io/network/tls.js'
 import type { WsNetwork, WsNetworkOptions } from '../../../../src/io/network/ws-network.js'
+import { LINK_BYTES, NONCE_BYTES } from '../../../../src/wire/handshake.js'
 import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
-import { eventually, WsWorld } from '../../../real/conformance/ws-world.js'
+import { eventually, SECRET, WsWorld } from '../../../real/conformance/ws-world.js'
 
 const MARK = Buffer.from('what only these two may read')
 const TLS = 0x16
@@ -68,7 +73,7 @@ function wiretap(heard: Buffer[]): Between {
   return (near, port) => join(near, connect(port, '127.0.0.1'), (bytes) => heard.push(bytes))
 }
 
-/** Hangs up on TLS, as a build without it does, and relays everything else. */
+/** Hangs up on TLS, and relays everything else. */
 const withoutTls: Between = (near, port) => {
   near.once('data', (first: Buffer) => {
     if (first[0] === TLS) {
@@ -97,20 +102,23 @@ test.serial('who listens between two nodes hears neither what they say nor who t
   for (const secret of [MARK, 'node-a', 'node-b', '/peer']) t.false(all.includes(secret), `${secret}`)
 })
 
-test.serial('nodes that are told to speak in the clear do, and so does one with another build', async (t) => {
-  const told = await linked(t, { links: 'clear' }, { links: 'clear' })
-  await sendMark(told.a, told.b)
-  t.true(Buffer.concat(told.heard).includes(MARK))
-  t.deepEqual(told.a.network.inTheClear?.(), [], 'they are to')
+test.serial(
+  'nodes that are told to speak in the clear do, and one that encrypts takes their call',
+  async (t) => {
+    const told = await linked(t, { links: 'clear' }, { links: 'clear' })
+    await sendMark(told.a, told.b)
+    t.true(Buffer.concat(told.heard).includes(MARK))
+    t.deepEqual(told.a.network.inTheClear?.(), [], 'they are to')
 
-  const around = scene(t)
-  const old = await around.node('b', { links: 'clear' })
-  const fresh = await around.node('a')
-  fresh.setPeers([{ id: old.id, address: await around.between(old, withoutTls) }])
-  await eventually(() => fresh.isUp(old) && old.isUp(fresh), 'linked in the clear')
-  await sendMark(fresh, old)
-  t.deepEqual(fresh.network.inTheClear?.(), [old.id])
-})
+    const around = scene(t)
+    const plain = await around.node('b', { links: 'clear' })
+    const encrypting = await around.node('a')
+    plain.setPeers([{ id: encrypting.id, address: await around.between(encrypting, withoutTls) }])
+    await eventually(() => encrypting.isUp(plain) && plain.isUp(encrypting), 'linked in the clear')
+    await sendMark(encrypting, plain)
+    t.deepEqual(encrypting.network.inTheClear?.(), [plain.id])
+  },
+)
 
 async function linked(
   t: ExecutionContext,
@@ -130,11 +138,24 @@ test.serial('nobody between two nodes that encrypt can make them speak in the cl
   const [a, b] = [await around.node('a'), await around.node('b')]
   const address = await around.between(b, withoutTls)
   a.call(() => a.network.dial(address))
-  await eventually(() => a.count('failed') > 1 && stats(b).refused['in-the-clear']! > 1, 'both refuse')
-  const failed = a.events.find((event) => event.type === 'failed')
-  t.is(failed?.reason, 'in-the-clear')
-  t.regex(failed?.text ?? '', /^node-b and node-a both encrypt .* blocks TLS$/)
+  await eventually(() => a.count('failed') > 1, 'it gives up twice')
+  t.is(a.events.find((event) => event.type === 'failed')?.reason, 'unreachable')
   t.is(a.count('up') + b.count('up'), 0)
+})
+
+test.serial('a node that encrypts refuses a call in the clear from another one that does', async (t) => {
+  const b = await scene(t).node('b')
+  const socket = new WebSocket(`ws://${(b.network as WsNetwork).address}/peer`)
+  const ask = async (bytes: Uint8Array): Promise<Buffer> => {
+    socket.send(bytes)
+    return (await once(socket, 'message'))[0]
+  }
+  await once(socket, 'open')
+  const handshake = new DiallerHandshake(new Keyring([SECRET]), 'control', new Uint8Array(NONCE_BYTES))
+  handshake.challenged(await ask(handshake.begin()))
+  const proof = handshake.prove({ link: '00'.repeat(LINK_BYTES), hello: { ...helloOf('a'), encrypts: true } })
+  t.is(handshake.answered(await ask(proof)).verdict, 'in-the-clear')
+  t.deepEqual([stats(b).refused['in-the-clear'], b.count('up')], [1, 0])
 })
 
 for (const further of ['encrypted', 'in the clear'] as const)

@@ -154,55 +154,63 @@ test.serial('a handshake that was recorded proves nothing when it is played agai
 })
 
 test.serial('a node’s own words, sent back to it, prove nothing', async (t) => {
-  await scene(t, async ({ node, network, url }) => {
-    const mirror = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false })
-    await once(mirror, 'listening')
-    mirror.on('connection', (dialled) => {
-      const back = new WebSocket(url)
-      dialled.on('error', () => {})
-      back.on('error', () => {})
-      const early: Buffer[] = []
-      const forward = (bytes: Buffer) =>
-        back.readyState === WebSocket.OPEN ? back.send(bytes) : early.push(bytes)
-      dialled.on('message', forward)
-      back.on('open', () => {
-        for (const bytes of early) back.send(bytes)
+  await scene(
+    t,
+    async ({ node, network, url }) => {
+      const mirror = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false })
+      await once(mirror, 'listening')
+      mirror.on('connection', (dialled) => {
+        const back = new WebSocket(url)
+        dialled.on('error', () => {})
+        back.on('error', () => {})
+        const early: Buffer[] = []
+        const forward = (bytes: Buffer) =>
+          back.readyState === WebSocket.OPEN ? back.send(bytes) : early.push(bytes)
+        dialled.on('message', forward)
+        back.on('open', () => {
+          for (const bytes of early) back.send(bytes)
+        })
+        // Claim another node id: the node would recognise its own in the reflected challenge.
+        back.on('message', (bytes: Buffer) =>
+          dialled.send(encodeChallenge({ nonce: bytes.subarray(4, 36), nodeId: 'e'.repeat(32) })),
+        )
+        back.on('close', () => dialled.terminate())
       })
-      // Claim another node id: the node would recognise its own in the reflected challenge.
-      back.on('message', (bytes: Buffer) =>
-        dialled.send(encodeChallenge({ nonce: bytes.subarray(4, 36), nodeId: 'e'.repeat(32) })),
-      )
-      back.on('close', () => dialled.terminate())
-    })
-    node.call(() => node.network.dial(`127.0.0.1:${(mirror.address() as { port: number }).port}`))
-    await eventually(() => (network.stats().refused['bad-proof'] ?? 0) > 0, 'the mirror is refused')
-    await eventually(() => node.count('failed') > 0, 'the dial has failed')
-    t.is(node.count('up'), 0)
-    mirror.close()
-    for (const client of mirror.clients) client.terminate()
-  })
+      node.call(() => node.network.dial(`127.0.0.1:${(mirror.address() as { port: number }).port}`))
+      await eventually(() => (network.stats().refused['bad-proof'] ?? 0) > 0, 'the mirror is refused')
+      await eventually(() => node.count('failed') > 0, 'the dial has failed')
+      t.is(node.count('up'), 0)
+      mirror.close()
+      for (const client of mirror.clients) client.terminate()
+    },
+    { links: 'clear' },
+  )
 })
 
 test.serial('an acceptor that does not know the secret is not believed', async (t) => {
-  await scene(t, async ({ node }) => {
-    const impostor = new WebSocketServer({ host: '127.0.0.1', port: 0 })
-    await once(impostor, 'listening')
-    impostor.on('connection', (ws) => {
-      ws.on('error', () => {})
-      ws.once('message', () => {
-        ws.send(encodeChallenge({ nonce: Buffer.alloc(32, 3), nodeId: 'e'.repeat(32) }))
-        ws.once('message', (proof: Buffer) =>
-          ws.send(Buffer.concat([Buffer.from('RH\x01\x04\x00'), proof.subarray(20)])),
-        )
+  await scene(
+    t,
+    async ({ node }) => {
+      const impostor = new WebSocketServer({ host: '127.0.0.1', port: 0 })
+      await once(impostor, 'listening')
+      impostor.on('connection', (ws) => {
+        ws.on('error', () => {})
+        ws.once('message', () => {
+          ws.send(encodeChallenge({ nonce: Buffer.alloc(32, 3), nodeId: 'e'.repeat(32) }))
+          ws.once('message', (proof: Buffer) =>
+            ws.send(Buffer.concat([Buffer.from('RH\x01\x04\x00'), proof.subarray(20)])),
+          )
+        })
       })
-    })
-    node.call(() => node.network.dial(`127.0.0.1:${(impostor.address() as { port: number }).port}`))
-    await eventually(() => node.count('failed') > 0, 'failed')
-    const failed = node.events.find((event) => event.type === 'failed')
-    t.is(failed?.reason, 'bad-proof')
-    impostor.close()
-    for (const client of impostor.clients) client.terminate()
-  })
+      node.call(() => node.network.dial(`127.0.0.1:${(impostor.address() as { port: number }).port}`))
+      await eventually(() => node.count('failed') > 0, 'failed')
+      const failed = node.events.find((event) => event.type === 'failed')
+      t.is(failed?.reason, 'bad-proof')
+      impostor.close()
+      for (const client of impostor.clients) client.terminate()
+    },
+    { links: 'clear' },
+  )
 })
 
 test.serial(

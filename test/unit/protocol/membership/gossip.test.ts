@@ -27,6 +27,7 @@ import {
 } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import type { Message } from '../../../../src/wire/messages.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 import { cases } from '../../../support/full-run.js'
 
 const idOf = (number: number) => number.toString(16).padStart(32, '0')
@@ -35,6 +36,7 @@ function factsOf(number: number, boot: number): MemberFacts {
   return {
     ...{ id: idOf(number), name: `n${number}`, address: `a:${number}`, peerAddress: `p:${number}`, boot },
     ...{ revision: 0, incarnation: '0'.repeat(16), session: '1'.repeat(16), incomplete: false },
+    speaks: SPEAKS,
   }
 }
 
