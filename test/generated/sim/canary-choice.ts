@@ -22,12 +22,14 @@ export function oneForEachPromise(): Canary[] {
   return [...Object.values(CANARIES_OF_ROWS).map(([first]) => first!), ...ofInvariants]
 }
 
-/** Those that are not among `earlier` with the same patches, and the same focus or test. */
+/** Those that are not among `earlier` with the same patches, and the same focus or test. A file that has moved is the same. */
 export function newOrEdited(earlier: readonly Canary[]): Canary[] {
-  const byName = new Map(earlier.map((canary) => [canary.name, canary]))
-  return CANARIES.filter(
-    (canary) => !isDeepStrictEqual(canary, { ...byName.get(canary.name), description: canary.description }),
-  )
+  const essence = ({ description: _, patches, ...rest }: Canary) => ({
+    ...rest,
+    patches: patches.map((patch) => ({ ...patch, file: path.basename(patch.file) })),
+  })
+  const byName = new Map(earlier.map((canary) => [canary.name, essence(canary)]))
+  return CANARIES.filter((canary) => !isDeepStrictEqual(essence(canary), byName.get(canary.name)))
 }
 
 /** Loads the canaries from the sources of a commit. Rejects if git does not know it. */

@@ -15,6 +15,9 @@ const compiled = (file: string) => readFileSync(new URL(`../../../${file}`, impo
 
 for (const { name, patches } of [...canaries, ...builds]) {
   test(`the patches of ${name} fit the code`, async (t) => {
+    for (const { file, replace } of patches)
+      for (const [, imported] of replace.matchAll(/from '(\.[^']+)'/g))
+        t.notThrows(() => compiled(`${file}/../${imported}`))
     for (const file of new Set(patches.map((patch) => patch.file))) {
       const own = patches.filter((patch) => patch.file === file)
       await t.notThrowsAsync(transform(patched(compiled(file), own)), `the patched ${file} parses`)
@@ -49,7 +52,13 @@ test('names of canaries are unique', (t) => {
 })
 
 test('a canary counts as edited if it is new or has other patches, but not for its description', (t) => {
-  const [added, repatched, reworded, ...others] = CANARIES
-  const earlier = [{ ...repatched!, patches: [] }, { ...reworded!, description: 'other words' }, ...others]
+  const [added, repatched, reworded, moved, ...others] = CANARIES
+  const patches = moved!.patches.map((patch) => ({ ...patch, file: `elsewhere/${patch.file}` }))
+  const earlier = [
+    { ...repatched!, patches: [] },
+    { ...reworded!, description: 'other words' },
+    { ...moved!, patches },
+    ...others,
+  ]
   t.deepEqual(newOrEdited(earlier), [added, repatched])
 })

@@ -48,7 +48,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
       file: PUBLISHER,
       find: 'export class Publisher',
       replace:
-        "import { isOwnWrite } from '../../../test/generated/sim/canary-bugs.js';\nexport class Publisher",
+        "import { isOwnWrite } from '../../../../test/generated/sim/canary-bugs.js';\nexport class Publisher",
     },
   ),
   canary(
