@@ -13,7 +13,13 @@
  */
 import { rangeText, type SupportedVersions, type VersionRange } from '../formats/version-ranges.js'
 
-export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 19 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 20 }, storage: { min: 1, max: 1 } }
+
+/** The wire version that each feature needs. Once the lowest of SPEAKS reaches it, delete the row and its checks. */
+export const WIRE_NEEDED = {
+  /** An entry of a narrow token covers either atomic keys or the others. */
+  narrowKinds: 20,
+} as const
 
 /** The first release with the lowest wire version of SPEAKS. */
 export const OLDEST_LINKED = '0.10.0'

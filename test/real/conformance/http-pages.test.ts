@@ -22,7 +22,7 @@ test('the cluster and its ring', async (t) => {
     transfers: 0,
     toHandOver: 0,
     ringDigest: '0123456789abcdef',
-    versions: { wire: 19, storage: 1 },
+    versions: { wire: 20, storage: 1 },
   })
   t.like(cluster.json.refused, [{ name: 'n9', why: 'no-common-version', reason: 'n9 is too new for n1' }])
   t.deepEqual(cluster.json.members[0].speaks, { wire: [1, 2], storage: [1, 1] })

@@ -90,6 +90,7 @@ import { type IndexDefinition, indexName } from '../../../src/protocol/indexes/d
 import { mergeTokens, revoked, TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import type { AtomicKey } from '../../../src/server/atomic.js'
 import type { BucketAmount } from '../../../src/wire/space.js'
+import { SPEAKS } from '../../../src/wire/versions.js'
 import { DocumentReplica } from './document-replica.js'
 import { ALONE, REFUSED } from './members.js'
 
@@ -403,7 +404,7 @@ export class MemoryDatabase implements Database {
       partitions: 2 ** PARTITION_BITS,
       ringDigest: '0123456789abcdef',
       members: [{ ...member, ...ALONE }],
-      versions: { wire: 19, storage: 1 },
+      versions: { wire: SPEAKS.wire.max, storage: 1 },
       refused: [REFUSED],
       pendingHints: 0,
       tombstones: 0,

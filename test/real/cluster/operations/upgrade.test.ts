@@ -316,7 +316,7 @@ test.serial(
     t.deepEqual(await n4.ended(), { code: 1, signal: null })
     t.true(n4.lines.some((line) => line.startsWith('rotunda: ') && sentence.test(line)))
     const backwards =
-      /n1 \(Rotunda [^ ]+\) speaks wire version 19 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
+      /n1 \(Rotunda [^ ]+\) speaks wire version 19 to 20 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
     t.true(n1.lines.some((line) => line.includes('"peer-refused"') && backwards.test(line)))
     t.like((await n1.json<Cluster>('/v1/cluster')).refused, [{ name: 'n4', why: 'no-common-version' }])
     t.regex(

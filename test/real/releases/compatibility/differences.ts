@@ -22,6 +22,11 @@ const NO_REASON = 'Its mock node gives the error no reason, which every node fro
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.10.0': [
     {
+      file: 'real/cluster/commands/cli',
+      title: 'status and ring tell of the whole cluster, also of a node that is down',
+      internal: 'It names the wire version, which has risen.',
+    },
+    {
       file: 'real/conformance/client-calls',
       title: 'a look-up that outlasts the timeout is made once, and serves the client and peer connections',
       internal: 'It reads a field of a peer connection that is gone.',
