@@ -15,6 +15,7 @@ import { UnsettledChanges } from './documents/unsettled-changes.js'
 import { RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
 import { type BucketsOptions, bucketNames } from './many-keys/bulk.js'
+import { askForToken } from './narrow-request.js'
 import { checkFields, checkOptions } from './options/arguments.js'
 import type { CallOptions, Quorum } from './options/call-options.js'
 import { Warnings } from './options/option-places.js'
@@ -60,8 +61,15 @@ export interface NarrowTokenOptions extends CallOptions {
   readonly subject?: string | undefined
   /** Default 15 minutes, at most a day. */
   readonly ttlMs?: number | undefined
-  /** Each entry allows reads, listings and watches of a key or a prefix, and with `write` the writes. */
-  readonly allow: readonly ({ readonly bucket: string; readonly write?: boolean } & (
+  /**
+   * Each entry allows reads, listings and watches of a key or a prefix, and with `write` the writes. It covers plain keys
+   * and documents, or with `atomic` the atomic keys and locks instead.
+   */
+  readonly allow: readonly ({
+    readonly bucket: string
+    readonly write?: boolean
+    readonly atomic?: boolean
+  } & (
     | { readonly key: string; readonly prefix?: undefined }
     | { readonly prefix: string; readonly key?: undefined }
   ))[]
@@ -165,14 +173,10 @@ export class Client implements Caller {
     const deadline = this.deadline(options)
     this.warnings.checkPlace('db.narrowToken', options)
     const { subject, ttlMs, allow } = options
-    const fields = {
-      op: 'narrow',
-      subject,
-      ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000,
-      allow,
-    }
+    const fields = { op: 'narrow', subject, ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000 }
+    const ask = (entries: readonly object[]) => this.call({ ...fields, allow: entries }, false, deadline)
     const call = { op: 'narrowToken', bucket: undefined, key: undefined }
-    const { token, expiresAt } = await traced(this.#platform, call, () => this.call(fields, false, deadline))
+    const { token, expiresAt } = await traced(this.#platform, call, () => askForToken(allow, ask))
     return { token: token as string, expiresAt: new Date(expiresAt as string) }
   }
 

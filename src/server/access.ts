@@ -9,8 +9,8 @@
  * A valid client certificate only opens the connection, unless its name was given scopes. If the client also sends a
  * token, the token counts. An invalid certificate is always refused.
  *
- * A narrow token (narrow-token.ts) passes only a check that names a bucket and keys. So a route that says nothing about
- * its keys is closed to it.
+ * A narrow token (narrow-token.ts) passes only a check that names a bucket, keys and their kind. So a route that says
+ * nothing about its keys is closed to it.
  */
 
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
@@ -37,6 +37,7 @@ import {
   covers,
   decodeTerms,
   encodeTerms,
+  type KeyKind,
   type Keys,
   NARROW_PREFIX,
   type NarrowRequest,
@@ -278,11 +279,11 @@ export class Access {
       throw unauthenticated(objection, certificate === undefined ? 'no-certificate' : 'certificate-refused')
   }
 
-  /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. Only narrow tokens need `keys`. */
-  authorize(caller: Caller, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
+  /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. Only narrow tokens need `keys` and `kind`. */
+  authorize(caller: Caller, needs: Permission, bucket?: Uint8Array, keys?: Keys, kind?: KeyKind): void {
     if (needs === 'nothing' || caller.isOwner) return
     this.requireCertificate(caller.certificate)
-    if (caller.narrow !== undefined) return this.#authorizeNarrow(caller.narrow, needs, bucket, keys)
+    if (caller.narrow !== undefined) return this.#authorizeNarrow(caller.narrow, needs, bucket, keys, kind)
     const scope = needs === 'operator' ? 'admin' : needs
     if (caller.hash !== undefined) {
       const record = this.#find(caller.hash)
@@ -309,18 +310,35 @@ export class Access {
     throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
   }
 
-  #authorizeNarrow(narrow: Narrow, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
+  #authorizeNarrow(
+    narrow: Narrow,
+    needs: Permission,
+    bucket?: Uint8Array,
+    keys?: Keys,
+    kind?: KeyKind,
+  ): void {
     const parent = this.#validParent(narrow)
     if (parent === undefined) throw this.#refusalOf(narrow.parent, INVALID_NARROW)
     this.#markUsed(parent)
-    if (bucket === undefined || keys === undefined || (needs !== 'read' && needs !== 'write'))
+    if (
+      bucket === undefined ||
+      keys === undefined ||
+      kind === undefined ||
+      (needs !== 'read' && needs !== 'write')
+    )
       throw new RotundaError(
         'FORBIDDEN',
         'A narrow token allows only requests for its keys; nothing was done.',
       )
-    if (covers(narrow, needs === 'write', bucket, keys)) return
+    const writes = needs === 'write'
+    if (covers(narrow, writes, bucket, keys, kind)) return
     const what = ArrayBuffer.isView(keys) ? 'this key' : 'all keys of this range'
-    throw new RotundaError('FORBIDDEN', `The narrow token may not ${needs} ${what}; nothing was done.`)
+    const isOtherKind = covers(narrow, writes, bucket, keys, kind === 'atomic' ? 'plain' : 'atomic')
+    const advice = isOtherKind ? ` ${ENTRY_NEEDED[kind]}` : ''
+    throw new RotundaError(
+      'FORBIDDEN',
+      `The narrow token may not ${needs} ${what}; nothing was done.${advice}`,
+    )
   }
 
   /** The scopes of the caller's API token. Undefined without one, and for a narrow token. */
@@ -475,6 +493,10 @@ const NO_BEARER = 'An API token must be sent in the header Authorization: Bearer
 const INVALID_TOKEN = 'The API token is unknown, was revoked, or has expired; nothing was done.'
 const INVALID_NARROW =
   'The narrow token has expired, is damaged, or the token that made it is no longer valid; nothing was done.'
+const ENTRY_NEEDED: Readonly<Record<KeyKind, string>> = {
+  plain: 'Plain keys and documents need an entry without atomic: true.',
+  atomic: 'Atomic keys and locks need an entry with atomic: true.',
+}
 const NO_PARENT =
   'A narrow token is made from an API token, and this request has no valid one: see rotunda token create. No token was made.'
 

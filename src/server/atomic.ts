@@ -114,7 +114,8 @@ export function atomicDelete(
   if (takes && expects !== ANY)
     throw new RotundaError('BAD_PARAM', 'Only an unconditional delete takes return. Nothing was written.')
   if (expects !== ANY) return conditional(server, caller, given, { kind: 'delete', expects, name })
-  if (takes && caller !== undefined) server.access.authorize(caller, 'read', given.bucket, given.key)
+  if (takes && caller !== undefined)
+    server.access.authorize(caller, 'read', given.bucket, given.key, 'atomic')
   return write<AtomicDeleted>(server, given, { kind: 'delete', expects, name, takes }, (outcome) => {
     if (outcome.result === 'refused') return { status: 'ok', result: 'missing' }
     return takes && outcome.result === 'written' ? TAKEN_BEFORE : (outcome as Done<'written' | 'taken'>)
@@ -138,7 +139,7 @@ export function atomicIncrement(
   given: AtomicIncrement,
 ): Start<Counted> {
   // The answer tells the value, so an increment is a read too.
-  if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket, given.key)
+  if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket, given.key, 'atomic')
   return write<Counted>(
     server,
     given,
@@ -193,7 +194,7 @@ export function mayRead(
   { bucket, key }: LockName,
 ): boolean {
   try {
-    if (caller !== undefined) access.authorize(caller, 'read', bucket, key)
+    if (caller !== undefined) access.authorize(caller, 'read', bucket, key, 'atomic')
     return true
   } catch (error) {
     if (error instanceof RotundaError) return false

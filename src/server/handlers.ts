@@ -24,6 +24,7 @@ import type {
 } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
+import { WIRE_NEEDED } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
@@ -61,7 +62,7 @@ import {
   lockRelease,
   lockRenew,
 } from './locks.js'
-import type { NarrowRequest, Range } from './narrow-token.js'
+import { forBothKinds, type NarrowRequest, type Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import {
   AGE_WITHOUT_OPERATION,
@@ -140,7 +141,12 @@ export interface Results {
     }
   clear: Page & { readonly deleted: number }
   buckets: BucketList
-  narrow: { readonly status: 'ok'; readonly token: string; readonly expiresAt: string }
+  narrow: {
+    readonly status: 'ok'
+    readonly token: string
+    readonly expiresAt: string
+    readonly separatesAtomic: boolean
+  }
   'index.create': Recorded
   'index.drop': Recorded
   'index.list': IndexesListed
@@ -175,7 +181,12 @@ export function handle<Name extends RequestName>(
   if (caller?.narrow !== undefined) {
     const { scope, keys }: OperationEntry = OPERATIONS[name]
     const range = given as Paged
-    if (keys !== 'key') server.access.authorize(caller, scope, keys && clientBucket(range.bucket), range)
+    if (keys === undefined) server.access.authorize(caller, scope)
+    if (keys === 'range') {
+      const kind = isAtomicBucket(range.bucket) ? 'atomic' : 'plain'
+      const name = kind === 'atomic' ? atomicBucketName(range.bucket) : range.bucket
+      server.access.authorize(caller, scope, name, range, kind)
+    }
   }
   return HANDLERS[name](server, caller, given)
 }
@@ -198,11 +209,6 @@ export function isFirstWrite(result: object): boolean {
 function hasOneWrite(context: Uint8Array): boolean {
   const [entry, other] = clockIn(context)
   return entry?.contiguous === 1 && entry.beyond.length === 0 && other === undefined
-}
-
-/** The name that clients use for a stored bucket. */
-function clientBucket(stored: Uint8Array): Uint8Array {
-  return isAtomicBucket(stored) ? atomicBucketName(stored) : stored
 }
 
 /** Counts what the client sees: the versions of a document are one, and so are the repeats of a write. */
@@ -235,7 +241,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   put(server, caller, given) {
     // The answer may include siblings that others wrote.
     if (given.returnObject && caller !== undefined)
-      server.access.authorize(caller, 'read', given.bucket, given.key)
+      server.access.authorize(caller, 'read', given.bucket, given.key, 'plain')
     if (given.replaces && given.context !== undefined)
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
@@ -268,7 +274,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     const { bucket, key, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
     if (ageMs !== undefined && operation === undefined)
       throw new RotundaError('BAD_PARAM', `A change ${AGE_WITHOUT_OPERATION}`)
-    if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket, key)
+    if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket, key, 'plain')
     const { change, readContext } = withOpenContext(server, given)
     const wallMs = server.clock.wallMs()
     const request = {
@@ -326,9 +332,13 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
 
-  narrow({ access }, caller, request) {
-    const { token, endsMs } = access.narrow(caller, request)
-    return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
+  narrow({ access, database }, caller, request) {
+    const { members, versions } = database.cluster()
+    // Without its members, a node cannot tell which tokens they accept.
+    if (members.length === 0) throw new RotundaError('NOT_READY')
+    const separatesAtomic = versions.wire >= WIRE_NEEDED.narrowKinds
+    const { token, endsMs } = access.narrow(caller, separatesAtomic ? request : forBothKinds(request))
+    return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString(), separatesAtomic })
   },
 
   'index.create': (server, _, given) => (done) =>
@@ -358,8 +368,8 @@ export function authorizeClear(
   range: Range & { readonly bucket: Uint8Array },
 ): void {
   if (caller === undefined) return
-  access.authorize(caller, 'write', range.bucket, range)
-  access.authorize(caller, 'read', range.bucket, range)
+  access.authorize(caller, 'write', range.bucket, range, 'plain')
+  access.authorize(caller, 'read', range.bucket, range, 'plain')
 }
 
 function writing({ database }: ServerState, request: WriteRequest): Start<Written> {

@@ -95,7 +95,8 @@ export function lockAcquire(
         end()
       },
     }
-    const permit = caller && waitMs > 0 && server.watchAccess.add(holder, caller, keptCopy(bucket), 'write')
+    const permit =
+      caller && waitMs > 0 && server.watchAccess.add(holder, caller, keptCopy(bucket), 'atomic', 'write')
     const end = server.database.locks.acquire(
       { bucket, key, lease, label, ttlMs, waitMs, timeoutMs },
       (outcome) => {

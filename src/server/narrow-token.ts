@@ -9,6 +9,9 @@
  *   terms:  end (8) │ subject │ entries (1) │ { flags (1) │ bucket │ key or prefix } …
  *
  * The terms are not encrypted: the holder can read them.
+ *
+ * A token means the same for its whole life, on every node that accepts it. Nodes of 0.10.0 know only entries that cover
+ * both kinds of keys, and refuse a token with others. So all entries are made that way while a member runs 0.10.0.
  */
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
@@ -19,6 +22,9 @@ import { ttlMsOf } from './values.js'
 /** No stored token has a dot. */
 export const NARROW_PREFIX = 'rotunda_narrow.'
 
+/** Plain keys include documents, and atomic keys include locks. A bucket's name stands for one set of each. */
+export type KeyKind = 'plain' | 'atomic'
+
 /** Names have one character for each byte. A buffer that is kept would hold on to its whole pool. */
 export interface NarrowEntry {
   readonly bucket: string
@@ -26,6 +32,8 @@ export interface NarrowEntry {
   readonly keys: string
   readonly exact: boolean
   readonly write: boolean
+  /** `both`: it was made below `WIRE_NEEDED.narrowKinds`. */
+  readonly kind: KeyKind | 'both'
 }
 
 export interface NarrowTerms {
@@ -45,17 +53,24 @@ export interface Range {
 
 /**
  * The keys that a request reaches in its bucket: one, or a range. `some` is for a first check, before the range has
- * been parsed: any entry of the bucket will do.
+ * been parsed: any entry of the bucket will do, of either kind.
  */
 export type Keys = Uint8Array | Range | 'some'
 
 /** True if one entry allows all these keys. */
-export function covers({ entries }: NarrowTerms, writes: boolean, bucket: Uint8Array, keys: Keys): boolean {
+export function covers(
+  { entries }: NarrowTerms,
+  writes: boolean,
+  bucket: Uint8Array,
+  keys: Keys,
+  kind: KeyKind,
+): boolean {
   for (const entry of entries) {
     if ((writes && !entry.write) || bucket.length !== entry.bucket.length) continue
     if (!startsWith(bucket, entry.bucket)) continue
-    if (keys === 'some' || (ArrayBuffer.isView(keys) ? hasKey(entry, keys) : hasRange(entry, keys)))
-      return true
+    if (keys === 'some') return true
+    if (entry.kind !== kind && entry.kind !== 'both') continue
+    if (ArrayBuffer.isView(keys) ? hasKey(entry, keys) : hasRange(entry, keys)) return true
   }
   return false
 }
@@ -84,14 +99,17 @@ function startsWith(bytes: Uint8Array, prefix: string): boolean {
 
 const EXACT = 1
 const WRITE = 2
+/** By the value of the flags above these two. */
+const KINDS = ['both', 'plain', 'atomic'] as const
+const KIND_SHIFT = 2
 
 export function encodeTerms({ subject, endsMs, entries }: NarrowTerms): Buffer {
   const writer = new ByteWriter(256)
   writer.u53(endsMs)
   writer.text(subject)
   writer.u8(entries.length)
-  for (const { bucket, keys, exact, write } of entries) {
-    writer.u8((exact ? EXACT : 0) | (write ? WRITE : 0))
+  for (const { bucket, keys, exact, write, kind } of entries) {
+    writer.u8((exact ? EXACT : 0) | (write ? WRITE : 0) | (KINDS.indexOf(kind) << KIND_SHIFT))
     for (const name of [bucket, keys]) {
       writer.u16(name.length)
       writer.raw(Buffer.from(name, 'latin1'))
@@ -108,9 +126,10 @@ export function decodeTerms(bytes: Uint8Array): NarrowTerms {
   const entries: NarrowEntry[] = []
   for (let left = reader.u8(); left > 0; left--) {
     const flags = reader.u8()
-    if (flags > (EXACT | WRITE)) throw new WireError('an entry has unknown flags')
+    const kind = KINDS[flags >> KIND_SHIFT]
+    if (kind === undefined) throw new WireError('an entry has unknown flags')
     const [bucket, keys] = [name(), name()]
-    entries.push({ bucket, keys, exact: (flags & EXACT) !== 0, write: (flags & WRITE) !== 0 })
+    entries.push({ bucket, keys, exact: (flags & EXACT) !== 0, write: (flags & WRITE) !== 0, kind })
   }
   reader.end()
   return { subject, endsMs, entries }
@@ -148,25 +167,40 @@ export function narrowRequestOf(fields: Readonly<Record<string, unknown>>): Narr
   return request
 }
 
+/** The request in the only form that nodes of 0.10.0 accept. */
+export function forBothKinds(request: NarrowRequest): NarrowRequest {
+  return { ...request, entries: request.entries.map((entry) => ({ ...entry, kind: 'both' })) }
+}
+
 function entryOf(given: unknown, index: number): NarrowEntry {
   const name = `allow[${index}]`
-  const { bucket, key, prefix, write = false, ...others } = Object(given) as Record<string, unknown>
+  const {
+    bucket,
+    key,
+    prefix,
+    write = false,
+    atomic = false,
+    ...others
+  } = Object(given) as Record<string, unknown>
   // A key that is missing by mistake must not open the whole bucket.
   if (typeof given !== 'object' || (key === undefined) === (prefix === undefined))
     refuse(`${name} needs a bucket, and either a key or a prefix ("" for all keys)`)
   const [unknown] = Object.keys(others)
   if (unknown !== undefined)
-    refuse(`${name} takes bucket, key, prefix and write, not ${JSON.stringify(unknown.slice(0, 40))}`)
+    refuse(`${name} takes bucket, key, prefix, write and atomic, not ${JSON.stringify(unknown.slice(0, 40))}`)
   if (typeof write !== 'boolean') refuse(`${name}.write is true or false`)
+  if (typeof atomic !== 'boolean') refuse(`${name}.atomic is true or false`)
+  const bucketBytes = atomic ? limits.atomicBucketBytes : limits.bucketBytes
   const exact = key !== undefined
   return {
-    bucket: bytesOf(`${name}.bucket`, bucket, 1, limits.bucketBytes).toString('latin1'),
+    bucket: bytesOf(`${name}.bucket`, bucket, 1, bucketBytes).toString('latin1'),
     keys: (exact
       ? bytesOf(`${name}.key`, key, 1, limits.keyBytes)
       : bytesOf(`${name}.prefix`, prefix, 0, limits.keyBytes)
     ).toString('latin1'),
     exact,
     write,
+    kind: atomic ? 'atomic' : 'plain',
   }
 }
 

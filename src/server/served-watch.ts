@@ -46,9 +46,10 @@ export class ServedWatch implements PermitHolder {
     const { caller } = holder
     const { initial } = query
     const range = keptRange(query)
-    const name = isAtomicBucket(range.bucket) ? keptCopy(atomicBucketName(range.bucket)) : range.bucket
+    const kind = isAtomicBucket(range.bucket) ? 'atomic' : 'plain'
+    const name = kind === 'atomic' ? keptCopy(atomicBucketName(range.bucket)) : range.bucket
     this.keys = range.exact ? range.prefix : range
-    if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys)
+    if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys, kind)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
     const cursor = query.cursor
       ? opened
@@ -69,7 +70,7 @@ export class ServedWatch implements PermitHolder {
     this.#range = range
     this.#watch = watch
     this.#wake = wake
-    this.#permit = server.watchAccess.add(this, caller, name)
+    this.#permit = server.watchAccess.add(this, caller, name, kind)
   }
 
   /** True if the next answer is the error that ends it. */

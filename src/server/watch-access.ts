@@ -2,13 +2,14 @@
 import { RotundaError } from '../common/errors.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Access, Caller } from './access.js'
-import type { Keys } from './narrow-token.js'
+import type { KeyKind, Keys } from './narrow-token.js'
 import type { WatchSlices } from './watch-slices.js'
 
 /** The right by which some watches run. It is checked once for all of them. */
 export interface Permit {
   readonly caller: Caller
   readonly bucket: Buffer
+  readonly kind: KeyKind
   readonly scope: 'read' | 'write'
   /** No tokens existed when they began. Otherwise they end with their token, even if that was the last one. */
   readonly beganOpen: boolean
@@ -38,10 +39,17 @@ export class WatchAccess {
   }
 
   /** The caller must be authorized, and `bucket` must not change. */
-  add(holder: PermitHolder, caller: Caller, bucket: Buffer, scope: Permit['scope'] = 'read'): Permit {
+  add(
+    holder: PermitHolder,
+    caller: Caller,
+    bucket: Buffer,
+    kind: KeyKind,
+    scope: Permit['scope'] = 'read',
+  ): Permit {
     const fresh = {
       caller,
       bucket,
+      kind,
       scope,
       beganOpen: this.#access.isOpenTo(caller.certificate),
       holders: new Set([holder]),
@@ -64,10 +72,10 @@ export class WatchAccess {
   }
 
   /** Why the permit holds no longer for these keys; undefined if it does. */
-  refusalOf({ caller, bucket, scope, beganOpen }: Permit, keys: Keys): RotundaError | undefined {
+  refusalOf({ caller, bucket, kind, scope, beganOpen }: Permit, keys: Keys): RotundaError | undefined {
     if (beganOpen && this.#access.isOpenTo(caller.certificate)) return undefined
     try {
-      this.#access.authorize(caller, scope, bucket, keys)
+      this.#access.authorize(caller, scope, bucket, keys, kind)
       return undefined
     } catch (error) {
       if (error instanceof RotundaError) return error
@@ -94,6 +102,6 @@ export class WatchAccess {
   }
 }
 
-function nameOf({ bucket, scope, beganOpen }: Permit): string {
-  return `${beganOpen} ${scope} ${bucket.toString('latin1')}`
+function nameOf({ bucket, kind, scope, beganOpen }: Permit): string {
+  return `${beganOpen} ${scope} ${kind} ${bucket.toString('latin1')}`
 }

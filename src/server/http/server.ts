@@ -30,7 +30,16 @@ import { acceptPlain } from './plain-acceptor.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
 import type { ClientSocket } from './types.js'
-import { ATOMIC_PATH, ATOMIC64_PATH, bucketOf, classify, keyOf, VALUE_PATH, VALUE64_PATH } from './url.js'
+import {
+  ATOMIC_PATH,
+  ATOMIC64_PATH,
+  bucketOf,
+  classify,
+  isAtomicPath,
+  keyOf,
+  VALUE_PATH,
+  VALUE64_PATH,
+} from './url.js'
 
 const OK = 200
 const NO_ROUTE = '/no-such-route'
@@ -331,7 +340,13 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
   exchange.audited = undefined
   if (keys === 'key') target.key = keyOf(target)
-  access.authorize(caller, needs, bucket, target.key ?? 'some')
+  access.authorize(
+    caller,
+    needs,
+    bucket,
+    target.key ?? 'some',
+    isAtomicPath(target.path) ? 'atomic' : 'plain',
+  )
 }
 
 // Shutdown

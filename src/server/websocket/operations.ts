@@ -6,6 +6,7 @@
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import {
+  isAtomicRequest,
   OPERATION_NAMES,
   OPERATIONS,
   type OperationEntry,
@@ -215,9 +216,10 @@ export function perform(
 export function authorizeOp({ access }: ServerState, caller: Caller, op: Op, fields: Fields): void {
   const bucket = caller.isNamed && op.fields.has('bucket') ? bucketField(fields) : undefined
   if (caller.narrow === undefined || op.keys === undefined) return access.authorize(caller, op.needs, bucket)
-  if (op.keys === 'range') return access.authorize(caller, op.needs, bucket, 'some')
+  const kind = isAtomicRequest(fields) ? 'atomic' : 'plain'
+  if (op.keys === 'range') return access.authorize(caller, op.needs, bucket, 'some', kind)
   const key = keyField(fields)
-  access.authorize(caller, op.needs, bucket, key)
+  access.authorize(caller, op.needs, bucket, key, kind)
   // The operation gets the very bytes that were checked.
   ;(fields as Record<string, unknown>).key = key
 }

@@ -34,7 +34,8 @@ async function opened(t: ExecutionContext, transport: 'websocket' | 'http') {
     page.onAsk()
     await gate
     if (typeof user !== 'string') throw user
-    return (await cluster.narrowToken({ allow: [{ bucket, key: user, write: true }], ...PATIENT })).token
+    const allow = [false, true].map((atomic) => ({ bucket, key: user, write: true, atomic }))
+    return (await cluster.narrowToken({ allow, ...PATIENT })).token
   }
   const connections = new Set<string>()
   const db = await connected(t, cluster.urls, {

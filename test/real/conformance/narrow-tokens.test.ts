@@ -16,6 +16,7 @@ import type { ApiOptions } from '../../../src/server/api.js'
 import { CursorCipher } from '../../../src/server/cursor-cipher.js'
 import { ROUTES } from '../../../src/server/http/routes/index.js'
 import { OPS } from '../../../src/server/websocket/operations.js'
+import { WIRE_NEEDED } from '../../../src/wire/versions.js'
 import { MemoryDatabase } from '../../support/model/memory-database.js'
 import { SocketClient } from '../../support/model/socket-client.js'
 import { TestServer } from '../../support/model/test-server.js'
@@ -35,6 +36,7 @@ const RECORDS = [
   recordOf('brief', 'read', START_MS + 60_000),
 ]
 const CART = { bucket: 'carts', key: 'alice', write: true }
+const ATOMIC_CART = { ...CART, atomic: true }
 const ORDERS = { bucket: 'orders', prefix: 'alice/' }
 
 async function start(t: ExecutionContext, options: Partial<ApiOptions> = {}) {
@@ -80,9 +82,14 @@ const ENTRIES: readonly (readonly [entry: object, reads: boolean, writes: boolea
   [{ bucket: 'bb', prefix: '', write: true }, false, false, false],
 ]
 
+/** Each of them for either kind of keys. */
+const ENTRIES_BY_KIND = [false, true].flatMap((atomic) =>
+  ENTRIES.map(([entry, ...rights]) => [{ ...entry, ...(atomic && { atomic }) }, ...rights, atomic] as const),
+)
+
 test('every route refuses a narrow token, except for its own keys', async (t) => {
   const { server, narrow } = await start(t)
-  for (const [entry, reads, writes, hasRanges] of ENTRIES) {
+  for (const [entry, reads, writes, hasRanges, isAtomic] of ENTRIES_BY_KIND) {
     const headers = bearer(await narrow(entry))
     for (const { method, path, needs, answerWithEvents, withBody } of ROUTES) {
       if (needs === 'nothing') continue
@@ -92,7 +99,8 @@ test('every route refuses a narrow token, except for its own keys', async (t) =>
       const url = path.replace('{bucket}', name('b')).replace('{key}', name('alice/1'))
       const at = isRange ? `${url}?prefix=${name('alice/1')}` : url
       const isRead = method === 'GET' || method === 'HEAD'
-      const may = OPEN_PATHS.test(path) && (isRead ? reads : writes) && (hasRanges || !isRange)
+      const isOfKind = /^\/v1\/(atomic|locks)/.test(path) === isAtomic
+      const may = OPEN_PATHS.test(path) && isOfKind && (isRead ? reads : writes) && (hasRanges || !isRange)
       const what = `${method} ${at} with ${JSON.stringify(entry)}`
       const bodies = method === 'PUT' ? [{ body: '{}' }] : withBody ? [{}, { body: '{}' }] : [{}]
       for (const body of bodies) {
@@ -112,7 +120,7 @@ test('every route refuses a narrow token, except for its own keys', async (t) =>
 
 test('every operation of a WebSocket refuses a narrow token, except for its own keys', async (t) => {
   const { narrow, socket } = await start(t)
-  for (const [entry, reads, writes, hasRanges] of ENTRIES) {
+  for (const [entry, reads, writes, hasRanges, isAtomic] of ENTRIES_BY_KIND) {
     const client = await socket(await narrow(entry))
     for (const [op, { needs, fields }] of OPS) {
       if (needs === 'nothing') continue
@@ -125,13 +133,68 @@ test('every operation of a WebSocket refuses a narrow token, except for its own 
             ...keys,
             ...atomic,
           })
-          const may = OPEN_OPS.test(op) && (needs === 'read' ? reads : writes) && (hasRanges || 'key' in keys)
+          const isOfKind = (/^(atomic|lock)\./.test(op) || 'atomic' in atomic) === isAtomic
+          const may =
+            OPEN_OPS.test(op) &&
+            isOfKind &&
+            (needs === 'read' ? reads : writes) &&
+            (hasRanges || 'key' in keys)
           const what = `${op} ${Object.keys(keys)} with ${JSON.stringify(entry)}: ${code}`
           t.is(code === 'FORBIDDEN', !may, what)
           t.true(code !== 'UNAUTHENTICATED' && code !== 'INTERNAL', what)
         }
     }
   }
+})
+
+test('each kind of keys has its own rights, and a refusal names the entry that is missing', async (t) => {
+  const { server, narrow, status, socket } = await start(t)
+  const token = await narrow(CART, { ...ATOMIC_CART, write: false })
+  t.is(await status(token, '/v1/kv/carts/alice', 'PUT'), 204)
+  t.is(await status(token, '/v1/atomic/carts/alice'), 404)
+  t.is(await status(token, '/v1/atomic/carts/alice?unconditional=true', 'PUT'), 403)
+  const refusal = async (entry: object, path: string) =>
+    (await server.get(path, bearer(await narrow(entry)))).json.error.message
+  t.regex(await refusal(CART, '/v1/locks/carts/alice'), /need an entry with atomic: true\.$/)
+  t.regex(await refusal(ATOMIC_CART, '/v1/kv/carts/alice'), /need an entry without atomic: true\.$/)
+  t.regex(await refusal(CART, '/v1/atomic/carts/bob'), /nothing was done\.$/)
+  // The field `atomic` does not lend a plain operation the rights of the other kind.
+  const client = await socket(await narrow({ bucket: 'carts', prefix: '', write: true, atomic: true }))
+  for (const op of ['get', 'put', 'delete', 'touch', 'change', 'clear']) {
+    const keys = op === 'clear' ? { prefix: '' } : { key: 'alice' }
+    const { message } = await client.ask({ op, bucket: 'carts', ...keys, atomic: true })
+    t.regex(message, /^Unknown field "atomic"/, op)
+  }
+})
+
+test('a token keeps its meaning when the last member is upgraded, and when one goes back', async (t) => {
+  const { database, ask, status } = await start(t)
+  const cluster = database.cluster()
+  const use = (wire: number) => {
+    database.cluster = () => ({ ...cluster, versions: { wire, storage: 1 } })
+  }
+  const make = () => Promise.all([CART, ATOMIC_CART].map(async (one) => (await ask({ allow: [one] })).json))
+  const reach = ({ token }: { token: string }) =>
+    Promise.all(['kv', 'atomic'].map((kind) => status(token, `/v1/${kind}/carts/alice`)))
+  use(WIRE_NEEDED.narrowKinds - 1)
+  const during = await make()
+  use(WIRE_NEEDED.narrowKinds)
+  const made = [...during, ...(await make())]
+  t.deepEqual(
+    made.map(({ separatesAtomic }) => separatesAtomic),
+    [false, false, true, true],
+  )
+  for (const wire of [WIRE_NEEDED.narrowKinds, WIRE_NEEDED.narrowKinds - 1]) {
+    use(wire)
+    t.deepEqual(await Promise.all(made.map(reach)), [
+      [404, 404],
+      [404, 404],
+      [404, 403],
+      [403, 404],
+    ])
+  }
+  database.cluster = () => ({ ...cluster, members: [] })
+  t.is((await ask({ allow: [CART] })).json.error.code, 'NOT_READY')
 })
 
 test('a key is judged by its decoded bytes, and a listing by all that it could show', async (t) => {
@@ -165,8 +228,8 @@ test('a key is judged by its decoded bytes, and a listing by all that it could s
 
 test('answers that show the written value work with a narrow token', async (t) => {
   const { server, narrow, status } = await start(t)
-  const token = await narrow(CART)
-  t.is(await status(token, '/v1/kv/carts/alice?return=body', 'PUT'), 200)
+  t.is(await status(await narrow(CART), '/v1/kv/carts/alice?return=body', 'PUT'), 200)
+  const token = await narrow(ATOMIC_CART)
   t.is(await status(token, '/v1/atomic/carts/alice?increment=1', 'POST'), 200)
   const refused = await server.put('/v1/atomic/carts/alice', '5', { ...bearer(token), 'if-none-match': '*' })
   t.is(refused.json.error.value, btoa('1'))
@@ -257,6 +320,8 @@ test('a bad description is refused, and the largest one fits a header line', asy
       { ...CART, key: null },
       { ...CART, key: '\ud800' },
       { ...CART, write: 1 },
+      { ...CART, atomic: 'true' },
+      { ...ATOMIC_CART, bucket: 'b'.repeat(limits.atomicBucketBytes + 1) },
       { ...CART, read: false },
     ].map((entry) => ({ allow: [entry] })),
     ...[undefined, [], CART, many(limits.narrowEntries + 1, 'a'), many(3, 'k'.repeat(1_024))].map(
@@ -312,7 +377,7 @@ for (const cause of ['its time', 'the revocation of its parent'])
 
 test('a wait for a lock ends with its token', async (t) => {
   const { server, time, narrow, socket } = await start(t)
-  const [root, token] = [bearer(tokenOf('root')), await narrow(CART)]
+  const [root, token] = [bearer(tokenOf('root')), await narrow(ATOMIC_CART)]
   const acquire = (query: string, headers: Record<string, string>) =>
     server.send('POST', `/v1/locks/carts/alice?${query}`, { headers })
   t.is((await acquire('ttl=3600', root)).status, 200)
@@ -338,6 +403,25 @@ test("another user's token on a connection ends only the watches that it does no
   await client.until(() => ended().length === 2)
   await client.ask({ op: 'ping' })
   t.deepEqual(ended().sort(), ['a', 'c'])
+})
+
+test('a new token on a connection ends the watches and waits of the kind that it does not cover', async (t) => {
+  const { server, narrow, socket } = await start(t)
+  await server.send('POST', '/v1/locks/carts/alice?ttl=3600', { headers: bearer(tokenOf('root')) })
+  const client = await socket(await narrow(CART, ATOMIC_CART))
+  const alice = { bucket: 'carts', key: 'alice' }
+  client.send(
+    { id: 101, op: 'watch', ...alice },
+    { id: 102, op: 'watch', ...alice, atomic: true },
+    { id: 103, op: 'lock.acquire', ...alice, wait: 3_000_000 },
+  )
+  const idsWith = (field: string, value: string) =>
+    client.received.filter((one) => one[field] === value).map(({ id }) => id)
+  await client.until(() => idsWith('status', 'ready').length === 2)
+  await client.ask({ op: 'auth', token: await narrow(CART) })
+  await client.until(() => idsWith('code', 'FORBIDDEN').length === 2)
+  await client.ask({ op: 'ping' })
+  t.deepEqual(idsWith('code', 'FORBIDDEN').sort(), [102, 103])
 })
 
 test('a token that a clock far ahead has made does not last until then', async (t) => {
@@ -392,7 +476,8 @@ for (const transport of ['websocket', 'http'] as const)
     const url = await realNode(t)
     const shop = await connect(url, { token: tokenOf('shop'), transport })
     t.teardown(() => shop.close())
-    const allow = [{ bucket: 'carts', prefix: 'alice/', key: undefined, write: true }]
+    const entry = { bucket: 'carts', prefix: 'alice/', key: undefined, write: true }
+    const allow = [entry, { ...entry, atomic: true }]
     const { expiresAt } = await shop.narrowToken({ allow })
     t.true(Math.abs(expiresAt.getTime() - Date.now() - 900_000) < 60_000)
     await t.throwsAsync(shop.narrowToken({ allow: [{ bucket: 'users', key: 'alice' }] }), {

@@ -283,8 +283,18 @@ const ENTRY = closedObject(
     key: TEXT,
     prefix: { ...TEXT, description: 'Instead of key. Empty: all keys of the bucket.' },
     write: { ...FLAG, description: 'Allow writes too. Default: false.' },
+    atomic: {
+      ...FLAG,
+      description: 'Cover atomic keys and locks instead of plain keys and documents. Default: false.',
+    },
   },
 )
+
+const SEPARATES_ATOMIC = {
+  ...FLAG,
+  description:
+    'False while a member runs 0.10.0: each entry of this token then covers both plain and atomic keys.',
+}
 
 export const narrowToken = defineRoute({
   ...ofOperation('narrow'),
@@ -312,10 +322,12 @@ export const narrowToken = defineRoute({
     // JSON may take six bytes for one.
     maxBytes: 8 * limits.narrowTermsBytes,
   }),
-  answers: { 200: { content: inJson(object({ token: TEXT, expiresAt: TIME })) } },
+  answers: {
+    200: { content: inJson(object({ token: TEXT, expiresAt: TIME, separatesAtomic: SEPARATES_ATOMIC })) },
+  },
   work({ exchange, body }) {
-    exchange.carryOut('narrow', narrowRequestOf(body), ({ token, expiresAt }) =>
-      sendJson(exchange, { token, expiresAt }),
+    exchange.carryOut('narrow', narrowRequestOf(body), ({ token, expiresAt, separatesAtomic }) =>
+      sendJson(exchange, { token, expiresAt, separatesAtomic }),
     )
   },
 })

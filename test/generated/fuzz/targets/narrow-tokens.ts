@@ -9,7 +9,7 @@ const WANTED = {
   ttlSeconds: 60,
   allow: [
     { bucket: 'carts', key: 'alice', write: true },
-    { bucket: 'orders', prefix: 'alice/' },
+    { bucket: 'orders', prefix: 'alice/', atomic: true },
   ],
 }
 

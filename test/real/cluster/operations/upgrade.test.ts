@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { connect } from '../../../../src/client/node.js'
 import { VERSION } from '../../../../src/common/version.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
 import { thinkTime } from '../../../support/full-run.js'
@@ -275,6 +276,72 @@ testWith(
     for (const [number, key] of deleted.entries())
       t.is((await http('DELETE', kv(through(number), 'b', key))).status, 204)
     await untilSeen([])
+    t.deepEqual(mixed.faults, [])
+  },
+)
+
+testWith(
+  PREVIOUS,
+  'narrow tokens work throughout an upgrade and back, and spare the other kind after it',
+  async (t) => {
+    const prepared = await TestCluster.prepare(t, { nodes: 2, flags: ['--anonymous-narrow-tokens'] })
+    const mixed = new MixedCluster(t, prepared, PREVIOUS)
+    await mixed.start()
+    const urls = mixed.nodes.map(({ url }) => url)
+    const client = async (url: string, options: Parameters<typeof connect>[1]) => {
+      const db = await connect(url, { direct: false, timeoutMs: 60_000, ...options })
+      t.teardown(() => db.close())
+      return db
+    }
+    const servers = await Promise.all(
+      urls.flatMap((url) => (['websocket', 'http'] as const).map((transport) => client(url, { transport }))),
+    )
+    const tokenBy = async (server: (typeof servers)[number], atomic: boolean) =>
+      (await server.narrowToken({ allow: [{ bucket: 'b', key: 'k', atomic }] })).token
+    /** For each node, the status of a read of the plain key and of the atomic one. Only the latter exists. */
+    const reach = async (token: string) => {
+      const headers = { Authorization: `Bearer ${token}` }
+      const reads = urls.flatMap((url) => ['kv', 'atomic'].map((kind) => `${url}/v1/${kind}/b/k`))
+      return (await Promise.all(reads.map((url) => http('GET', url, { headers }))))
+        .map(({ status }) => status)
+        .join(' ')
+    }
+    const BOTH = '404 200 404 200'
+    const balance = servers[1]!.atomic<number>('b')
+    await balance.set('k', 0)
+    const held = await tokenBy(servers[0]!, false)
+
+    // A browser at the node that goes back first. It gets its tokens from the other one.
+    const browser = await client(urls[0]!, { token: () => tokenBy(servers[2]!, true) })
+    const watch = browser.atomic<number>('b').watch({ key: 'k' })[Symbol.asyncIterator]()
+    const check = async (wire: number, plain: string, atomic: string) => {
+      await mixed.untilInUse(wire, 1)
+      const { value } = await balance.increment('k')
+      for (let seen: unknown; seen !== value; ) {
+        const step = await watch.next()
+        if (step.done) throw new Error('the watch has ended')
+        if (step.value.type === 'change') seen = step.value.value
+      }
+      for (const server of servers)
+        t.deepEqual(
+          [await reach(await tokenBy(server, false)), await reach(await tokenBy(server, true))],
+          [plain, atomic],
+        )
+      t.is(await reach(held), BOTH)
+    }
+    await check(PREVIOUS.wire, BOTH, BOTH)
+    await mixed.exchange(0)
+    await check(PREVIOUS.wire, BOTH, BOTH)
+    await mixed.exchange(1)
+    await check(WIRE, '404 403 404 403', '403 200 403 200')
+
+    const exact = await tokenBy(servers[0]!, false)
+    browser.reauthenticate()
+    await t.throwsAsync(browser.bucket('b').get('k'), { code: 'FORBIDDEN' })
+    await mixed.exchange(0, PREVIOUS)
+    await check(PREVIOUS.wire, BOTH, BOTH)
+    // The old release refuses a token that it cannot hold to one kind.
+    t.is(await reach(exact), '401 401 404 403')
     t.deepEqual(mixed.faults, [])
   },
 )

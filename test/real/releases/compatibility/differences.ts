@@ -17,10 +17,22 @@ export type Difference = {
 
 const OLD_MOCK = 'Its mock cluster has members with a wire version before 0.10.0, or with none.'
 const NO_REASON = 'Its mock node gives the error no reason, which every node from 0.4.0 on does.'
+const BOTH_KINDS = 'An entry of a narrow token also covered the atomic keys of its name.'
+const TRANSPORTS = ['websocket', 'http']
 
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.10.0': [
+    ...TRANSPORTS.flatMap((transport) => [
+      `${transport}: the function is asked again, once, before a call is FORBIDDEN`,
+      `${transport}: a remove finds its element, also if the guest gave one up`,
+      `${transport}: a lock is lost at its next renewal once its user has gone`,
+    ]).map((title) => ({ file: 'real/conformance/client-sign-in', title, corrected: BOTH_KINDS })),
+    ...[
+      'every route refuses a narrow token, except for its own keys',
+      'every operation of a WebSocket refuses a narrow token, except for its own keys',
+      'answers that show the written value work with a narrow token',
+    ].map((title) => ({ file: 'real/conformance/narrow-tokens', title, corrected: BOTH_KINDS })),
     {
       file: 'real/cluster/commands/cli',
       title: 'status and ring tell of the whole cluster, also of a node that is down',
@@ -117,7 +129,12 @@ export const UNSUPPORTED: Readonly<Record<string, Readonly<Record<string, readon
       'by HTTP, update works at a node that does not know the parameter ttl',
     ],
     'real/conformance/keyv-store': ['without expiry: times to live as people give them'],
-    'real/conformance/narrow-tokens': ['no narrow token is made while a member would refuse it'],
+    'real/conformance/narrow-tokens': [
+      'no narrow token is made while a member would refuse it',
+      // These wait for a lock with an entry that lacks `atomic`, as only 0.10.0 allows.
+      'a wait for a lock ends with its token',
+      'the client goes on with a new token, and its watch does not restart (*)',
+    ],
     'real/conformance/reasons': [
       'commands choose their advice by the fields of an error, not by its message',
     ],
