@@ -29,4 +29,5 @@ HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=6 \
   CMD ["node", "-e", "fetch('http://127.0.0.1:7400/health/live').then((answer) => process.exit(answer.status < 500 ? 0 : 1), () => process.exit(1))"]
 # The flags keep a node fast: docs/reference/platforms.md#nodejs
 ENTRYPOINT ["node", "--no-memory-reducer", "--heap-growing-percent=400", "--no-allocation-site-pretenuring", "--expose-gc", "/usr/local/bin/rotunda"]
+# A new node requires tokens anyway. The flag lets it start on the volume of an earlier release.
 CMD ["start", "--require-auth"]

@@ -25,6 +25,7 @@ import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import type { CoreProcesses } from './core-processes.js'
 import { directoriesSetAside, storagePorts, unmergedDirectories } from './storage.js'
+import { checkUpgrade } from './token-upgrade.js'
 
 export interface ComposedNode {
   readonly node: RotundaNode
@@ -77,6 +78,7 @@ export async function composeNode(
   const share = (whole: number) => Math.ceil(whole / processes)
   const { memory, shares, cacheBytes, shortage } = budgetMemory(config, processes, log)
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
+  const isUpgrade = await checkUpgrade(config, storage)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log, config.advertise.host))
   const audit = auditOf(config, secret, log)
   const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
@@ -104,6 +106,7 @@ export async function composeNode(
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     exposure: exposure(config),
     requiresAuth: config.requireAuth || config.requireClientCertificate,
+    tokenRule: { isOpenByDefault: config.requireAuth === undefined, isUpgrade },
     setAside: () => (config.core === undefined ? directoriesSetAside(config.dataDirectory) : []),
     unmerged: unmergedDirectories(config.dataDirectory),
     build: VERSION,
@@ -118,7 +121,7 @@ export async function composeNode(
     secrets,
     allowedHosts: [config.advertise.host, ...config.allowHosts],
     allowedOrigins: config.allowOrigins,
-    requireAuth: config.requireAuth,
+    requireAuth: config.requireAuth ?? 'once-tokens-exist',
     anonymousNarrowTokens: config.anonymousNarrowTokens,
     requireClientCertificate: config.requireClientCertificate,
     certificate,
@@ -188,7 +191,7 @@ function networkOf(
 
 /** Opens the audit log and records the start options. The secret file's mtime shows whether the secret has changed. */
 function auditOf(config: NodeConfig, { path, keys }: Secret, log: Log): AuditLog {
-  const { name: node, join, place, newCluster, requireAuth } = config
+  const { name: node, join, place, newCluster, requireAuth = null } = config
   const audit = new AuditLog({ path: config.auditLog, node, log })
   const secretChanged = statSync(path, { throwIfNoEntry: false })?.mtime.toISOString()
   const cluster = { join: join.map(hostPortText), replace: place?.of, newCluster }

@@ -36,8 +36,10 @@ export interface NodeConfig {
   readonly tls: CertificateFiles | undefined
   /** Clients are served only with a good certificate; `tls` names the authorities. */
   readonly requireClientCertificate: boolean
-  /** Clients are served only with a valid API token. */
-  readonly requireAuth: boolean
+  /** Clients are served only with a valid API token. Undefined: once the cluster has had one. */
+  readonly requireAuth: boolean | undefined
+  /** False if `requireAuth` is the default for `listen`. */
+  readonly isRequireAuthGiven: boolean
   readonly anonymousNarrowTokens: boolean
   /** Absolute. */
   readonly auditLog: string | undefined
@@ -103,7 +105,8 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     allowOrigins: settings.allowOrigin,
     tls: tlsOf(settings, given),
     requireClientCertificate: settings.tlsClientCa !== undefined && settings.tlsClientAuth === 'required',
-    requireAuth: settings.requireAuth,
+    requireAuth: settings.requireAuth ?? (isLoopback(listen.host) ? undefined : true),
+    isRequireAuthGiven: settings.requireAuth !== undefined,
     anonymousNarrowTokens: settings.anonymousNarrowTokens,
     auditLog: absolute(settings.auditLog),
     keepAliveMs: settings.keepAlive * 1000,

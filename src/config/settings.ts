@@ -165,13 +165,12 @@ export const SETTINGS = {
   },
   requireAuth: {
     flag: 'require-auth',
-    help: 'Serve only clients with a valid API token. Health checks need none.',
+    help: 'Serve only clients with a valid API token. Health checks need none. --require-auth=false opens the node. Default: on if --listen is beyond loopback, or if the cluster has ever had a token.',
     parse: toggle,
-    fallback: 'false',
   },
   anonymousNarrowTokens: {
     flag: 'anonymous-narrow-tokens',
-    help: 'For development: make narrow tokens for clients that have no API token. No effect with --require-auth.',
+    help: 'For development: make narrow tokens for clients that have no API token. No effect where tokens are required.',
     parse: toggle,
     fallback: 'false',
   },
@@ -442,6 +441,12 @@ export const SETTINGS = {
   byCertificate: {
     flag: 'by-certificate',
     help: 'Give the scopes to clients that show a certificate of this name, and make no token.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  lockOut: {
+    flag: 'lock-out',
+    help: "Make the cluster's first token although it closes nodes that serve callers without one.",
     parse: toggle,
     fallback: 'false',
   },

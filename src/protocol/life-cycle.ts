@@ -53,8 +53,10 @@ export interface LifeFacts {
   readonly hasLearnedMembers: boolean
   /** No `--join` address leads to a member of its cluster. */
   readonly hasAskedSeeds: boolean
-  /** Each member is unreachable, or is connected and has told its time. */
+  /** Each member is unreachable, or is connected and has told its time and its tokens. */
   readonly hasTriedMembers: boolean
+  /** It is open only if its cluster has never had a token, and has not heard whether that is so. */
+  readonly lacksTokens: boolean
   /** A member last ran a release that this one does not link with. It may still run it. */
   readonly hasUnsupportedMember: boolean
 }
@@ -62,10 +64,14 @@ export interface LifeFacts {
 const LOST =
   'the membership was lost with other rows; the node waits for a member to call. If none does, start it with --join and the address of a member. If no member is left, read its keys with "rotunda backup --data DIR OUT", and restore them into a new cluster'
 
+const LACKS_TOKENS =
+  'no member has told it whether the cluster has API tokens. If none is left to tell, start it with --require-auth, or with --require-auth=false'
+
 export class LifeCycle {
   #phase: Phase = 'opening'
   #sinceMs = 0
   #lacksMembership = false
+  #waitsForTokens = false
   #mistake = ''
 
   get phase(): Phase {
@@ -79,6 +85,11 @@ export class LifeCycle {
   /** True from `asking` or `lost` until `greeting`: the cluster may have members that this node does not know. */
   get lacksMembership(): boolean {
     return this.#lacksMembership
+  }
+
+  /** True if only `lacksTokens` keeps the node from serving. */
+  get waitsForTokens(): boolean {
+    return this.#phase === 'greeting' && this.#waitsForTokens
   }
 
   /** `mistake` goes with `switch`. */
@@ -103,7 +114,9 @@ export class LifeCycle {
       const mayMeetUnsupported = !facts.isConfirmed && facts.hasUnsupportedMember
       const isLate =
         nowMs - this.#sinceMs >= (mayMeetUnsupported ? limits.hearUnsupportedMs : limits.hearMembersMs)
-      if (isLate || (facts.isConfirmed && facts.hasTriedMembers)) this.on('serve', nowMs)
+      const hasGreeted = isLate || (facts.isConfirmed && facts.hasTriedMembers)
+      this.#waitsForTokens = hasGreeted && facts.lacksTokens
+      if (hasGreeted && !facts.lacksTokens) this.on('serve', nowMs)
     }
   }
 
@@ -118,6 +131,7 @@ export class LifeCycle {
     if (this.#phase === 'lost') return LOST
     if (this.#phase === 'asking')
       return `it is the only member that it knows, and asks its --join addresses for others, for up to ${limits.askSeedsMs / 1_000} s`
+    if (this.waitsForTokens) return LACKS_TOKENS
     const isServing = this.#phase === 'serving' && !facts.isOut
     return isServing ? undefined : 'the other members have not been reached yet'
   }

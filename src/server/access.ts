@@ -2,8 +2,9 @@
  * Access control: API tokens, client certificates, and the Host and Origin checks. Every route and every WebSocket
  * operation declares the permission it needs.
  *
- * With --require-auth, only health checks work without credentials. Without it, requests that have no token are served
- * too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
+ * Where tokens are required, only health checks work without credentials. A node on loopback requires them by default
+ * once its cluster has had one, and shows only its status until it knows. With --require-auth=false, requests that have
+ * no token are served too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
  * they require them. What is no token at all may belong to a proxy: it is served, and reported.
  *
  * A valid client certificate only opens the connection, unless its name was given scopes. If the client also sends a
@@ -50,7 +51,7 @@ import type { TokenSealer } from './sealed-token.js'
  * - `nothing`: public.
  * - A scope: the token must have it for the request's bucket, or for all buckets if the request names none. Every
  *   token has `status`.
- * - `operator`: admin for all buckets, even without --require-auth. Otherwise any client could create tokens now and
+ * - `operator`: admin for all buckets, even on an open node. Otherwise any client could create tokens now and
  *   use them once they are required.
  */
 export type Permission = 'nothing' | Scope | 'operator'
@@ -112,12 +113,15 @@ export function proofOf(secret: Uint8Array, method: string, path: string, body: 
 }
 
 export interface AccessDeps {
-  readonly database: Pick<Administration & DataRequests, 'tokenBook' | 'tokenMonitor'>
+  readonly database: Pick<
+    Administration & DataRequests,
+    'tokenBook' | 'tokenHistory' | 'tokenMonitor' | 'firstToken' | 'notReady'
+  >
   readonly clock: Pick<Clock, 'wallMs'>
   readonly secrets: readonly Uint8Array[]
   readonly sealer: TokenSealer
   /** Clients need a valid token. */
-  readonly required: boolean
+  readonly required: boolean | 'once-tokens-exist'
   /** Clients need a valid certificate. */
   readonly certificateRequired: boolean
   /** For development and tests: callers without a token may make narrow ones. It has no effect if tokens are required. */
@@ -135,9 +139,7 @@ const ANONYMOUS: TokenRecord = {
 }
 
 export class Access {
-  readonly required: boolean
   readonly #parts: AccessDeps
-  readonly #anonymous: TokenRecord | undefined
   /**
    * Caches the hashes of valid tokens by Authorization header, because hashing is a large part of a request's cost.
    * Clients cannot steer the Map's own hash, so lookup time leaks nothing.
@@ -148,17 +150,33 @@ export class Access {
 
   constructor(parts: AccessDeps) {
     this.#parts = parts
-    this.required = parts.required
-    this.#anonymous = parts.anonymousNarrowTokens && !parts.required ? ANONYMOUS : undefined
+  }
+
+  /** True if clients need a valid token now. */
+  get required(): boolean {
+    const { required, database } = this.#parts
+    return required === 'once-tokens-exist' ? database.tokenHistory === 'some' : required
+  }
+
+  /** True until a starting node knows whether it requires tokens. */
+  get #isUndecided(): boolean {
+    const { required, database } = this.#parts
+    return required === 'once-tokens-exist' && database.tokenHistory === 'unknown'
+  }
+
+  get #anonymous(): TokenRecord | undefined {
+    return this.#parts.anonymousNarrowTokens && !this.required ? ANONYMOUS : undefined
   }
 
   /** True if tokens are not required and none exist, not even narrow ones. */
   get isOpen(): boolean {
-    return this.#hasNoTokens && this.#anonymous === undefined
+    return this.#hasNoTokens && !this.#parts.anonymousNarrowTokens
   }
 
   get #hasNoTokens(): boolean {
-    return !this.required && this.#parts.database.tokenBook.live.length === 0
+    const { required, database } = this.#parts
+    if (required === 'once-tokens-exist') return database.tokenHistory === 'none'
+    return !required && database.tokenBook.live.length === 0
   }
 
   /** Like `isOpen`, and this certificate, or its absence, is acceptable too. */
@@ -197,6 +215,7 @@ export class Access {
     caller.mistake = token.startsWith(TOKEN_PREFIX) ? undefined : mistakeInToken(token)
     // If tokens are optional, a foreign one may belong to a proxy in front of the node.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
+    if (this.#isUndecided) throw this.#notReady()
     if (token.startsWith(NARROW_PREFIX)) return this.#authenticateNarrow(caller, token)
     if (this.#hasNoTokens) return
     const hash = TOKEN.test(token) ? hashOf(token) : undefined
@@ -283,6 +302,8 @@ export class Access {
   authorize(caller: Caller, needs: Permission, bucket?: Uint8Array, keys?: Keys, kind?: KeyKind): void {
     if (needs === 'nothing' || caller.isOwner) return
     this.requireCertificate(caller.certificate)
+    // The node would refuse the request too, but may serve by the time that its body has arrived.
+    if (needs !== 'status' && this.#isUndecided) throw this.#notReady()
     if (caller.narrow !== undefined) return this.#authorizeNarrow(caller.narrow, needs, bucket, keys, kind)
     const scope = needs === 'operator' ? 'admin' : needs
     if (caller.hash !== undefined) {
@@ -403,6 +424,18 @@ export class Access {
     this.#parts.database.tokenMonitor?.servedWithoutToken(caller.mistake, from ?? 'an unknown address')
   }
 
+  /** Notes a caller that the cluster's first token would lock out. One that only asks for the status does not count. */
+  noteOpenCall(needs: Permission, certificate: ClientCertificate | undefined): void {
+    const { required, database } = this.#parts
+    if (required !== 'once-tokens-exist' || needs === 'nothing' || needs === 'status' || needs === 'operator')
+      return
+    if (this.#hasNoTokens && !this.rejectsCertificate(certificate)) database.firstToken?.served()
+  }
+
+  #notReady(): RotundaError {
+    return new RotundaError('NOT_READY', this.#parts.database.notReady.message)
+  }
+
   #markUsed(record: TokenRecord): void {
     if (record !== ANONYMOUS) this.#parts.database.tokenMonitor?.lastUses.mark(record)
   }
@@ -485,7 +518,8 @@ export function claimsProof(authorization: string | undefined): boolean {
   return authorization !== undefined && PROOF.test(authorization)
 }
 
-const NO_TOKEN = 'This needs an API token, in the header Authorization: Bearer TOKEN; nothing was done.'
+const NO_TOKEN =
+  'This needs an API token, in the header Authorization: Bearer TOKEN; nothing was done. An operator makes one with "rotunda token create", and the first with its flag --secret-file.'
 const NO_SCOPES =
   'The certificate has no scopes here, and there is no API token; nothing was done. An operator can grant scopes to its name: rotunda token create NAME --by-certificate.'
 const NO_CERTIFICATE = 'This node requires a client certificate, and none was shown; nothing was done.'

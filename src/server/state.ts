@@ -80,7 +80,7 @@ export interface ServerOptions {
   /** Origins whose web pages may connect, besides the node's own; `*` for all. */
   readonly allowedOrigins?: readonly string[]
   /** Require a valid API token, except for health checks. */
-  readonly requireAuth?: boolean | undefined
+  readonly requireAuth?: boolean | 'once-tokens-exist' | undefined
   /** Callers without a token may make narrow tokens, unless `requireAuth`. */
   readonly anonymousNarrowTokens?: boolean | undefined
   /** Require a client certificate from a CA in `certificate`. */

@@ -70,7 +70,15 @@ export class Nodes {
       const cluster = seed === undefined ? shape : { join: seed }
       const data = join(this.#folder, node.name)
       const { peerAddress } = await node.start(
-        { ...settings, ...cluster, zone: this.#zones[at], secretFile, data, anonymousNarrowTokens: true },
+        {
+          requireAuth: false,
+          ...settings,
+          ...cluster,
+          zone: this.#zones[at],
+          secretFile,
+          data,
+          anonymousNarrowTokens: true,
+        },
         wallMs,
       )
       seed ??= peerAddress

@@ -5,7 +5,7 @@ import { Cluster } from '../../support/harness/cluster.js'
 import * as option from '../../support/harness/options.js'
 import { printTable } from '../../support/harness/report.js'
 import { atEnd, fail, options } from '../../support/harness/run.js'
-import { createToken, rotunda } from './stage.js'
+import { createToken, OPEN, rotunda } from './stage.js'
 
 /** With 1,024 files. */
 const PLACES = 576
@@ -20,6 +20,7 @@ const PAUSE_MS = 1_500
 const cluster = await Cluster.start({
   nodes: 1,
   build: given.build,
+  moreArguments: [OPEN],
   prefixes: [['prlimit', '--nofile=1024:1024']],
 })
 const { urls } = cluster

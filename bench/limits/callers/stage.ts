@@ -19,6 +19,9 @@ export interface Played {
 /** Plays its load while `during` runs. `loops` replaces the load's own number. */
 export type Player = <Result>(during: () => Promise<Result>, loops?: number) => Promise<[Played, Result]>
 
+/** The callers have tokens, and the commands that watch them have none. */
+export const OPEN = '--require-auth=false'
+
 /** The output of a command, whatever its exit code. */
 export function rotunda({ urls }: Cluster, ...args: string[]): Promise<string> {
   const all = [ROTUNDA, ...args, '--url', urls[0]!]
@@ -31,7 +34,7 @@ export function createToken(cluster: Cluster, name: string): Promise<string> {
 }
 
 export async function startStage(options: ClusterOptions) {
-  const cluster = await Cluster.start(options)
+  const cluster = await Cluster.start({ ...options, moreArguments: [...(options.moreArguments ?? []), OPEN] })
   const db = await connect(cluster.urls, { token: await createToken(cluster, 'shop') })
   atEnd(() => db.close())
   const fill = (bucket: string, length: number, keyOf: (at: number) => string) =>

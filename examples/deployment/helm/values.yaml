@@ -8,7 +8,7 @@ replicas: 3
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
 secretName: rotunda
 
-# Clients need API tokens (docs/operate/tokens.md#api-tokens).
+# Clients need API tokens (docs/operate/tokens.md#api-tokens). With false, anyone who reaches a pod can read and write.
 requireAuth: true
 
 # A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS.

@@ -111,7 +111,11 @@ function nodeFlags(
     ...(given.has('peerLinks') ? [] : [['peer-links', 'clear'] as [string, string]]),
     ...passedOn.map((key): [string, string] => [setting(key).flag, String(settings[key])]),
   ]
-  return [...flags.map(([flag, value]) => `--${flag}=${value}`), '--anonymous-narrow-tokens']
+  return [
+    ...flags.map(([flag, value]) => `--${flag}=${value}`),
+    '--require-auth=false',
+    '--anonymous-narrow-tokens',
+  ]
 }
 
 const output = new Output({ fd: 1, gap: (lines) => `(${lines} lines could not be written here.)\n` })

@@ -132,7 +132,7 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
 export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
-  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members, such as --require-auth`
+  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
   const room = await roomText(invocation, member, by)
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
   return record('replace', invocation, { member, by }, told)

@@ -55,9 +55,7 @@ export async function createToken(invocation: Invocation): Promise<number> {
       'others may read the file that the token went to: run chmod 600 on it, or use --out FILE next time',
     )
   if (!made.demanded)
-    printError(
-      'until this node is started with --require-auth, it also serves requests without a token, except those that manage tokens',
-    )
+    printError('this node is open: it also serves requests without a token, except those that manage tokens')
   return 0
 }
 
@@ -74,12 +72,13 @@ function saveToken(path: string, token: string): void {
 
 async function register({ operands, settings, given }: Invocation, token: string): Promise<MadeToken> {
   const [name] = operands as [string]
-  const { url, timeout: timeoutMs, scope: scopes, ends, secretFile, byCertificate } = settings
+  const { url, timeout: timeoutMs, scope: scopes, ends, secretFile, byCertificate, lockOut } = settings
   const wanted = {
     ...{ name, scopes, hash: hashOf(token) },
     ...(ends !== undefined && { endsAt: ends }),
     // In this case the token itself is discarded.
     ...(byCertificate && { byCertificate }),
+    ...(lockOut && { lockOut }),
   }
   const body = Buffer.from(JSON.stringify(wanted))
   const path = `${PATH}${timeoutMs === undefined ? '' : `?timeout=${timeoutMs}`}`

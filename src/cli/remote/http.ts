@@ -190,8 +190,7 @@ interface ErrorBody extends AnsweredError {
 
 /** Next steps for errors whose message names none. */
 const ADVICE: Partial<Record<ErrorCode, string>> = {
-  UNAUTHENTICATED:
-    'name a file with one by --token-file, or set ROTUNDA_TOKEN; "rotunda token create" makes the first with --secret-file',
+  UNAUTHENTICATED: 'name a file with a token by --token-file, or set ROTUNDA_TOKEN',
   NOT_FOUND: 'list the members with "rotunda status"',
   QUORUM_UNMET: 'see which nodes are up with "rotunda status"',
   NOT_READY: 'check the cluster with "rotunda status"',

@@ -210,7 +210,7 @@ export const pendingJoins: Check = ({ members }) =>
       return {
         ...found,
         problem: `${name} is to replace a dead member, and has not joined yet`,
-        remedy: `If it does not run yet, start it on an empty directory, with the other members' settings in FILE, such as requireAuth: rotunda start --name ${name} --join HOST:PORT --config FILE`,
+        remedy: `If it does not run yet, start it on an empty directory, with the other members' settings in FILE: rotunda start --name ${name} --join HOST:PORT --config FILE`,
       }
     })
 

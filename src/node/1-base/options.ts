@@ -116,6 +116,13 @@ export interface NodeOptions {
   readonly exposure?: readonly string[]
   /** Clients need a token or a certificate. Reported likewise. */
   readonly requiresAuth?: boolean
+  /** For a node with a server. At its start it asks the members for their tokens. */
+  readonly tokenRule?: {
+    /** It is open until the cluster has had a token, and so serves nobody before it knows. */
+    readonly isOpenByDefault: boolean
+    /** Its directory last ran a release that did not record that the cluster has no tokens. */
+    readonly isUpgrade: boolean
+  }
   /** Directories that were set aside with writes that no member has. Reported likewise. */
   readonly unmerged?: (kind: Unmerged) => readonly string[]
   /** All directories that were set aside. A compaction names them, because it cannot reach their rows. */

@@ -19,6 +19,7 @@ import type {
   Measurements,
   Recorded,
   Repaired,
+  TokenHistory,
 } from '../1-base/api/administration.js'
 import type { ClusterView, Health, RingView } from '../1-base/api/cluster-view.js'
 import type { Database } from '../1-base/api/database.js'
@@ -26,6 +27,7 @@ import type { Failure } from '../1-base/api/requests.js'
 import { NO_CLUSTER } from '../1-base/api/view-codec.js'
 import type { NodeOptions, NodePorts } from '../1-base/options.js'
 import { ClusterClock } from '../3-cluster/time/cluster-clock.js'
+import type { FirstToken } from '../3-cluster/tokens/first-token.js'
 import type { TokenMonitor } from '../3-cluster/tokens/token-monitor.js'
 import { plan } from '../4-upkeep/rebalance/planning.js'
 import { LockWaiters } from '../6-features/atomic/lock-waiters.js'
@@ -219,13 +221,30 @@ export class RotundaNode implements Database {
     return tokens?.isLoaded ? tokens.book : this.supervisor.tokens
   }
 
+  get tokenHistory(): TokenHistory {
+    const { running, tokenHistory } = this.supervisor
+    if (running === undefined) return tokenHistory
+    if (running.parts.tokens.stored.length > 0) return 'some'
+    return running.hasServed ? 'none' : tokenHistory
+  }
+
+  get notReady(): Failure {
+    return this.supervisor.notReady
+  }
+
+  get firstToken(): FirstToken | undefined {
+    return this.#parts?.firstToken
+  }
+
   get tokenMonitor(): TokenMonitor | undefined {
     return this.#parts?.tokenMonitor
   }
 
   readonly changeToken: Database['changeToken'] = (request, done) => {
     const parts = this.#enter(done)
-    parts?.tokens.change(request, parts.secondCopy.after('tokens', request, done))
+    parts?.firstToken.check(request, done, () =>
+      parts.tokens.change(request, parts.secondCopy.after('tokens', request, done)),
+    )
   }
 
   readonly view: Database['view'] = (request, done) => this.#enter(done)?.backups.view(request, done)

@@ -27,6 +27,7 @@ export class RunningNode implements LifeFacts {
   #knownChanges: number
   #stopped = false
   #tickDueMs = 0
+  #hasServed = false
   #cancelTick: () => void = () => {}
 
   constructor(inputs: Omit<Inputs, 'hooks'>, life: LifeCycle, listener: RunningListener) {
@@ -79,6 +80,12 @@ export class RunningNode implements LifeFacts {
     return this.#advanced.phase
   }
 
+  /** True from the first moment at which this run was found serving. */
+  get hasServed(): boolean {
+    this.#hasServed ||= this.phase === 'serving'
+    return this.#hasServed
+  }
+
   get #advanced(): LifeCycle {
     if (this.#life.phase !== 'serving') this.#life.advance(this, this.#ports.clock.monotonicMs())
     return this.#life
@@ -105,11 +112,17 @@ export class RunningNode implements LifeFacts {
   }
 
   get hasTriedMembers(): boolean {
-    const { membership, peers, clocks } = this.parts
+    const { membership, peers, clocks, tokens } = this.parts
     const isTried = (id: string) =>
       id === membership.self || peers.isConnected(id) || this.#unreachable.has(id)
-    return membership.ring.members.every(isTried) && !clocks.awaitsAnswers
+    return membership.ring.members.every(isTried) && !clocks.awaitsAnswers && !tokens.awaitsAnswers
   }
+
+  get lacksTokens(): boolean {
+    const { options, tokens } = this.parts
+    return options.tokenRule?.isOpenByDefault === true && !tokens.hasHeard
+  }
+
   get hasUnsupportedMember(): boolean {
     return hasUnsupportedMember(this.parts.membership.state)
   }

@@ -15,6 +15,7 @@ import { decideSwitch, LifeCycle, type LifeEvent, type Phase } from '../../proto
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { UNKNOWN_TOKENS } from '../../protocol/tokens/tokens.js'
 import { announced, SPEAKS } from '../../wire/versions.js'
+import type { TokenHistory } from '../1-base/api/administration.js'
 import type { ClusterView, RingView } from '../1-base/api/cluster-view.js'
 import type { Database } from '../1-base/api/database.js'
 import type { Failure } from '../1-base/api/requests.js'
@@ -56,7 +57,7 @@ interface LastKnown {
   readonly zone: string | undefined
 }
 
-interface Supervised extends Pick<Database, 'cluster' | 'ring' | 'zone' | 'tokenBook'> {
+interface Supervised extends Pick<Database, 'cluster' | 'ring' | 'zone' | 'tokenBook' | 'tokenHistory'> {
   readonly clock: ClusterClock
   readonly locks: Pick<LockWaiters, 'interrupt'>
 }
@@ -73,6 +74,7 @@ export class Supervisor {
   hello: Hello
   /** In force until a run has read its own. */
   tokens = UNKNOWN_TOKENS
+  tokenHistory: TokenHistory = 'unknown'
   readonly lasting: Lasting
   readonly #node: Supervised
   readonly #activitySource: NodeHooks['activitySource']
@@ -165,6 +167,7 @@ export class Supervisor {
     const node = this.#node
     this.#lastKnown = { cluster: whileRestarting(node.cluster()), ring: node.ring(), zone: node.zone }
     this.tokens = node.tokenBook
+    this.tokenHistory = node.tokenHistory
     this.#willRestart = true
     this.#holdsUntilMs = this.#ports.clock.monotonicMs() + limits.restartHoldMs
     this.#endRun(() => this.#startAgain())
@@ -274,7 +277,7 @@ export class Supervisor {
     const waitsFor = this.#joinWaitsFor
     if (waitsFor !== undefined)
       return { ...NOT_READY, message: `The node is not a member yet: ${waitsFor}; nothing was done.` }
-    if (!this.#life.lacksMembership) return NOT_READY
+    if (!this.#life.lacksMembership && !this.#life.waitsForTokens) return NOT_READY
     return { ...NOT_READY, message: `The node does not serve: ${this.reasons()[0]}; nothing was done.` }
   }
 
@@ -284,6 +287,7 @@ export class Supervisor {
 
   #join(startup: Startup, nodeId: string, report: OpenReport, addresses: readonly string[]): void {
     this.#on('join')
+    this.tokenHistory = 'unknown'
     this.#lastKnown = undefined
     const { incarnation, boot } = report
     this.hello = { ...this.hello, nodeId, clusterId: '', boot, incarnation, births: true }

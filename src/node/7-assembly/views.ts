@@ -50,6 +50,7 @@ export function clusterView(running: NodeParts): ClusterView {
     members: state.facts
       .filter(({ id }) => isJoined(membership, id))
       .map(({ id }) => memberView(running, id, statusOf(id))),
+    ...(running.firstToken.locksOut && { hasOpenCallers: true }),
     versions: versions.inUse,
     refused: [...running.identity.conflicts, ...running.membershipService.refusedNodes],
     pendingHints: replica.hints.held.hints,
@@ -197,7 +198,7 @@ function conditionOf(running: NodeParts): Condition {
     unsettled: running.settling.reasons,
     knownElsewhere: running.foreignCluster.warning,
     exposure,
-    requiresAuth: options.requiresAuth ?? false,
+    requiresAuth: running.openMembers.requiresAuth,
     unmerged: options.unmerged?.('second-cluster') ?? [],
     unmergedSnapshots: options.unmerged?.('snapshot') ?? [],
     unmergedCopies: options.unmerged?.('old-copy') ?? [],

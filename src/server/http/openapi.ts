@@ -25,7 +25,7 @@ const TOKEN: Json = {
   type: 'http',
   scheme: 'bearer',
   description:
-    'An API token: `rotunda_` and 43 characters. Requests for keys also take a narrow token. Without `--require-auth`, nodes also serve requests that have no token, except those that manage tokens.',
+    'An API token: `rotunda_` and 43 characters. Requests for keys also take a narrow token. Nodes require one if they listen beyond loopback, or if their cluster has ever had a token. Open nodes also serve requests that have no token, except those that manage tokens.',
 }
 
 export function openapiDocument(routes: readonly RouteAt[], version: string): Json {

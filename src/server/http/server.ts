@@ -322,6 +322,7 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   const { certificate } = request.socket as ClientSocket
   const { audited } = exchange
   if (audited !== undefined) audited.by = access.principalOf(new Caller(certificate))
+  access.noteOpenCall(needs, certificate)
   if (needs !== 'operator' && access.isOpenTo(certificate)) return
   access.requireCertificate(certificate)
   const { authorization } = request.fields

@@ -173,6 +173,8 @@ export class ClientConnection implements Upgraded {
 
   /** Checks the timeouts. Called about once a second. */
   tick(nowMs: number): void {
+    // An idle client would be locked out too.
+    this.#server.access.noteOpenCall('read', this.#caller.certificate)
     this.#unauthenticatedSinceMs = this.#server.access.isUnauthenticated(this.#caller)
       ? (this.#unauthenticatedSinceMs ?? nowMs)
       : undefined

@@ -202,6 +202,7 @@ export function perform(
     served.operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     isAudited = op.operation === 'clear' || op.needs === 'admin'
     refuseUnknown(fields, op.fields)
+    if (!caller.isOwner) server.access.noteOpenCall(op.needs, caller.certificate)
     if (!server.access.isOpenTo(caller.certificate)) {
       server.access.reportIfAnonymous(caller, op.needs, link.from)
       authorizeOp(server, caller, op, fields)

@@ -90,7 +90,7 @@ const ROWS: Record<string, Row> = {
       )
     },
     rest: 'n3 n4',
-    prints: /^n3 is replaced .*--require-auth/,
+    prints: /^n3 is replaced .*the settings of the other members/,
   },
   remove: { rest: 'n4 --wait', prints: /^n4 is removed .*where they belong\.$/s },
   'ring copies': { rest: '2 --wait', prints: /^The replication factor N is 2/ },

@@ -234,6 +234,11 @@ export class MemoryDatabase implements Database {
   }
 
   tokenBook = new TokenSet()
+  readonly notReady = { status: 'error', code: 'NOT_READY' } as const
+
+  get tokenHistory(): 'some' | 'none' {
+    return this.tokenBook.records.length > 0 ? 'some' : 'none'
+  }
 
   changeToken({ kind, record }: TokenChange, done: Done<TokenChanged>): void {
     const change = kind === 'revoke' ? revoked(record) : record

@@ -25,6 +25,7 @@ const STANDINGS: LifeFacts[] = every([
   'hasLearnedMembers',
   'hasAskedSeeds',
   'hasTriedMembers',
+  'lacksTokens',
   'hasUnsupportedMember',
 ]).map(({ objects, ...facts }) => ({ ...facts, objection: objects ? 'n2 objects' : undefined }))
 
@@ -70,7 +71,9 @@ test('a wait ends in time, or names the objection or the remedy', (t) => {
           : limits.hearMembersMs
       for (const nowMs of [limits.askSeedsMs, limits.askSeedsMs + hearMs]) life.advance(standing, nowMs)
       const isLost = phase === 'lost' && !(standing.isConfirmed && standing.hasLearnedMembers)
-      const said = standing.objection ?? (isLost ? 'start it with --join' : 'serves')
+      const said =
+        standing.objection ??
+        (isLost ? 'start it with --join' : standing.lacksTokens ? 'with --require-auth' : 'serves')
       t.true((life.refusal(standing) ?? 'serves').includes(said), `${phase} ${JSON.stringify(standing)}`)
     }
 })

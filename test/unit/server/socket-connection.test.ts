@@ -55,6 +55,7 @@ function watchServer() {
   const access = {
     isOpenTo: () => false,
     reportIfAnonymous() {},
+    noteOpenCall() {},
     authorize() {
       if (token.isRevoked) throw new RotundaError('FORBIDDEN', 'revoked')
     },

@@ -118,6 +118,10 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: JOIN
               valueFrom: { configMapKeyRef: { name: {{ $name }}, key: join } }
+            {{- if eq (toString .Values.requireAuth) "false" }}
+            # A variable, so that --require-auth in `flags` can override it.
+            - { name: ROTUNDA_REQUIRE_AUTH, value: 'false' }
+            {{- end }}
             {{- if .Values.zones }}
             - name: ROTUNDA_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }

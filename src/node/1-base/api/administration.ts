@@ -69,10 +69,15 @@ export interface IndexesListed {
 export interface TokenChange {
   readonly kind: 'add' | 'revoke'
   readonly record: TokenRecord
+  /** Add the first token even if it closes nodes that have callers. */
+  readonly lockOut?: boolean | undefined
   readonly deadlineMs: number
 }
 
 export type TokenChanged = Recorded
+
+/** Whether the cluster has ever had a token. `unknown` until a starting node has asked the members. */
+export type TokenHistory = 'some' | 'none' | 'unknown'
 
 /** A change to one member. */
 export interface ChangeRequest {
@@ -338,6 +343,11 @@ export interface Administration {
   indexes(): readonly IndexDefinition[] | undefined
   /** API tokens as this node knows them now. */
   readonly tokenBook: TokenSet
+  readonly tokenHistory: TokenHistory
+  /** What the node answers while it does not serve. */
+  readonly notReady: Failure
+  /** Is told of callers while the node is open by default. Undefined while the node starts. */
+  readonly firstToken?: { served(): void } | undefined
   /** Undefined while the node starts. */
   readonly tokenMonitor?: TokenObserver | undefined
   /** Adds an API token, or revokes one. Answered once it is on this node's disk; the others hear of it at once. */

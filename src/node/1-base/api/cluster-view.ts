@@ -16,6 +16,8 @@ export interface ClusterView extends ViewOf<Omit<ClusterJson, 'q' | 'members' | 
   readonly members: readonly MemberView[]
   /** The node has not read its directory, which may well have a cluster. The other fields mean nothing. */
   readonly isUnknown?: boolean
+  /** The cluster's first token would lock out callers of this process. */
+  readonly hasOpenCallers?: boolean
 }
 
 export type Condition = ViewOf<ConditionJson>

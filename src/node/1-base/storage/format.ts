@@ -240,6 +240,8 @@ export interface Watermark extends Position {
   readonly buffered: boolean
   /** A data loss, kept here until the node has recorded it. */
   readonly lost: Lost
+  /** Written by a release before 0.11.0, which required tokens only if it was told to. */
+  readonly isOpenByDefault?: true
 }
 
 const POSITION_BYTES = 24
@@ -254,6 +256,8 @@ const SHARED = 16
 const BUFFERED = 32
 /** Always beside `LOST_TAIL`. */
 const LOST_TABLE = 64
+/** Earlier releases ignore it, and their next write clears it. */
+const CLOSED_BY_DEFAULT = 128
 const LOSS_FLAGS = { nothing: 0, tail: LOST_TAIL, table: LOST_TAIL | LOST_TABLE, everything: LOST_EVERYTHING }
 const SLOT_NAME = Buffer.from('rotunda side file')
 
@@ -273,7 +277,7 @@ export function decodeMark(name: Uint8Array, record: Uint8Array): CommitMark | '
 export function encodeWatermark(watermark: Watermark): Buffer {
   const payload = writePosition(Buffer.allocUnsafe(WATERMARK_BYTES), watermark)
   payload.writeBigUInt64LE(BigInt(watermark.sequence), POSITION_BYTES)
-  payload[WATERMARK_BYTES - 1] = flagsOf(watermark)
+  payload[WATERMARK_BYTES - 1] = flagsOf(watermark) | (watermark.isOpenByDefault ? 0 : CLOSED_BY_DEFAULT)
   return sealRecord(SLOT_NAME, payload)
 }
 
@@ -289,6 +293,7 @@ export function decodeWatermark(record: Uint8Array): Watermark | 'damaged' {
     shared: (flags & SHARED) !== 0,
     buffered: (flags & BUFFERED) !== 0,
     lost: lostFrom(flags),
+    ...((flags & CLOSED_BY_DEFAULT) === 0 && { isOpenByDefault: true }),
   }
 }
 

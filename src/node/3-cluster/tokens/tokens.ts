@@ -10,8 +10,8 @@
  * for a name or hash and answers with the deciding records, so one of two concurrent requests is refused. No majority
  * is needed: an operator must be able to make a token to repair a cluster.
  *
- * Tokens are kept outside the membership state. A new member briefly knows no tokens. If it requires them, it refuses
- * all clients until then.
+ * Tokens are kept outside the membership state, so a new member asks for them (token-inquiry.ts). An empty record on
+ * the disk says that it has heard of none.
  */
 
 import { limits } from '../../../common/limits.js'
@@ -21,6 +21,7 @@ import type { Clock } from '../../../ports/clock.js'
 import type { Log } from '../../../ports/log.js'
 import type { Hello } from '../../../ports/network.js'
 import { RevokedTokens } from '../../../protocol/tokens/revoked-tokens.js'
+import { INQUIRY, TokenInquiry } from '../../../protocol/tokens/token-inquiry.js'
 import {
   decodeTokens,
   encodeTokens,
@@ -57,6 +58,16 @@ export interface TokenServiceDeps {
   /** The ids of all other members' processes, connected or not. */
   others(): readonly string[]
   wake(): void
+  /** Undefined for a node without a server, which asks nobody. */
+  readonly start?: Start | undefined
+}
+
+interface Start {
+  /** The node has heard, although its disk may have no record. */
+  readonly hadHeard: boolean
+  isOver(): boolean
+  /** False while `others` may be incomplete. */
+  knowsMembers(): boolean
 }
 
 interface Proposal {
@@ -80,6 +91,8 @@ export class TokenService implements Service {
   readonly waits: GossipedRecord['waits']
   readonly #record: GossipedRecord
   readonly #revoked = new RevokedTokens()
+  readonly #inquiry = new TokenInquiry()
+  #isOnDisk = false
   readonly #proposals = new Set<Proposal>()
 
   constructor(deps: TokenServiceDeps) {
@@ -95,8 +108,11 @@ export class TokenService implements Service {
     this.waits = this.#record.waits
     this.handlers = {
       tokensDigest: (from, { digest }) => {
+        if (Buffer.compare(digest, INQUIRY) === 0) return this.#answerInquiry(from)
         this.#revoked.shown(from, digest)
         if (Buffer.compare(digest, this.#digest) !== 0) this.#tell([from], this.#book.records, true)
+        // Only a peer with records compares, so all of its records are retired.
+        else if (this.#stored.length === 0) this.#ask(from)
       },
       tokensKnown: (from, message) => this.#hear(from, message),
       tokensProposed: (from, { tokens }) => {
@@ -108,6 +124,18 @@ export class TokenService implements Service {
 
   get isLoaded(): boolean {
     return this.#record.isLoaded
+  }
+
+  /** True if this node knows whether the cluster has had a token, at least as of an earlier run. */
+  get hasHeard(): boolean {
+    return this.isLoaded && (this.#stored.length > 0 || this.#inquiry.hasHeard)
+  }
+
+  /** True while a starting node has no tokens, and a connected peer may have some. */
+  get awaitsAnswers(): boolean {
+    const { start, peers } = this.#deps
+    if (start === undefined || this.#stored.length > 0) return false
+    return !this.isLoaded || peers.ids.some((peer) => this.#inquiry.awaits(peer))
   }
 
   get book(): TokenSet {
@@ -153,11 +181,40 @@ export class TokenService implements Service {
     const retired = this.#stored.filter((record) => record.revoked && isRetired(record, wallMs))
     if (retired.length > 0 && this.#collector(peer) === undefined) this.#tell([peer], retired, false)
     this.#compare(peer)
+    this.#inquire()
   }
 
   tick(nowMs: number): void {
+    this.#inquire()
     this.#advanceProposals(nowMs)
     this.#record.tick(nowMs)
+  }
+
+  /** Asks the peers that have not answered, and saves the news that there are no tokens. */
+  #inquire(): void {
+    const { start, peers, others, clock } = this.#deps
+    if (start === undefined || !this.isLoaded || this.#stored.length > 0) return
+    const inquiry = this.#inquiry
+    if (!inquiry.hasHeard && start.knowsMembers()) inquiry.review(others())
+    if (inquiry.hasHeard && !this.#isOnDisk) {
+      this.#isOnDisk = true
+      this.#record.changed()
+    }
+    if (inquiry.hasHeard && start.isOver()) return
+    for (const peer of inquiry.due(peers.ids, clock.monotonicMs())) this.#ask(peer)
+  }
+
+  #ask(peer: string): void {
+    this.#deps.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: INQUIRY })
+    this.#deps.wake()
+  }
+
+  #answerInquiry(from: string): void {
+    this.#inquiry.askedBy(from)
+    this.#inquire()
+    const { records } = this.#book
+    // One retired record shows that the cluster has had a token.
+    if (this.hasHeard) this.#tell([from], records.length > 0 ? records : this.#stored.slice(0, 1), false)
   }
 
   #gossip(peers: readonly string[]): void {
@@ -268,6 +325,8 @@ export class TokenService implements Service {
   #hear(from: string, { asks, tokens }: TokensKnown): void {
     const theirs = decodeTokens(tokens)
     this.#learn(theirs)
+    this.#inquiry.answeredBy(from)
+    this.#inquire()
     this.#advanceProposals(this.#deps.clock.monotonicMs())
     if (!asks) return
     const wallMs = this.#deps.clock.wallMs()
@@ -305,6 +364,8 @@ export class TokenService implements Service {
     try {
       if (value === 'unreadable') throw new WireError('the record cannot be read')
       if (value !== undefined) this.#learn(decodeTokens(value))
+      this.#isOnDisk = value !== undefined
+      if (this.#isOnDisk || (this.#deps.start?.hadHeard ?? true)) this.#inquiry.resume()
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       this.#deps.log.warn('tokens-unreadable', {
@@ -312,6 +373,7 @@ export class TokenService implements Service {
       })
     }
     this.#record.loaded()
+    this.#inquire()
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * Finds the members that serve anyone while others require tokens, for the log and the metrics. Only a restart changes
- * a member's access, so each is asked for its report once per connection.
+ * Finds the members that serve anyone while others require tokens, for the log and the metrics. They were opened on
+ * purpose, or run 0.10.0. Only a restart or the cluster's first token changes a member's access, so each is asked for
+ * its report once per connection, and again after that token.
  */
 import { isCoreName } from '../../../common/core-names.js'
 import { limits } from '../../../common/limits.js'
@@ -12,6 +13,7 @@ import type { NodeOptions } from '../../1-base/options.js'
 import type { PeerUnavailable, Service } from '../../1-base/service.js'
 import type { MemberProxy } from '../../2-local/peers/member-proxy.js'
 import type { Peers } from '../../2-local/peers/peers.js'
+import type { TokenService } from '../../3-cluster/tokens/tokens.js'
 
 /** A report lists all members, so a large cluster is not asked all at once. */
 const ASK_EVERY_MS = 1_000
@@ -19,23 +21,33 @@ const ASK_EVERY_MS = 1_000
 interface OpenMembersDeps {
   readonly membership: Pick<Membership, 'state' | 'self'>
   readonly peers: Pick<Peers, 'isUp'>
-  readonly options: Pick<NodeOptions, 'name' | 'exposure' | 'requiresAuth'>
+  readonly options: Pick<NodeOptions, 'name' | 'exposure' | 'requiresAuth' | 'tokenRule'>
+  readonly tokens: Pick<TokenService, 'stored'>
   readonly memberProxy: Pick<MemberProxy, 'pass'>
 }
 
 export class OpenMembers implements Service {
   readonly #deps: OpenMembersDeps
-  /** Undefined also in a worker: the primary speaks for its member. */
-  readonly #own: Access
   /** By id, for connected members. */
   readonly #heard = new Map<string, Access>()
   #askedMs = Number.NEGATIVE_INFINITY
   #turn = 0
+  #hasTokens = false
 
   constructor(deps: OpenMembersDeps) {
-    const { options } = deps
     this.#deps = deps
-    this.#own = isCoreName(options.name) ? undefined : accessOf(options)
+  }
+
+  /** True if this node's clients need a token or a certificate now. */
+  get requiresAuth(): boolean {
+    const { options, tokens } = this.#deps
+    return options.requiresAuth || (options.tokenRule?.isOpenByDefault === true && tokens.stored.length > 0)
+  }
+
+  /** Undefined also in a worker: the primary speaks for its member. */
+  get #own(): Access {
+    const { name, exposure } = this.#deps.options
+    return isCoreName(name) ? undefined : accessOf({ exposure, requiresAuth: this.requiresAuth })
   }
 
   /** Their ids. */
@@ -50,7 +62,11 @@ export class OpenMembers implements Service {
   }
 
   tick(nowMs: number): void {
-    if (this.#own === undefined || nowMs - this.#askedMs < ASK_EVERY_MS) return
+    if (!this.#hasTokens && this.#deps.tokens.stored.length > 0) {
+      this.#hasTokens = true
+      this.#heard.clear()
+    }
+    if (nowMs - this.#askedMs < ASK_EVERY_MS || this.#own === undefined) return
     this.#askedMs = nowMs
     const { membership, peers, memberProxy } = this.#deps
     const unheard = presentMembers(membership.state).filter(

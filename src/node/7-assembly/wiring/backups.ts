@@ -1,12 +1,13 @@
-/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space, activity and the search for open members. */
+/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space, activity, the search for open members and the check of the first token. */
 
 import { encodeSpaceReport } from '../../../wire/space.js'
 import { MemberProxy } from '../../2-local/peers/member-proxy.js'
+import { FirstToken } from '../../3-cluster/tokens/first-token.js'
 import { OpenMembers } from '../../4-upkeep/health/open-members.js'
 import { ClusterActivity } from '../../6-features/activity/cluster-activity.js'
 import { Backups } from '../../6-features/backups/backups.js'
 import type { Base } from './base.js'
-import type { Atomic } from './clients.js'
+import type { Atomic, Settings } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Gc } from './gc.js'
 import type { Health } from './health.js'
@@ -16,7 +17,7 @@ import { wireSpace } from './space.js'
 export function wireBackups(
   base: Base,
   cluster: Cluster,
-  { atomicKeys }: Atomic,
+  { atomicKeys, tokens }: Atomic & Settings,
   repair: Repair & Handoff & Health,
   { tombstoneGc }: Gc,
 ) {
@@ -63,6 +64,8 @@ export function wireBackups(
   const { activitySource: source, busyPercent } = base.hooks
   const thread = () => ({ busyPercent: busyPercent(), lateMs: requests.admission.meanLateMs })
   const activity = new ClusterActivity({ membership, peers, memberProxy, source, thread })
-  const openMembers = new OpenMembers({ membership, peers, memberProxy, options: base.options })
-  return { memberProxy, backups, activity, openMembers, ...space }
+  const openMembers = new OpenMembers({ membership, peers, memberProxy, tokens, options: base.options })
+  const isOpenByDefault = base.options.tokenRule?.isOpenByDefault === true
+  const firstToken = new FirstToken({ clock, membership, peers, memberProxy, tokens, isOpenByDefault })
+  return { memberProxy, backups, activity, openMembers, firstToken, ...space }
 }

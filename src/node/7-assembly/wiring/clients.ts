@@ -27,7 +27,8 @@ export type Settings = ReturnType<typeof wireSettings>
 export type Atomic = ReturnType<typeof wireAtomic>
 
 export function wireSettings(base: Base, { membershipService }: Cluster) {
-  const { guard, membership, peers } = base
+  const { guard, membership, peers, started, hooks } = base
+  const { tokenRule } = base.options
   const { clock, log } = base.ports
   const { outbox, wake } = base.requests
   const buckets = new BucketSettings(membership, (bucket, properties) =>
@@ -42,6 +43,11 @@ export function wireSettings(base: Base, { membershipService }: Cluster) {
     outbox,
     others: () => presentMembers(membership.latest).flatMap(({ id }) => (id === membership.self ? [] : id)),
     wake,
+    start: tokenRule && {
+      hadHeard: tokenRule.isUpgrade && !started.freshlyJoined,
+      isOver: () => !hooks.isStarting(),
+      knowsMembers: () => started.event === 'greet' || ['greeting', 'serving'].includes(hooks.phase()),
+    },
   })
   const lastUses = new LastUses({ clock, guard, peers, membership, tokens, send: base.send })
   const tokenMonitor = new TokenMonitor(clock, tokens, lastUses)

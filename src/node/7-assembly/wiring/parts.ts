@@ -77,7 +77,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...repair,
     ...settling,
     ...gc,
-    ...wireBackups(base, cluster, atomic, { ...repair, ...handoff, ...health }, gc),
+    ...wireBackups(base, cluster, { ...atomic, ...settings }, { ...repair, ...handoff, ...health }, gc),
     ...wireWatches(base, atomic, repair),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
@@ -120,7 +120,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.pace,
     parts.secondCopy,
     parts.memberProxy,
-    parts.openMembers,
+    ...[parts.openMembers, parts.firstToken],
     parts.identity,
     parts.progress,
     parts.rollback,

@@ -76,6 +76,16 @@ const MEMBERS = {
       'is true or false',
     ),
   ),
+  lockOut: optional(
+    field<boolean>(
+      {
+        type: 'boolean',
+        description:
+          "The cluster's first token closes the nodes that are open by default. It is refused while they serve callers without a token, unless this is true.",
+      },
+      'is true or false',
+    ),
+  ),
   hash: {
     ...optional(
       field<string>(
@@ -194,7 +204,7 @@ export const makeToken = defineRoute({
   admits: true,
   answers: { 200: { description: 'Made, and shown once.', headers: WARNING_HEADER, content: inJson(MADE) } },
   work({ exchange, query, body, sinceMs }) {
-    const { name, scopes, endsAt = 0, byCertificate = false, hash } = body
+    const { name, scopes, endsAt = 0, byCertificate = false, hash, lockOut } = body
     const wallMs = Math.max(0, Math.floor(exchange.server.clock.wallMs()))
     // Otherwise a replayed proof could bring back an expired token that the cluster has forgotten.
     if (endsAt !== 0 && endsAt <= wallMs) throw badBody('endsAt is over')
@@ -208,13 +218,13 @@ export const makeToken = defineRoute({
       ...(byCertificate && { byCertificate }),
       grants: scopes.map(grantOf),
     }
-    const request = { kind: 'add', record, deadlineMs: sinceMs + query.timeout } as const
-    const demanded = exchange.server.access.required
+    const request = { kind: 'add', record, lockOut, deadlineMs: sinceMs + query.timeout } as const
     exchange.ask<TokenChanged>(
       (done) => exchange.server.database.changeToken(request, done),
       (outcome) => {
         // A repeated request is told when the token was first made.
         const made = exchange.server.database.tokenBook.live.find((one) => one.hash === record.hash) ?? record
+        const demanded = exchange.server.access.required
         sendJson(
           exchange,
           { ...tokenJson(made), demanded, ...(!byCertificate && token && { token }) },

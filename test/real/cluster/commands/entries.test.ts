@@ -9,8 +9,11 @@ import { TestCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 
-async function world(t: Parameters<typeof TestCluster.start>[0]) {
-  const { nodes, directory } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+async function world(t: Parameters<typeof TestCluster.start>[0], ...flags: string[]) {
+  const { nodes, directory } = await TestCluster.start(t, {
+    nodes: 1,
+    flags: ['--engine', 'memory', ...flags],
+  })
   const { url } = nodes[0]!
   const run = (command: string, input = '') => rotunda([...command.split(' '), '--url', url], { input })
   return { url, directory, run }
@@ -129,7 +132,7 @@ test.serial('the lines of an older export come in, and the import says what they
 })
 
 test.serial('a copy names the tokens that do not reach it', async (t) => {
-  const { url, directory, run } = await world(t)
+  const { url, directory, run } = await world(t, '--require-auth=false')
   const create = async (name: string, scope: string) =>
     `${(await run(`token create ${name} --scope ${scope} --secret-file ${join(directory, 'secret')}`)).stdout}`.trim()
   const [admin, shop] = await Promise.all([create('root', 'admin'), create('shop', 'read:b,write=b')])

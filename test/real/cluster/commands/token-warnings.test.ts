@@ -7,7 +7,8 @@ import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
 async function setUp(t: ExecutionContext) {
-  const { url, setup } = (await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })).nodes[0]!
+  const flags = ['--engine', 'memory', '--require-auth=false']
+  const { url, setup } = (await TestCluster.start(t, { nodes: 1, flags })).nodes[0]!
   const secretFile = setup.flags[setup.flags.indexOf('--secret-file') + 1]!
   const made = await rotunda([
     'token',

@@ -38,6 +38,7 @@ function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial
       data: join(directory, name),
       listen: '127.0.0.1:0',
       peerListen: '127.0.0.1:0',
+      requireAuth: false,
       secretFile,
       ...settings,
     },

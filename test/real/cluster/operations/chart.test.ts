@@ -138,6 +138,16 @@ withHelm('the chart limits memory, lets unready pods find each other, and render
   t.regex(JSON.stringify(jobs.find('CronJob', 'db-restore')), /"restore",.*"--bucket=carts"\]/)
 })
 
+withHelm('the chart always says whether tokens are required, so that no upgraded pod exits', (t) => {
+  const variable = { name: 'ROTUNDA_REQUIRE_AUTH', value: 'false' }
+  const said = ({ container: { args, env } }: ReturnType<typeof render>) => [
+    args.includes('--require-auth'),
+    env.some((one: Manifest) => isDeepStrictEqual(one, variable)),
+  ]
+  t.deepEqual(said(render()), [true, false])
+  t.deepEqual(said(render('requireAuth=false')), [false, true])
+})
+
 withHelm('the CronJob adds a point with a token, and is not taken for a node', async (t) => {
   t.is(render().find('CronJob', 'db-backup'), undefined)
   t.regex(

@@ -27,7 +27,7 @@ test('an open member and a certificate without the advertised address are report
   const exposed = ['--listen', `0.0.0.0:${n2.setup.port}`, '--advertise', `127.0.0.1:${n2.setup.port}`]
   install(right)
   n1.launch('--require-auth', ...tls(right))
-  n2.launch(...exposed, ...tls(live))
+  n2.launch(...exposed, ...tls(live), '--require-auth=false')
   for (const node of nodes) await node.untilSettled(120_000)
 
   const at = ['--url', n1.url, '--ca', made.authority.certificate]

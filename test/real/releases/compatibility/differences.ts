@@ -19,6 +19,8 @@ const OLD_MOCK = 'Its mock cluster has members with a wire version before 0.10.0
 const NO_REASON = 'Its mock node gives the error no reason, which every node from 0.4.0 on does.'
 const BOTH_KINDS = 'An entry of a narrow token also covered the atomic keys of its name.'
 const TRANSPORTS = ['websocket', 'http']
+const CLOSED =
+  'It makes a token, and expects the node to serve callers without one. Tokens now close a cluster.'
 
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
@@ -37,6 +39,16 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       file: 'real/cluster/commands/cli',
       title: 'status and ring tell of the whole cluster, also of a node that is down',
       internal: 'It names the wire version, which has risen.',
+    },
+    {
+      file: 'real/cluster/commands/entries',
+      title: 'a copy names the tokens that do not reach it',
+      corrected: CLOSED,
+    },
+    {
+      file: 'real/cluster/data/watch-protocol',
+      title: 'a watch needs the scope read, and ends with its token',
+      corrected: CLOSED,
     },
     {
       file: 'real/conformance/client-calls',

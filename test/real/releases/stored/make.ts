@@ -153,6 +153,8 @@ class Maker {
     const port = FIRST_PORT + 2 * this.#nodes.length
     const node = nodeIn(this.#folder, name, [port, port + 1], ['--partitions', '16', ...flags], {
       launcher: this.#launcher,
+      // The cluster gets tokens, and is read without one. Releases that lack the setting are open anyway.
+      ...(this.#has('tokens') && { env: { ROTUNDA_REQUIRE_AUTH: 'false' } }),
     })
     this.#nodes.push(node)
     return node

@@ -74,6 +74,9 @@ class Unpacked {
   }
 }
 
+/** The clusters have tokens, and are read without one. */
+const OPEN = ['--require-auth=false']
+
 /** Members whose addresses have all changed need 15 idle seconds to find each other, so tests run side by side. */
 const AT_ONCE = 6
 const waiting: (() => void)[] = []
@@ -100,7 +103,7 @@ for (const release of STORED) {
   testInTurn(`${title}: its cluster starts with this build, one member after another`, async (t) => {
     const unpacked = new Unpacked(t, release)
     const { contents, layout, hints, held } = unpacked.expected.cluster
-    const nodes = await unpacked.nodes(MEMBERS)
+    const nodes = await unpacked.nodes(MEMBERS, OPEN)
     const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
     n1.launch()
     await until('n1 runs', () => n1.passes('/health/live'), 90_000)

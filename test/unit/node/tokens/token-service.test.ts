@@ -36,6 +36,8 @@ class Members {
   /** Their messages are lost, but they count as up. */
   readonly silent = new Set<string>()
   wallMs = TODAY_MS
+  /** They ask for the tokens at a start, as nodes with a server do. */
+  inquire = false
   readonly #ids: readonly string[]
   readonly #services = new Map<string, TokenService>()
   readonly #sent: [from: string, to: string, message: Message][] = []
@@ -54,6 +56,13 @@ class Members {
   /** The records that each member gossips. */
   get gossiped(): number[] {
     return [...this.#services.values()].map(({ book }) => book.records.length)
+  }
+
+  /** What each member knows of the cluster's tokens. */
+  get history(): string[] {
+    return [...this.#services.values()].map(({ hasHeard, stored }) =>
+      hasHeard ? (stored.length > 0 ? 'some' : 'none') : 'unknown',
+    )
   }
 
   connect(from: string, to: string): void {
@@ -107,6 +116,7 @@ class Members {
       outbox: { post: (to, _channel, message) => this.#sent.push([self, to, message]) > 0 },
       others: () => this.#ids.filter((id) => id !== self),
       wake: ignore,
+      start: this.inquire ? { hadHeard: false, isOver: () => false, knowsMembers: () => true } : undefined,
     }
   }
 }
@@ -250,4 +260,42 @@ test('only valid tokens count against the limit, and a refusal names the limit t
     next(many(14_500).map(revoked)),
     /0 valid ones, 14500 revoked ones, which are freed once every member is up/,
   )
+})
+
+/** Members that start on these disks. The others are new. */
+function starting(disks: Record<string, readonly TokenRecord[]>, silent: readonly string[] = []): Members {
+  const members = new Members('a', 'b', 'c')
+  for (const [id, records] of Object.entries(disks)) members.disks.set(id, encodeTokens(records))
+  for (const id of silent) members.silent.add(id)
+  members.inquire = true
+  members.restart()
+  members.run()
+  return members
+}
+
+test('new members do not convince each other that there are no tokens', (t) => {
+  const members = starting({ a: [token(1)] }, ['a'])
+  t.deepEqual(members.history, ['some', 'unknown', 'unknown'])
+  members.silent.clear()
+  members.run()
+  t.deepEqual(members.history, ['some', 'some', 'some'])
+})
+
+test('a new member hears that there are no tokens, and remembers it when it starts alone', (t) => {
+  const members = starting({ a: [] }, ['c'])
+  t.deepEqual(members.history, ['none', 'none', 'unknown'])
+  members.silent.add('a')
+  members.restart()
+  members.run()
+  t.deepEqual(members.history, ['none', 'none', 'unknown'])
+})
+
+test('members that have all lost their record agree that there are no tokens', (t) => {
+  t.deepEqual(starting({}).history, ['none', 'none', 'none'])
+})
+
+test('a new member hears of a token that has long expired', (t) => {
+  const members = starting({ a: [token(1, { endsMs: TODAY_MS - YEAR_MS })] })
+  t.deepEqual(members.history, ['some', 'some', 'some'])
+  t.deepEqual(members.live, [[], [], []])
 })
