@@ -54,16 +54,7 @@ export function resolve(command: Command, args: readonly string[], from = proces
   const given = new Map(all.toReversed().flatMap((layer) => [...layer]))
   const invocation = { ...parseSettings(command.settings, given), operands, warnings }
   warnings.push(...ignoredSettings(command, invocation, sources))
-  warnings.push(...(given.get('scope')?.texts ?? []).flatMap(wideScopeWarnings))
   return invocation
-}
-
-/** `read,write:shop-` looks as if its prefix limited both scopes. */
-function wideScopeWarnings(list: string): string[] {
-  return [...list.matchAll(/(?<=^|,)(read|write|admin)(?=,[a-z,]+([:=][^,]+))/g)].map(
-    ([, scope, limit]) =>
-      `in ${list}, ${scope} applies to all buckets. To limit it too, give ${scope}${limit}; if you mean all buckets, give it a --scope of its own`,
-  )
 }
 
 function pathOf(file: Given): string {

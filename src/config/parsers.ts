@@ -385,12 +385,22 @@ export function metaPair(text: string): readonly (readonly [string, string])[] {
 export function scopes(text: string): readonly string[] {
   const each = text.split(',')
   const bad = each.find((scope) => parseScope(scope) === undefined)
-  return bad === undefined
-    ? each
-    : wants(
-        `read, write, admin or status, or with a prefix read:PREFIX or a name read=BUCKET of up to ${limits.bucketBytes} bytes`,
-        bad,
-      )
+  if (bad !== undefined)
+    wants(
+      `read, write, admin or status, or with a prefix read:PREFIX or a name read=BUCKET of up to ${limits.bucketBytes} bytes`,
+      bad,
+    )
+  // In `read,write:shop-` the prefix looks as if it limited both scopes.
+  const limited = each.map((scope, at) => {
+    const limit = /[:=].*/s.exec(each.slice(at).find((one) => /[:=]/.test(one)) ?? '')?.[0] ?? ''
+    return /^(read|write|admin)$/.test(scope) ? scope + limit : scope
+  })
+  const wide = each.filter((scope, at) => scope !== limited[at])
+  if (wide.length === 0) return each
+  const others = each.filter((scope) => !wide.includes(scope))
+  throw new UsageError(
+    `${text} is ambiguous. To limit every scope, give --scope ${limited.join()}; for ${wide.join(' and ')} in all buckets, give --scope ${wide.join()} --scope ${others.join()}`,
+  )
 }
 
 /** A time, normalised to ISO 8601. A day alone means midnight UTC. */

@@ -86,7 +86,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     keyField: 'a,b', numbers: 'c', decimal: 'comma', encoding: 'latin2',
     pad: 'a:8', columns: 'a,b', dialect: 'mysql', null: 'NA', nest: 'true', shortRows: 'true', types: 'a:time,b:json', timeZone: 'UTC',
     exact: 'true', anonymousNarrowTokens: 'true', noInitial: 'true', cursor: 'c', atomic: 'true',
-    requireAuth: 'true', under: 'a/', seconds: '5', inFlight: '7', benchValueBytes: '5', keys: '9', reads: '90', rate: '8', tokenFile: 't', out: 'o', scope: 'read,write:a', ends: '2030-01-31',
+    requireAuth: 'true', under: 'a/', seconds: '5', inFlight: '7', benchValueBytes: '5', keys: '9', reads: '90', rate: '8', tokenFile: 't', out: 'o', scope: 'read:a,write:a', ends: '2030-01-31',
   } // biome-ignore format: one table
   for (const each of COMMANDS) {
     const operands = each.operands.filter(({ optional }) => !optional).map(({ name }) => name)
@@ -808,10 +808,20 @@ test('the overview lists each command once, under a task, and those for a start 
   t.regex(overview(), /\[FLAGS\]\n\nGet started:\n {2}dev .*\n {2}put .*\n {2}get /)
 })
 
-test('a scope that only seems to share a prefix gets a warning', (t) => {
-  const warned = (scopes: string) => resolved(`token create a --scope ${scopes}`).warnings.join()
-  t.regex(warned('read,write:shop-'), /read applies to all buckets.* give read:shop-;/)
-  t.regex(warned('write,status,read=shop'), /write applies to all buckets.* give write=shop;/)
+test('a scope that only seems to share a prefix is refused, with both spellings', (t) => {
+  const scopesOf = (scopes: string) => resolved(`token create a --scope ${scopes}`).settings.scope.join()
+  for (const [given, narrow, wide] of [
+    ['read,write:shop-', 'read:shop-,write:shop-', 'read --scope write:shop-'],
+    ['write,status,read=shop', 'write=shop,status,read=shop', 'write --scope status,read=shop'],
+    ['read,write,admin:a', 'read:a,write:a,admin:a', 'read,write --scope admin:a'],
+    ['read:a,read,write:b', 'read:a,read:b,write:b', 'read --scope read:a,write:b'],
+  ] as const) {
+    const message = new RegExp(`^--scope ${given} is ambiguous.* --scope ${narrow};.* --scope ${wide}$`)
+    t.throws(() => scopesOf(given), { instanceOf: UsageError, message })
+    t.is(scopesOf(narrow), narrow)
+    t.is(scopesOf(wide), wide.replace(' --scope ', ','))
+  }
+  t.throws(() => resolved('token create a', { ROTUNDA_SCOPE: 'read,write:a' }), { message: /is ambiguous/ })
   for (const right of [
     'read,write',
     'read:a,write:a',
@@ -819,5 +829,5 @@ test('a scope that only seems to share a prefix gets a warning', (t) => {
     'read --scope write:a',
     'read:read,write:a',
   ])
-    t.is(warned(right), '', right)
+    t.is(scopesOf(right), right.replace(' --scope ', ','))
 })

@@ -257,7 +257,7 @@ test('client certificates: by commands, with scopes for a name, on all members',
   t.regex((await run('status')).stderr, /The certificate has no scopes here/)
   const secret = join(cluster.directory, 'secret')
   const given = await run(
-    `token create carts --by-certificate --scope read,write:shop- --secret-file ${secret}`,
+    `token create carts --by-certificate --scope read --scope write:shop- --secret-file ${secret}`,
   )
   t.is(given.stdout.toString(), 'Certificates with the name carts have the scopes read write:shop-.\n')
   await until('the other one knows', async () => (await run('put shop-a k v', second)).code === 0)

@@ -23,9 +23,12 @@ async function createShopToken(
   env: Record<string, string>,
 ) {
   const createShop = (out: string) =>
-    rotunda(['token', 'create', 'shop', '--scope=read,write:shop-', '--out', out, '--url', node.url], {
-      env,
-    })
+    rotunda(
+      ['token', 'create', 'shop', '--scope=read', '--scope=write:shop-', '--out', out, '--url', node.url],
+      {
+        env,
+      },
+    )
   const created = await createShop(file)
   t.is(created.stdout.toString(), `The token is in ${file}.\n`)
   t.regex(created.stderr, /shop reads all buckets; writes those that begin with shop-/)
