@@ -5,7 +5,13 @@
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
-import { createSecureContext, DEFAULT_MIN_VERSION, type SecureContextOptions } from 'node:tls'
+import {
+  checkServerIdentity,
+  createSecureContext,
+  DEFAULT_MIN_VERSION,
+  type PeerCertificate,
+  type SecureContextOptions,
+} from 'node:tls'
 import { limits } from '../common/limits.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Log } from '../ports/log.js'
@@ -230,10 +236,16 @@ function weakLinks(path: string, chain: readonly X509Certificate[], nowMs: numbe
   })
 }
 
-/** Clients ignore the final dot of a name, and the zone of an IPv6 address. */
+/**
+ * By the rules of Node's client, without two that Go, Python or browsers refuse: the Common Name, and a wildcard for a
+ * part of a label. Clients ignore the final dot of a name, and the zone of an IPv6 address.
+ */
 function names(certificate: X509Certificate, host: string): boolean {
   const bare = host.replace(/\.$|%.*/, '')
-  return (isIP(bare) === 0 ? certificate.checkHost(bare) : certificate.checkIP(bare)) !== undefined
+  if (isIP(bare) !== 0) return certificate.checkIP(bare) !== undefined
+  const accepted = certificate.subjectAltName?.split(', ').filter((name) => /^DNS:(\*\.)?[^*]+$/.test(name))
+  const shown = { subject: {}, subjectaltname: accepted?.join(', ') } as PeerCertificate
+  return checkServerIdentity(bare, shown) === undefined
 }
 
 function day(date: string): string {
@@ -415,7 +427,7 @@ export class RenewedCertificate {
     if (this.lacksHost !== undefined)
       this.#log.warn('certificate', {
         warning: `the certificate in ${this.#files.certificate} does not name ${this.lacksHost}, which this node advertises: clients refuse new connections there`,
-        advice: 'add that name to the certificate, or correct --advertise',
+        advice: "add that name to the certificate's subjectAltName, or correct --advertise",
       })
     this.logEnds(Date.now())
   }

@@ -186,10 +186,27 @@ async function loaded(files: CertificateFiles) {
 
 test('a certificate must name the advertised host, by the rules of clients', async (t) => {
   const files = made.make('named', {
-    extensions: 'subjectAltName=DNS:*.db.example,DNS:10.0.0.2,IP:10.0.0.1,IP:fe80::1',
+    extensions:
+      'subjectAltName=DNS:*.db.example,DNS:n*.part.example,DNS:db_2,DNS:10.0.0.2,IP:10.0.0.1,IP:fe80::1',
   })
-  const named = ['a.db.example', 'A.DB.example.', '10.0.0.1', 'fe80:0::1', 'fe80::1%eth0']
-  for (const host of [...named, 'db.example', 'a.b.db.example', '10.0.0.2', '::1', 'named']) {
+  const named = [
+    'a.db.example',
+    'db_1.db.example',
+    'db_2',
+    'A.DB.example.',
+    '10.0.0.1',
+    'fe80:0::1',
+    'fe80::1%eth0',
+  ]
+  for (const host of [
+    ...named,
+    'db.example',
+    'a.b.db.example',
+    'n1.part.example',
+    '10.0.0.2',
+    '::1',
+    'named',
+  ]) {
     const events: string[] = []
     const note = (event: string) => void events.push(event)
     const renewed = await RenewedCertificate.load(
@@ -203,6 +220,16 @@ test('a certificate must name the advertised host, by the rules of clients', asy
       named.includes(host) ? [undefined, []] : [host, ['certificate']],
       host,
     )
+  }
+})
+
+test('a Common Name names no host', async (t) => {
+  const log = { debug() {}, info() {}, warn() {}, error() {} }
+  for (const [at, extensions] of ['basicConstraints=CA:FALSE', 'subjectAltName=IP:10.0.0.1'].entries()) {
+    const files = made.make(`common-${at}`, { subject: '/CN=db.example', extensions })
+    const renewed = await RenewedCertificate.load(files, log, 'db.example')
+    renewed.stop()
+    t.is(renewed.lacksHost, 'db.example', extensions)
   }
 })
 

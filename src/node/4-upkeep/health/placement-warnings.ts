@@ -57,7 +57,7 @@ export function misnamedCertificate(name: string, host: string | undefined): Pla
     {
       urgency: 'now',
       problem: `${name}'s certificate does not name ${host}, which it advertises: clients refuse new connections there`,
-      remedy: `Replace its files with a certificate that also names ${host}; the node takes them within seconds. Or restart it with an --advertise that the certificate names`,
+      remedy: `Replace its files with a certificate that also names ${host} in its subjectAltName; the node takes them within seconds. Or restart it with an --advertise that the certificate names`,
     },
   ]
 }
