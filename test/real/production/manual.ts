@@ -28,6 +28,7 @@ export const MANUAL = {
   ...section('restarts.md', 'Rolling restarts', 'restart'),
   ...section('tls.md', 'Make the certificates', 'makeCa', 'makeCertificate'),
   ...section('tls.md', 'Renew a certificate', 'installCertificate'),
+  ...section('tls.md', 'A CA without key usage', 'reissueCa'),
   ...section('tls.md', 'Turning TLS on', 'tlsKeys', 'tlsOnlyKeys'),
   ...section('tls.md', 'Client certificates', 'clientCaKeys', 'scopesForCertificate'),
   ...section('tokens.md', 'API tokens', 'shopToken'),
