@@ -81,7 +81,7 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
     (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
   // The secret takes the place of a token, whose file may be lost or not made yet.
   if (command.settings.includes('tokenFile') && !invocation.given.has('secretFile'))
-    (await import('./cli/remote/credentials.js')).useToken(tokenFile)
+    (await import('./cli/remote/credentials.js')).useToken(tokenFile, invocation.token)
   if (command.isVerdict) markAsVerdict()
   const run = await command.load()
   const readsFiles = invocation.given.has('data') || invocation.given.has('from')

@@ -417,7 +417,7 @@ const CLUSTER_COMMANDS: readonly Command[] = [
     operands: [{ ...NAME, optional: true }],
     settings: ['json', 'config'],
     notes: [
-      'Without NAME, commands use the default address again. --url, --cluster, ROTUNDA_URL and ROTUNDA_CLUSTER override this choice.',
+      'Without NAME, commands use the default address again. --url, --cluster and --config override this choice. If the environment names another cluster, commands are refused.',
     ],
     examples: ['rotunda cluster use prod', 'rotunda cluster use'],
     load: async () => (await import('./commands/cluster.js')).useCluster,

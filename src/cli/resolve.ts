@@ -16,11 +16,12 @@ import {
   settingKeys,
 } from '../config/settings.js'
 import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
+import { type ClusterSources, chooseCluster, conflictWithChoice } from './choose-cluster.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { type Environment, ignoredSettings, refuseIgnored } from './ignored-settings.js'
 import { type JsonMember, JsonSyntaxError, parseJsonObject } from './json-object.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
-import { type Clusters, clustersPath, load, SAVED_SETTINGS } from './saved-clusters.js'
+import { clustersPath, load } from './saved-clusters.js'
 
 interface SettingSources {
   readonly env: Environment
@@ -31,29 +32,36 @@ const processSources: SettingSources = { env: process.env, readBytes: (path) => 
 
 export function resolve(command: Command, args: readonly string[], from = processSources): Invocation {
   const { flags, operands } = readArguments(command, args)
-  const environment = fromEnvironment(command.settings, from.env)
+  const environment = fromEnvironment(settingKeys, from.env)
   const warnings = unknownVariables(from.env)
-  const file = flags.get('config') ?? environment.get('config')
-  const inFile =
-    file === undefined
-      ? new Map<SettingKey, Given>()
-      : configurationFile(pathOf(file), file.origin, from.readBytes, (sentence) => warnings.push(sentence))
-  const sources = {
-    flags,
-    env: from.env,
-    shared: new Map([...inFile, ...fromEnvironment(settingKeys, from.env)]),
-  }
+  const read = (file: Given | undefined, warn: (sentence: string) => void): Map<SettingKey, Given> =>
+    file === undefined ? new Map() : configurationFile(pathOf(file), file.origin, from.readBytes, warn)
+  const named = command.settings.includes('config') ? environment.get('config') : undefined
+  const file = read(flags.get('config') ?? named, (sentence) => warnings.push(sentence))
+  const sources = { flags, env: from.env, shared: new Map([...file, ...environment]) }
   refuseIgnored(command, sources)
   for (const key of command.flagsOnly ?? []) {
     environment.delete(key)
-    inFile.delete(key)
+    file.delete(key)
   }
-  const layers = [flags, environment, inFile]
-  const loadClusters = () => load(clustersPath(from.env), from.readBytes)
-  const all = command.settings.includes('cluster') ? withCluster(layers, loadClusters) : layers
-  const given = new Map(all.toReversed().flatMap((layer) => [...layer]))
-  const invocation = { ...parseSettings(command.settings, given), operands, warnings }
-  warnings.push(...ignoredSettings(command, invocation, sources))
+  const tokenText = from.env[TOKEN_VARIABLE]
+  const clusterSources: ClusterSources = {
+    ...{ flags, environment, file },
+    fileOfEnvironment: () => (flags.has('config') ? read(named, () => {}) : file),
+    token: tokenText ? { origin: TOKEN_VARIABLE, texts: [tokenText] } : undefined,
+    saved: () => load(clustersPath(from.env), from.readBytes),
+  }
+  const readsFiles = flags.has('data') || flags.has('from')
+  const choice =
+    command.settings.includes('url') && !readsFiles
+      ? chooseCluster(clusterSources, command.settings)
+      : { layers: [flags, environment, file], token: undefined, warnings: [] }
+  const given = new Map(choice.layers.toReversed().flatMap((layer) => [...layer]))
+  const token = choice.token?.texts[0]
+  const invocation = { ...parseSettings(command.settings, given), operands, warnings, token }
+  warnings.push(...ignoredSettings(command, invocation, sources), ...choice.warnings)
+  if (command.name === 'cluster use' && operands[0] !== undefined)
+    warnings.push(...conflictWithChoice(clusterSources, operands[0]))
   return invocation
 }
 
@@ -260,48 +268,4 @@ function parseConfigText(path: string, text: string): readonly JsonMember[] {
     if (!(error instanceof JsonSyntaxError)) throw error
     throw new UsageError(`${path} is not JSON (${placeText(text.slice(0, error.at))}): ${error.message}`)
   }
-}
-
-type Layer = ReadonlyMap<SettingKey, Given>
-
-/**
- * Inserts the settings of the selected saved cluster below the layer that names it, or last for "rotunda cluster use".
- * Layers are in order of precedence. If a higher layer gives a URL, nothing is inserted: one cluster's credentials
- * must not go to another.
- */
-function withCluster(layers: readonly Layer[], load: () => Clusters): readonly Layer[] {
-  const place = layers.findIndex((layer) => layer.has('url') || layer.has('cluster'))
-  const [url, named] = [layers[place]?.get('url'), layers[place]?.get('cluster')]
-  if (url !== undefined && named !== undefined)
-    throw new UsageError(`${url.origin} and ${named.origin} each say which cluster to ask: give one of them`)
-  if (url !== undefined) return layers.map(withoutName)
-  const { inUse, clusters } = load()
-  const name = named === undefined ? inUse : named.texts[0]!
-  if (name === null) return layers
-  if (!Object.hasOwn(clusters, name))
-    throw new UsageError(unknown(named!.origin, name, Object.keys(clusters)))
-  const above = layers.slice(0, place < 0 ? layers.length : place + 1)
-  // A key belongs to its certificate.
-  const hasOwnCertificate = above.some((layer) => layer.has('cert'))
-  const remembered = new Map<SettingKey, Given>([
-    ['cluster', { origin: '"rotunda cluster use"', texts: [name] }],
-  ])
-  for (const key of SAVED_SETTINGS) {
-    const text = clusters[name]![key]
-    if (text === undefined || (key === 'key' && hasOwnCertificate)) continue
-    remembered.set(key, { origin: `--${setting(key).flag} of the cluster ${name}`, texts: [text] })
-  }
-  return [...above, remembered, ...layers.slice(above.length)]
-}
-
-function withoutName(layer: Layer): Layer {
-  return new Map([...layer].filter(([key]) => key !== 'cluster'))
-}
-
-function unknown(origin: string, name: string, known: readonly string[]): string {
-  const hint =
-    known.length === 0
-      ? `"rotunda cluster add ${name} --url URL" saves one`
-      : `the nearest saved name is ${nearest(name, known)}; see "rotunda cluster list"`
-  return `${origin} names the cluster ${JSON.stringify(name)}, which is not known here: ${hint}`
 }

@@ -41,7 +41,7 @@ export function load(path = clustersPath(), readBytes?: (path: string) => Uint8A
     if (!(error instanceof TextFileError)) throw error
     const { code } = (error.cause as NodeJS.ErrnoException) ?? {}
     if (code === 'ENOENT' || code === 'ENOTDIR') return NONE
-    throw new UsageError(`the file of saved clusters, ${path}, ${error.message}`)
+    throw new UsageError(`the file of saved clusters, ${path}, ${error.message}`, { cause: error.cause })
   }
   const found = parsed(text)
   if (found !== undefined) return found

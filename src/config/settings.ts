@@ -1056,6 +1056,8 @@ export interface Invocation {
   readonly operands: readonly string[]
   /** Warnings about input that works but is probably a mistake. */
   readonly warnings: readonly string[]
+  /** The text of ROTUNDA_TOKEN, unless it was given for another cluster. */
+  readonly token?: string | undefined
 }
 
 export const settingKeys = Object.keys(SETTINGS) as SettingKey[]

@@ -17,9 +17,8 @@ const MAX_FILE_BYTES = 16 * 1024
 let token: string | undefined
 
 /** Reads the token from the file, or else the environment. Throws UsageError, which never quotes it. */
-export function useToken(path: string | undefined): void {
-  const text =
-    path === undefined ? process.env[TOKEN_VARIABLE] : readSettingFile('--token-file', path, MAX_FILE_BYTES)
+export function useToken(path: string | undefined, ofVariable: string | undefined): void {
+  const text = path === undefined ? ofVariable : readSettingFile('--token-file', path, MAX_FILE_BYTES)
   const found = text?.trim()
   if (found === undefined || (found === '' && path === undefined)) return
   if (!/^[!-~]+$/.test(found)) {

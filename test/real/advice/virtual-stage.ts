@@ -252,7 +252,8 @@ export class VirtualStage implements Operator {
     const aheadMs = this.nowMs - Date.now()
     const clock = `const D=Date,by=${aheadMs};globalThis.Date=class extends D{constructor(...a){a.length?super(...a):super(D.now()+by)}static now(){return D.now()+by}}`
     const usual = {
-      ROTUNDA_URL: this.urlOf(this.asked),
+      // Beside ROTUNDA_URL, the token and the CA would be for that address alone.
+      ...(!words.includes('--url') && { ROTUNDA_URL: this.urlOf(this.asked) }),
       ROTUNDA_CA: certificates.authority.certificate,
       ROTUNDA_TOKEN: ROOT,
       ...(/^(backup|restore)$/.test(words[0]!) && {

@@ -337,6 +337,10 @@ test('clusters are remembered for this user alone, with no secret', async (t) =>
   t.is(asked[0]!.headers.authorization, 'Bearer rotunda_secret')
   t.is((await run('cluster use prod')).code, 0)
   t.is((await run('get b k')).stdout.toString(), 'x')
+  const ofOther = { ...env, ROTUNDA_URL: 'http://127.0.0.1:1', ROTUNDA_TOKEN: 'rotunda_other' }
+  isOneLine(t, await rotunda(['clear', 'b'], { env: ofOther }), 2, /name different clusters/)
+  await rotunda(['get', 'b', 'k', '--url', url], { env: ofOther })
+  t.deepEqual([asked.length, asked[2]!.headers.authorization], [3, undefined])
   t.regex((await run('cluster list')).stdout.toString(), /^NAME .*\nprod +http:.* in use\n$/)
   t.is((await run('cluster remove prod')).code, 0)
   t.deepEqual(JSON.parse((await run('cluster list --json')).stdout.toString()), [])

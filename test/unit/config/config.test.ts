@@ -217,13 +217,100 @@ test('a remembered cluster is asked where nothing else says which, and its token
   t.is(asked('status --cluster prod', { ROTUNDA_URL: 'env:1', ROTUNDA_CA: 'env' }, null), whole)
   t.is(asked('status --url flag:1'), 'flag:1')
   t.is(asked('status --url flag:1', { ROTUNDA_CLUSTER: 'prod' }), 'flag:1')
-  t.is(asked('status', { ROTUNDA_URL: 'env:1' }), 'env:1')
+  t.is(asked('status', { ROTUNDA_URL: 'env:1' }, null), 'env:1')
   t.is(asked('status --config c'), 'file:1    file')
-  t.is(asked('status', { ROTUNDA_CLUSTER: 'test' }), 'test test:1')
+  t.is(asked('status', { ROTUNDA_CLUSTER: 'test' }, null), 'test test:1')
   t.is(asked('status --token-file own --cert own'), 'prod prod:1 prod.pem own  own')
   t.is(asked('cluster add other --url new:1'), 'new:1')
   t.throws(() => asked('status --cluster prod --url flag:1'), { message: /^--url and --cluster each say/ })
   t.throws(() => asked('status --cluster pord'), { message: /"pord", which is not known here: .* prod;/ })
+})
+
+/** The shell of the manual, on a host of production. */
+const PRODUCTION = { ROTUNDA_CONFIG: 'prod.json', ROTUNDA_TOKEN_FILE: 'admin.token' }
+
+function inShell(line: string, variables: Record<string, string>, inUse: string | null = null) {
+  const env = { XDG_CONFIG_HOME: '/cfg', APPDATA: '/cfg' }
+  const clusters = {
+    staging: { url: 'https://staging:1' },
+    own: { url: 'https://own:1', tokenFile: 'own.token' },
+    prod: { url: 'https://p2:1' },
+  }
+  return resolved(
+    line,
+    { ...env, ...variables },
+    {
+      [clustersPath(env)!]: { inUse, clusters },
+      'prod.json': {
+        ...{ url: 'https://p1:1', join: ['p1:2', 'p2:2', '[::2]:2'], secretFile: 'secret' },
+        ...{ tokenFile: 'status.token', ca: 'prod.pem', cert: 'node.pem' },
+      },
+      'other.json': { url: 'https://other:1' },
+      'bare.json': { tokenFile: 'bare.token' },
+    },
+  )
+}
+
+/** The host that is asked, and all credentials that go there. */
+function sent(...args: Parameters<typeof inShell>): string {
+  const { settings, token } = inShell(...args)
+  const { url, tokenFile, ca, cert, secretFile } = settings
+  return [url.host, tokenFile, token, ca, cert, secretFile].filter(Boolean).join(' ')
+}
+
+test('sources that name different clusters are refused, unless a flag decides', (t) => {
+  const conflicts: [string, Record<string, string>, string | null][] = [
+    ['clear carts', PRODUCTION, 'staging'],
+    ['clear carts', { ROTUNDA_URL: 'env:1' }, 'staging'],
+    ['clear carts', { ROTUNDA_CLUSTER: 'own' }, 'staging'],
+    ['clear carts', { ...PRODUCTION, ROTUNDA_URL: 'https://staging:1' }, null],
+    ['clear carts', { ...PRODUCTION, ROTUNDA_CLUSTER: 'staging' }, null],
+    ['clear carts --config other.json', { ROTUNDA_URL: 'env:1' }, null],
+    ['clear carts', { ROTUNDA_URL: 'https://staging:1/other' }, 'staging'],
+  ]
+  for (const [line, env, inUse] of conflicts) {
+    t.throws(() => sent(line, env, inUse), { instanceOf: UsageError, message: /name different clusters/ })
+    t.is(sent(`${line} --cluster own`, env, inUse), 'own:1 own.token')
+    t.is(sent(`${line} --url flag:1`, env, inUse), 'flag:1')
+  }
+  t.is(sent('status --config prod.json', {}, 'staging'), 'p1:1 status.token prod.pem node.pem')
+  t.is(sent('status', PRODUCTION, 'prod'), 'p1:1 admin.token prod.pem node.pem')
+  t.regex(inShell('cluster use staging', PRODUCTION).warnings.join(), /this shell will be refused/)
+  t.deepEqual(inShell('cluster use prod', PRODUCTION).warnings, [])
+  t.notThrows(() => inShell('backup out --data d', PRODUCTION, 'staging'))
+})
+
+test('credentials go only to the cluster that their source names', (t) => {
+  const shell = { ...PRODUCTION, ROTUNDA_TOKEN: 'T' }
+  t.is(sent('token create a --cluster staging', shell), 'staging:1')
+  t.is(sent('token create a --url https://staging:1', shell), 'staging:1')
+  t.is(sent('cluster add staging --url https://staging:1', shell), 'staging:1')
+  t.is(sent('status --config other.json', shell), 'other:1')
+  t.is(sent('status --url http://p1:1', shell), 'p1:1')
+  t.is(sent('status --url https://p1:9', shell), 'p1:9')
+  t.is(sent('status --url b:1', { ROTUNDA_URL: 'a:1', ROTUNDA_TOKEN: 'T' }), 'b:1')
+  t.is(sent('status --url b:1', { ROTUNDA_CLUSTER: 'own', ROTUNDA_TOKEN: 'T' }), 'b:1')
+  t.is(sent('status', { ROTUNDA_TOKEN: 'T', ROTUNDA_CONFIG: 'bare.json' }, 'staging'), 'staging:1')
+  t.is(sent('status', { ROTUNDA_TOKEN_FILE: 'loose.token' }, 'own'), 'own:1 own.token')
+  t.regex(inShell('status --cluster staging', shell).warnings.join(), /^ROTUNDA_TOKEN_FILE was not given for/)
+  t.deepEqual(inShell('status --cluster own', shell).warnings, [])
+})
+
+test('credentials reach every address of their own cluster', (t) => {
+  for (const url of ['p1:1', 'p1:1/2', 'p2:1', '[::2]:1'])
+    t.regex(sent(`status --url https://${url}`, PRODUCTION), / admin.token prod.pem node.pem$/, url)
+  t.is(sent('token create a', PRODUCTION), 'p1:1 admin.token prod.pem node.pem secret')
+  t.is(sent('cluster add prod', PRODUCTION, 'staging'), 'p1:1 admin.token prod.pem node.pem')
+  t.is(sent('status --config prod.json --token-file own', PRODUCTION), 'p1:1 own prod.pem node.pem')
+  t.is(sent('status --url a:1', { ROTUNDA_TOKEN: 'T', ROTUNDA_CA: 'ca' }), 'a:1 T ca')
+  t.is(
+    sent('status --url localhost:1', { ROTUNDA_URL: 'a:1,127.0.0.1:1', ROTUNDA_TOKEN: 'T' }),
+    'localhost:1 T',
+  )
+  t.is(sent('status --config other.json', { ROTUNDA_TOKEN: 'T' }), 'other:1 T')
+  t.is(sent('status', { ROTUNDA_CLUSTER: 'staging', ROTUNDA_TOKEN: 'T' }), 'staging:1 T')
+  t.is(sent('status --config bare.json --url a:1', {}), 'a:1 bare.token')
+  t.is(sent('status', { ROTUNDA_TOKEN: 'T' }), '127.0.0.1:7400 T')
 })
 
 test('a file of remembered clusters that is damaged stops the command: another cluster would be asked', (t) => {

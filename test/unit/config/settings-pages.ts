@@ -133,5 +133,27 @@ Suppose you set \`ROTUNDA_PREFIX\` and run \`restore\`, which takes a prefix onl
 
 ## Saved clusters
 
-**To save the address of a cluster**, use \`rotunda cluster add\`, and then \`--cluster NAME\` or \`rotunda cluster use NAME\`. The names are stored in \`~/.config/rotunda/clusters.json\` (below \`XDG_CONFIG_HOME\` or, on Windows, \`APPDATA\`). A token that is saved with a cluster is sent to that cluster only.
+**To save the address of a cluster**, use \`rotunda cluster add\`, and then \`--cluster NAME\` or \`rotunda cluster use NAME\`. The names are stored in \`~/.config/rotunda/clusters.json\` (below \`XDG_CONFIG_HOME\` or, on Windows, \`APPDATA\`).
+
+## Which cluster a command asks
+
+\`--url\` or \`--cluster\` decides. Without them, these sources can name a cluster, and the command ends with exit code 2 if two of them differ:
+
+- \`ROTUNDA_URL\` or \`ROTUNDA_CLUSTER\`;
+- \`url\` or \`cluster\` in the configuration file;
+- \`rotunda cluster use\`, unless a file that is given with \`--config\` names a cluster.
+
+Two sources name the same cluster if they share a URL. A source with \`join\` also names those hosts, with the scheme and port of its \`url\`.
+
+A token, CA, client certificate or secret is used only for the cluster that it was given for:
+
+| given | it is for |
+| --- | --- |
+| as a flag | the cluster that the command asks |
+| with \`rotunda cluster add\` | that saved cluster |
+| in the configuration file | the cluster that the file names |
+| in the environment | the cluster that \`ROTUNDA_URL\` or \`ROTUNDA_CLUSTER\` names, or else the file of \`ROTUNDA_CONFIG\` |
+| in a file or environment that names no cluster | any address, but no saved cluster |
+
+So in a shell that is set up for production, \`--cluster staging\` takes none of production's credentials. \`ROTUNDA_TOKEN=… rotunda status --url URL\` sends its token if nothing else in the environment names a cluster.
 `
