@@ -24,6 +24,7 @@ import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import type { CoreProcesses } from './core-processes.js'
+import { NextStartCheck, type SettingsFile } from './next-start.js'
 import { directoriesSetAside, storagePorts, unmergedDirectories } from './storage.js'
 import { checkUpgrade } from './token-upgrade.js'
 
@@ -41,6 +42,8 @@ interface Sharing {
   readonly processes: number
   /** The workers, if this is the primary process. */
   readonly cores?: Pick<CoreProcesses, 'areThere' | 'socketHandoff' | 'metrics'> | undefined
+  /** The configuration file of all of them. */
+  readonly settingsFile?: SettingsFile | undefined
 }
 
 /** A hook where test clusters wrap the ports to inject faults. */
@@ -70,7 +73,7 @@ export async function composeNode(
   config: NodeConfig,
   secret: Secret,
   log: Log,
-  { processes, cores }: Sharing = ALONE,
+  { processes, cores, settingsFile }: Sharing = ALONE,
   makeNode: MakeNode = (ports, options) => new RotundaNode(ports, options),
 ): Promise<ComposedNode> {
   const files = filesFor(log)
@@ -80,6 +83,7 @@ export async function composeNode(
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const isUpgrade = await checkUpgrade(config, storage)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log, config.advertise.host))
+  const nextStart = config.core === undefined ? new NextStartCheck(config, secret, settingsFile) : undefined
   const audit = auditOf(config, secret, log)
   const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
   const ports: NodePorts = {
@@ -90,6 +94,7 @@ export async function composeNode(
     log,
     host: systemHost,
     certificate,
+    nextStart,
     network,
     ...storage,
   }
@@ -125,6 +130,7 @@ export async function composeNode(
     anonymousNarrowTokens: config.anonymousNarrowTokens,
     requireClientCertificate: config.requireClientCertificate,
     certificate,
+    nextStart,
     version: VERSION,
     nodeName: config.name,
     sharing: {

@@ -58,7 +58,8 @@ export function resolve(command: Command, args: readonly string[], from = proces
       : { layers: [flags, environment, file], token: undefined, warnings: [] }
   const given = new Map(choice.layers.toReversed().flatMap((layer) => [...layer]))
   const token = choice.token?.texts[0]
-  const invocation = { ...parseSettings(command.settings, given), operands, warnings, token }
+  const resolveAgain = () => resolve(command, args, from)
+  const invocation = { ...parseSettings(command.settings, given), operands, warnings, token, resolveAgain }
   warnings.push(...ignoredSettings(command, invocation, sources), ...choice.warnings)
   if (command.name === 'cluster use' && operands[0] !== undefined)
     warnings.push(...conflictWithChoice(clusterSources, operands[0]))

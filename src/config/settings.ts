@@ -1058,6 +1058,8 @@ export interface Invocation {
   readonly warnings: readonly string[]
   /** The text of ROTUNDA_TOKEN, unless it was given for another cluster. */
   readonly token?: string | undefined
+  /** The same command line, with the configuration file as it is now. Throws UsageError. */
+  resolveAgain(): Invocation
 }
 
 export const settingKeys = Object.keys(SETTINGS) as SettingKey[]

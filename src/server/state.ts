@@ -8,6 +8,7 @@ import { limits } from '../common/limits.js'
 import { setTimeout } from '../common/real-timers.js'
 import type { ShortageJson } from '../common/status/cluster-json.js'
 import type { Database } from '../node/1-base/api/database.js'
+import type { NextStart } from '../node/1-base/options.js'
 import type { Audit } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
@@ -87,6 +88,7 @@ export interface ServerOptions {
   readonly requireClientCertificate?: boolean | undefined
   /** Serve only TLS. The server calls `stop` on it when it closes. */
   readonly certificate?: ServerCertificate | undefined
+  readonly nextStart?: NextStart | undefined
   readonly version: string
   readonly nodeName: string
   /** Set if the node is one of several processes of its member. */
@@ -126,6 +128,7 @@ export class ServerState {
   readonly allowedOrigins: readonly string[]
   hosts: Hosts
   readonly certificate: ServerCertificate | undefined
+  readonly nextStart: NextStart | undefined
   handshakes: { readonly failed: number } | undefined
   /** Once true, balancers are told to send nothing more. */
   draining = false
@@ -181,6 +184,7 @@ export class ServerState {
     this.unfinishedFrames = new UnfinishedFrames(this.bounds.requestBytesInFlight / 2)
     this.valueBytes = options.valueBytes ?? limits.valueBytes
     this.certificate = options.certificate
+    this.nextStart = options.nextStart
     this.version = options.version
     this.nodeName = options.nodeName
     this.activity = new ActivityRecorder(this)

@@ -2,6 +2,7 @@ import type { ComposedNode } from '../../assembly/compose.js'
 import { CoreProcesses, processesOf, withCores } from '../../assembly/core-processes.js'
 import { prepareDataDirectory } from '../../assembly/data-directory.js'
 import { withPorts } from '../../assembly/listen.js'
+import type { SettingsFile } from '../../assembly/next-start.js'
 import { systemErrorText, UsageError } from '../../config/errors.js'
 import { exposure, type NodeConfig, nodeConfig, secretOf } from '../../config/node-config.js'
 import type { Invocation } from '../../config/settings.js'
@@ -21,9 +22,13 @@ const LINGER_MS = 400
 export async function start(invocation: Invocation): Promise<number> {
   let forceExit = () => process.exit(1)
   const stopRequested = untilStopRequested(invocation.settings.stopWithParent, () => forceExit())
-  const { warnings } = invocation
+  const { warnings, settings, resolveAgain } = invocation
   await serve({
     config: configOf(invocation),
+    settingsFile:
+      settings.config === undefined
+        ? undefined
+        : { path: settings.config, read: () => nodeConfig(resolveAgain()) },
     processes: undefined,
     warnings,
     stopRequested,
@@ -36,6 +41,7 @@ export async function start(invocation: Invocation): Promise<number> {
 
 interface ServeOptions {
   readonly config: NodeConfig
+  readonly settingsFile?: SettingsFile | undefined
   /**
    * For a worker, the number of processes that share the host. Undefined for the primary, which supervises the
    * workers.
@@ -92,6 +98,7 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
   try {
     const end = await runNode({
       config,
+      settingsFile: serving.settingsFile,
       secret,
       log,
       stopRequested,

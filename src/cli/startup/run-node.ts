@@ -5,6 +5,7 @@ import { type ComposedNode, composeNode, endAudit } from '../../assembly/compose
 import type { CoreProcesses } from '../../assembly/core-processes.js'
 import { markAsClone, namingDirectory } from '../../assembly/data-directory.js'
 import { checkPeerListen, listen } from '../../assembly/listen.js'
+import type { SettingsFile } from '../../assembly/next-start.js'
 import { setAside } from '../../assembly/storage.js'
 import { limits } from '../../common/limits.js'
 import { coreAddress } from '../../common/network/core-address.js'
@@ -25,6 +26,7 @@ type End = 'asked' | StartFailure
 
 interface Run {
   readonly config: NodeConfig
+  readonly settingsFile: SettingsFile | undefined
   readonly secret: Secret
   readonly log: ProcessLog
   readonly stopRequested: Promise<'asked'>
@@ -78,6 +80,7 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
 
 async function runOnce({
   config,
+  settingsFile,
   secret,
   log,
   stopRequested,
@@ -90,6 +93,7 @@ async function runOnce({
   const composed = await composeNode({ ...config, ...ofCommand }, secret, log, {
     processes,
     cores,
+    settingsFile,
   })
   const { node, api } = composed
   node.supervisor.onCores = (names) => cores?.want(names)

@@ -401,7 +401,7 @@ const CONDITION_FIELDS = object({
   ),
   placement: listOf(
     PLACEMENT_WARNING,
-    'Flags that it ignores, a zone with too few members, and a certificate that lacks its advertised address.',
+    'Flags that it ignores, a zone with too few members, a certificate that lacks its advertised address, and files with which it could not start again.',
   ),
   storage: STORAGE,
   hints: HINTS,

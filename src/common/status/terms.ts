@@ -6,6 +6,9 @@ export const ABSENCES = {
   silent: 'it fell silent, as a frozen process, a dead machine or a broken network does',
 } as const
 
+/** Follows the member's name in a warning. `ok-to-stop` of other releases looks for it, so it must not change. */
+export const CANNOT_START = 'could not start again'
+
 export const LINK_TROUBLES = {
   breaks: 'keeps breaking',
   slow: 'takes over a second for a round trip',

@@ -1,5 +1,6 @@
 /**
- * Tells whether members may stop: every kind of call that works now must go on working through each other member.
+ * Tells whether members may stop: every kind of call that works now must go on working through each other member,
+ * and they must be able to start again.
  * Each member is asked now, since gossip still calls one complete that has just come back empty.
  *
  * A node runs this for `GET /v1/cluster/ok-to-stop`. During an upgrade the command runs it too, since its release may
@@ -9,7 +10,7 @@
 import { hostName } from '../../common/core-names.js'
 import { RotundaError } from '../../common/errors.js'
 import type { ClusterJson, MemberJson, StopVerdictJson } from '../../common/status/cluster-json.js'
-import { sicknessText } from '../../common/status/terms.js'
+import { CANNOT_START, sicknessText } from '../../common/status/terms.js'
 import { isUp, joinNames } from '../members.js'
 import { buildsByIndex, unbuiltAt, unbuiltText } from '../storage/indexes.js'
 import { type Ask, type SurveyedMember, surveyMembers, type View } from '../survey.js'
@@ -74,7 +75,12 @@ export async function judgeStop(
     impairedQuorums(stop, accepted) ??
     unseenClients(stop) ??
     (request.majorityOnly ? undefined : (hungListings(stop) ?? failingIndexes(stop)))
-  if (refusal !== undefined) return { okToStop: false, members, ...refusal }
+  const faults = startFaults(stop)
+  if (refusal !== undefined || faults.length > 0) {
+    const reasons = [...(refusal?.reasons ?? []), ...faults]
+    // A supervisor stops the node whatever the answer, so --wait still waits until the cluster can spare it.
+    return { okToStop: false, members, reasons, waitingHelps: refusal?.waitingHelps ?? false }
+  }
   const warnings = warningsOf(stop)
   return {
     okToStop: true,
@@ -83,6 +89,14 @@ export async function judgeStop(
     waitingHelps: true,
     ...(warnings.length > 0 && { warnings }),
   }
+}
+
+function startFaults({ going }: Stop): string[] {
+  return going.flatMap(({ name, report }) =>
+    (report?.condition.placement ?? [])
+      .map(({ problem }) => problem)
+      .filter((problem) => problem.startsWith(`${name} ${CANNOT_START}`)),
+  )
 }
 
 function warningsOf({ staying }: Stop): string[] {

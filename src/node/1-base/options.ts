@@ -15,6 +15,14 @@ import type { Durability } from './storage/index.js'
 
 export type { ReplacedMember }
 
+/** Whether the node's member could start again with its files as they are now. */
+export interface NextStart {
+  /** Why it could not, as last checked. */
+  readonly fault: string | undefined
+  /** Brings `fault` up to date. Calls `done` within a second. */
+  check(done: () => void): void
+}
+
 export interface NodePorts {
   readonly clock: Clock
   readonly random: Random
@@ -28,6 +36,8 @@ export interface NodePorts {
   readonly network: Network
   /** Absent: the node reports nothing about its host. */
   readonly host?: Host
+  /** Absent: the node has no files, or the primary process checks them. */
+  readonly nextStart?: NextStart | undefined
   /** The server's TLS certificate, for diagnostics. It may be renewed. Absent: clients are served without TLS. */
   readonly certificate?:
     | {

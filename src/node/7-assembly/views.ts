@@ -25,7 +25,7 @@ import { speaksOf } from '../../protocol/membership/versions.js'
 import { runOf } from '../../protocol/tombstone-gc/history.js'
 import type { Explained } from '../1-base/api/administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from '../1-base/api/cluster-view.js'
-import { misnamedCertificate } from '../4-upkeep/health/placement-warnings.js'
+import { cannotStart, misnamedCertificate } from '../4-upkeep/health/placement-warnings.js'
 import { partitionsWithoutMajority } from '../4-upkeep/health/quorum-reach.js'
 import { isMeasured } from '../4-upkeep/rebalance/room.js'
 import { unbuiltIndexes } from '../6-features/indexes/cluster-indexes.js'
@@ -205,6 +205,7 @@ function conditionOf(running: NodeParts): Condition {
     placement: [
       ...running.placementWarnings.found,
       ...misnamedCertificate(options.name, ports.certificate?.lacksHost),
+      ...cannotStart(options.name, ports.nextStart?.fault),
     ],
     storage: {
       state: guard.state,

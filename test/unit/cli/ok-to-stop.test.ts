@@ -2,6 +2,7 @@ import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../../src/common/status/cluster-json.js'
 import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/quorums/bucket-quorums.js'
 import { judgeStop } from '../../../src/diagnostics/quorums/ok-to-stop.js'
+import { cannotStart, misnamedCertificate } from '../../../src/node/4-upkeep/health/placement-warnings.js'
 import { SPEAKS } from '../../../src/wire/versions.js'
 import { HEALTHY } from '../../support/model/healthy-condition.js'
 import { rotunda } from '../../support/processes/run.js'
@@ -58,6 +59,18 @@ test('members may stop if every partition keeps a majority', async (t) => {
   t.like(await judge(['e'], { gossip: { a: { liveness: 'down' } } }), { okToStop: true })
   await t.throwsAsync(judge(['x']), { code: 'NOT_FOUND', message: 'No member is named x.' })
   await t.throwsAsync(judge([], { zones: ['x'] }), { code: 'NOT_FOUND' })
+})
+
+test('a member that could not start again may not stop, and others may', async (t) => {
+  const own = { b: { condition: { placement: cannotStart('b', 'no key') } } }
+  const no = { okToStop: false, reasons: ['b could not start again: no key'], waitingHelps: false }
+  t.like(await judge(['b'], { own }), no)
+  t.like(await judge(['b'], { own, majorityOnly: true }), no)
+  t.like(await judge(['c'], { own }), { okToStop: true })
+  const alsoNeeded = await judge(['b'], { own, gossip: { c: { liveness: 'down' } } })
+  t.deepEqual([alsoNeeded.reasons.at(-1), alsoNeeded.waitingHelps], [no.reasons[0], true])
+  const placement = misnamedCertificate('b', 'host')
+  t.like(await judge(['b'], { own: { b: { condition: { placement } } } }), { okToStop: true })
 })
 
 const UNCOUNTED: Record<string, [Told, string]> = {

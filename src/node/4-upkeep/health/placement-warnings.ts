@@ -1,7 +1,8 @@
-/** Warns of surprises of placement: flags that a restart ignores, a zone too small for its share, fewer members than N, and a certificate for another address. */
+/** Warns of surprises of placement: flags that a restart ignores, a zone too small for its share, fewer members than N, a certificate for another address, and files that would fail a start. */
 
 import { isCoreName } from '../../../common/core-names.js'
 import type { PlacementWarning } from '../../../common/status/cluster-json.js'
+import { CANNOT_START } from '../../../common/status/terms.js'
 import type { Log } from '../../../ports/log.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
 import { departed, factsOf, weightAndZone } from '../../../protocol/membership/state.js'
@@ -58,6 +59,18 @@ export function misnamedCertificate(name: string, host: string | undefined): Pla
       urgency: 'now',
       problem: `${name}'s certificate does not name ${host}, which it advertises: clients refuse new connections there`,
       remedy: `Replace its files with a certificate that also names ${host} in its subjectAltName; the node takes them within seconds. Or restart it with an --advertise that the certificate names`,
+    },
+  ]
+}
+
+/** It is no field of its own, since a member of 0.10.0 passes on only the fields that it knows. */
+export function cannotStart(name: string, fault: string | undefined): PlacementWarning[] {
+  if (fault === undefined) return []
+  return [
+    {
+      urgency: 'soon',
+      problem: `${name} ${CANNOT_START}: ${fault}`,
+      remedy: 'Correct that while it still runs: docs/reference/checks.md#files-that-a-start-needs',
     },
   ]
 }

@@ -59,7 +59,7 @@ const RETRY_MS = 25
 
 type Done<Outcome> = (outcome: Outcome | Failure) => void
 
-export interface BackupsDeps extends Pick<NodePorts, 'clock' | 'scheduler'> {
+export interface BackupsDeps extends Pick<NodePorts, 'clock' | 'scheduler' | 'nextStart'> {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly governor: Governor
@@ -81,6 +81,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   readonly #reader: BackupReader
   readonly #restorer: Restorer
   #busyUntilMs = 0
+  #isStopped = false
 
   constructor(deps: BackupsDeps) {
     const { clock, scheduler, guard, membership, governor } = deps
@@ -168,7 +169,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     deadlineMs: number,
     done: Done<Answered>,
   ): void {
-    if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
+    if (request.kind === 'view') return this.#answerView(done)
     if (this.#deps.lacksMembership() || this.#deps.membership.isOut) return done(NO_MEMBER)
     this.#busyUntilMs = this.#deps.clock.monotonicMs() + BUSY_MS
     switch (request.kind) {
@@ -192,6 +193,21 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
         )
       }
     }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #answerView(done: Done<Answered>): void {
+    const { nextStart, enter } = this.#deps
+    const answer = () => done({ status: 'ok', body: encodeView(this.#view) })
+    if (nextStart === undefined) return answer()
+    nextStart.check(() => {
+      if (this.#isStopped) return
+      enter()
+      answer()
+    })
   }
 
   get #view(): ClusterView {

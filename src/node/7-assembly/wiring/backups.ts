@@ -47,6 +47,7 @@ export function wireBackups(
   const backups = new Backups({
     clock,
     scheduler,
+    nextStart: base.ports.nextStart,
     guard,
     membership,
     governor,

@@ -14,7 +14,7 @@ import {
 import type { Viewed } from '../../../node/1-base/api/administration.js'
 import type { ClusterView, RingView } from '../../../node/1-base/api/cluster-view.js'
 import { FEATURES } from '../../features.js'
-import { knownCluster, knownRing } from '../../known-cluster.js'
+import { checkedCluster, knownRing } from '../../known-cluster.js'
 import { MEMBER, TIMEOUT } from '../../parameter.js'
 import {
   BUCKETS_SECONDS,
@@ -126,7 +126,9 @@ export const showCluster = defineRoute({
     const show = (view: ClusterView, requests: KeyRequestsJson | null) =>
       sendJson(exchange, clusterJson(view, requests, mayListBucket(exchange)), memberHeader(exchange, member))
     if (member === undefined || member === database.nodeId)
-      show(knownCluster(database), keyRequests(exchange.server))
+      checkedCluster(exchange.server)
+        .then((view) => show(view, keyRequests(exchange.server)))
+        .catch((error: unknown) => exchange.failWith(error))
     else
       exchange.ask<Viewed>(
         (done) => database.view({ member, deadlineMs: sinceMs + timeout }, done),

@@ -5,7 +5,7 @@ import { STOP_VERDICT } from '../../../common/status/cluster-json.js'
 import { judgeStop } from '../../../diagnostics/quorums/ok-to-stop.js'
 import type { Viewed } from '../../../node/1-base/api/administration.js'
 import type { ClusterView } from '../../../node/1-base/api/cluster-view.js'
-import { knownCluster } from '../../known-cluster.js'
+import { checkedCluster } from '../../known-cluster.js'
 import { badParameter, flag, names, TIMEOUT, withHiddenDefault } from '../../parameter.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { clusterJson } from './cluster.js'
@@ -16,7 +16,7 @@ export const showOkToStop = defineRoute({
   needs: 'status',
   summary: 'May these members stop now?',
   description:
-    'They may if every kind of call that works now would go on working through each other member, and every bucket could meet its own `r` and `w`. It reserves nothing: two callers may both be told yes.',
+    'They may if every kind of call that works now would go on working through each other member, and every bucket could meet its own `r` and `w`. They must also be able to start again with their present files. It reserves nothing: two callers may both be told yes.',
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
@@ -42,10 +42,11 @@ export const showOkToStop = defineRoute({
     }
     const request = { members, zones, majorityOnly }
     const buckets = request.majorityOnly ? [] : database.savedBuckets()
-    const [own, owners] = [knownCluster(database), database.ownerLists()]
-    if (own.waitsFor === undefined && owners.length === 0) return exchange.fail('NOT_READY')
-    judgeStop(request, asView(own), owners, ask, buckets)
-      .then((verdict) => {
+    checkedCluster(exchange.server)
+      .then(async (own) => {
+        const owners = database.ownerLists()
+        if (own.waitsFor === undefined && owners.length === 0) return exchange.fail('NOT_READY')
+        const verdict = await judgeStop(request, asView(own), owners, ask, buckets)
         if (verdict.okToStop) return sendJson(exchange, verdict)
         const message = `Not ok to stop: ${verdict.reasons.join('; ')}.`
         exchange.fail('NOT_OK_TO_STOP', { message, beside: { ...verdict } })
