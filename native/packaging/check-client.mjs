@@ -147,7 +147,7 @@ async function uses() {
   const ports = ['--listen', `127.0.0.1:${client}`, '--peer-listen', `127.0.0.1:${peer}`]
   const node = await startNode({
     script: path.join(ROOT, 'native', 'rotunda.cjs'),
-    args: ['start', '--name', 'n1', '--data', path.join(scratch, 'data'), ...ports],
+    args: ['start', '--name', 'n1', '--data', path.join(scratch, 'data'), '--new-cluster', ...ports],
     urls: [url],
   })
   try {

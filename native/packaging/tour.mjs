@@ -48,6 +48,7 @@ async function startIn(project, name, [client, peer], flags) {
   const args = [
     ...['start', '--name', name, '--data', path.join('José', '数据', name), '--stop-with-parent'],
     ...['--listen', `127.0.0.1:${client}`, '--peer-listen', `127.0.0.1:${peer}`, ...flags],
+    ...(flags.includes('--join') ? [] : ['--new-cluster']),
   ]
   const { command: script, folder: cwd, env } = project
   return { url, ...(await startNode({ script, args, cwd, env, urls: [url] })) }

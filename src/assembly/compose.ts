@@ -12,6 +12,7 @@ import { AuditLog } from '../io/audit-log.js'
 import { RenewedCertificate } from '../io/certificate.js'
 import { eventLoopScheduler, systemClock } from '../io/clock.js'
 import { systemHost } from '../io/host.js'
+import { whyUnreachable } from '../io/network/loopback.js'
 import { WsNetwork } from '../io/network/ws-network.js'
 import { systemRandom } from '../io/random.js'
 import { fitLimits, memoryShares, memoryShortage, processMemory } from '../io/resources.js'
@@ -100,6 +101,8 @@ export async function composeNode(
   }
   const options: NodeOptions = {
     ...membershipOptions(config),
+    isUnknown: secret.isNew === true || config.hasNewPeerPort === true,
+    whyUnreachable: config.core === undefined ? await whyUnreachable(config) : undefined,
     durability: config.durability,
     minFreeBytes,
     cacheBytes,

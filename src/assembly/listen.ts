@@ -18,6 +18,7 @@ export async function withPorts(config: NodeConfig): Promise<NodeConfig> {
     peerListen,
     advertise: { ...config.advertise, port: config.advertise.port || listen.port },
     peerAdvertise: { ...config.peerAdvertise, port: config.peerAdvertise.port || peerListen.port },
+    hasNewPeerPort: config.peerListen.port === 0 && config.peerAdvertise.port === 0,
   })
 }
 

@@ -418,6 +418,8 @@ export const limits = {
   /** Unauthenticated peer connections. Above this the oldest is closed. */
   peerUnprovenConnections: 64,
   peerHandshakeMs: 5_000,
+  /** The longest pause between two attempts to dial a member. */
+  peerRedialMs: 5_000,
   /** Cluster secrets known at a time: a rotation needs two. */
   secrets: 8,
   /** Writes that wait for the disk: some seconds' worth. Beyond it they are refused before anything has begun. */
@@ -546,6 +548,11 @@ export const limits = {
   restartReserveMs: 1_000,
   /** A sole member waits this long for its `--join` addresses. If they lead to members, its directory is an old copy. */
   askSeedsMs: 5_000,
+  /**
+   * An empty node waits this long before it founds a cluster alone. A member that knows it calls sooner: after an attempt
+   * that hangs (`peerHandshakeMs`), a pause (`peerRedialMs`) and a handshake.
+   */
+  awaitCallersMs: 11_000,
   /**
    * Background rate limit in units per second (a unit costs about one client request): the guaranteed minimum, and a
    * maximum above what a task can use. Then the window for client p99, and its longest extension under light traffic.

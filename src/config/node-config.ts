@@ -28,6 +28,8 @@ export interface NodeConfig {
   /** The addresses given to clients and peers. Port 0 means the port listened on. */
   readonly advertise: HostPort
   readonly peerAdvertise: HostPort
+  /** The advertised peer port was picked at this start, so no other node knows it. */
+  readonly hasNewPeerPort?: boolean
   /** Further names by which clients may call it, without ports. */
   readonly allowHosts: readonly string[]
   /** Origins whose web pages may connect; `*` for all. */

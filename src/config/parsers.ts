@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs'
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { LABEL_PATTERN, limits } from '../common/limits.js'
 import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
@@ -108,16 +108,7 @@ function webOrigin(text: string): string | undefined {
   return /^https?$/.test(scheme) ? new URL(text).origin : `${scheme}://${match[2]}`
 }
 
-const loopback = new BlockList()
-loopback.addSubnet('127.0.0.0', 8, 'ipv4')
-loopback.addAddress('::1', 'ipv6')
-
-/** 127.0.0.0/8, ::1 or localhost. */
-export function isLoopback(host: string): boolean {
-  const version = isIP(host)
-  if (version === 0) return host.toLowerCase() === 'localhost'
-  return loopback.check(host, version === 4 ? 'ipv4' : 'ipv6')
-}
+export { isLoopback } from '../io/network/loopback.js'
 
 /** True for "all interfaces", which one can listen on but not connect to. */
 export function isWildcard(host: string): boolean {

@@ -194,11 +194,11 @@ export const SETTINGS = {
     help: 'The peer addresses of all nodes, the same list for each. They form a cluster together; new nodes join it.',
     parse: hostPortList,
     repeats: true,
-    without: 'an empty directory starts a cluster of its own',
+    without: 'an empty directory starts a cluster of its own, unless members call within 11 s',
   },
   newCluster: {
     flag: 'new-cluster',
-    help: 'Start a new cluster on an empty directory, regardless of --join, and stay in it even if another cluster knows this node.',
+    help: 'Start a new cluster on an empty directory at once, regardless of --join, and stay in it even if another cluster knows this node.',
     parse: toggle,
     fallback: 'false',
   },

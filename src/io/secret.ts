@@ -32,6 +32,8 @@ export interface Secret {
   readonly keys: readonly string[]
   /** Sentences for the log: what is dangerous about this file, though it works. */
   readonly warnings: readonly string[]
+  /** This process has made its key, so no running cluster has it. A new file is not enough: it may be a copy. */
+  readonly isNew?: boolean
 }
 
 /** Reads a secret file. Throws SecretError, with one clear sentence, where it cannot be used. */
@@ -147,16 +149,17 @@ export function findSecret(place: SecretPlace, env: NodeJS.ProcessEnv = process.
   }
   const shared = userSecretPath(env)
   if (shared === undefined) return secretOfOneNode(own)
+  const isNew = statOf(shared) === undefined
   const keys = readSecret(ensureSecret(shared)).keys
   createSecret(own, `${keys.join('\n')}\n`)
-  return readSecret(own)
+  return { ...readSecret(own), ...(isNew && { isNew }) }
 }
 
 /** A container's user may have no home, and nothing that it may write but the data. */
 function secretOfOneNode(path: string): Secret {
   const { keys, warnings } = readSecret(ensureSecret(path))
   const alone = `this user cannot store a shared secret for the nodes of this machine: start others with --secret-file ${path}`
-  return { path, keys, warnings: [...warnings, alone] }
+  return { path, keys, warnings: [...warnings, alone], isNew: true }
 }
 
 /** Makes a secret file with one fresh key unless there is one, and gives its path. */

@@ -37,6 +37,13 @@ export type DialFailure =
   | 'too-many-peers'
   | 'stopping'
 
+export interface AddressFault {
+  /** False if a later attempt may succeed, as when a name is not known yet. */
+  readonly isFinal: boolean
+  /** A clause for people. */
+  readonly text: string
+}
+
 export interface NetworkSink {
   /**
    * Whether to link with this compatible node. Asked in every handshake of a control connection, also when the other
@@ -98,6 +105,11 @@ export interface Network {
   undial(address: string): void
   /** Dials a node that is no peer once, so that both sides see each other's Hello. A failure is reported only as `stranger`. */
   probe(peer: NamedPeer): void
+  /**
+   * Dials a node that wants to join at the address that it advertises, and makes no link. `members`: the peer addresses of
+   * those who will dial it. `done` gets undefined if they can. Absent: every address leads to its node.
+   */
+  checkAddress?(peer: NamedPeer, members: readonly string[], done: (fault?: AddressFault) => void): void
   /** Closes the connection to this peer now (it misbehaved, or was refused). */
   drop(peerId: string, reason: string): void
   /**

@@ -9,7 +9,7 @@ import { limits } from '../common/limits.js'
 export type Phase =
   /** The storage is being opened. */
   | 'opening'
-  /** The directory has no cluster. */
+  /** The directory has no cluster. The node looks for one, or waits to be called by one. */
   | 'joining'
   /** The only member asks its `--join` addresses whether the cluster has grown without this directory. */
   | 'asking'
@@ -145,14 +145,20 @@ export interface Found {
   /** Its node has been a member, and the database has lost that. */
   readonly wasEmptied: boolean
   readonly wantsToJoin: boolean
+  /** A cluster may know this node from before it lost its directory. */
+  readonly mayBeKnown: boolean
 }
 
-/** A directory that is unreadable or has lost its identity never starts as if it were new. */
+/**
+ * A directory that is unreadable or has lost its identity never starts as if it were new. A node that may be known
+ * joins even without addresses: its members may call, and otherwise it founds a cluster later (joining/bootstrap.ts).
+ */
 export function decideStart(found: Found): 'resume' | 'join' | 'found' | 'no identity' | 'no database' {
   if (found.records === 'both') return 'resume'
   if (found.records === 'damaged' || found.hasRows) return 'no identity'
   if (found.wantsToJoin) return 'join'
-  return found.wasEmptied ? 'no database' : 'found'
+  if (found.wasEmptied) return 'no database'
+  return found.mayBeKnown ? 'join' : 'found'
 }
 
 /** What a directory with a cluster says of itself. */

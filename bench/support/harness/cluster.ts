@@ -1,7 +1,7 @@
 /** Starts Rotunda or the baseline as real processes, on free ports and in a temporary directory. They end with the benchmark. */
 
 import type { ChildProcess } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -250,7 +250,10 @@ function commandOf(
       ]
     case 'rotunda': {
       const { told } = options
-      const join = number === 0 ? [] : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
+      // The first node would wait for the members of an earlier cluster.
+      const first = options.build === undefined && !existsSync(data) ? ['--new-cluster'] : []
+      const join =
+        number === 0 ? first : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
       const listen = [
         '--listen',
         `127.0.0.1:${clientPorts[number]}`,

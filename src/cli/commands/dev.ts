@@ -51,9 +51,11 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   const { nodes, port: firstPort, devListen: host } = settings
   const plans = await planNodes({ root, nodes, firstPort, host })
   const secretFile = ensureSecret(join(root, 'secret'))
+  // No other member exists that could call it, so it need not wait for one.
+  const ofSoleNode = nodes === 1 && leftOut(root, nodes).length === 0 ? ['--new-cluster'] : []
   const supervisor = new Supervisor({
     plans,
-    flags: (plan) => nodeFlags(plan, plans, secretFile, invocation),
+    flags: (plan) => [...nodeFlags(plan, plans, secretFile, invocation), ...ofSoleNode],
     // The URL may hold a password, and all users of a host can read a process's flags.
     env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
     level: settings.logLevel ?? 'warn',

@@ -417,7 +417,7 @@ export class DialAttempt implements OpenDial {
 }
 
 /** Explains the errors of an address that is not a peer port. */
-function noPeerText({ code, text }: Ending): string {
+export function noPeerText({ code, text }: Ending): string {
   if (code === 'ECONNREFUSED') return `nothing listens there (${text})`
   // ws has no code for an HTTP answer that is no upgrade.
   const isOther = code?.startsWith('HPE_') || text.startsWith('Unexpected server response')

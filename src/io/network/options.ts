@@ -60,7 +60,7 @@ export const DEFAULT_TIMING: NetworkTiming = {
   stalledTicks: 6,
   handshakeMs: limits.peerHandshakeMs,
   backoffLeastMs: 50,
-  backoffMostMs: 5_000,
+  backoffMostMs: limits.peerRedialMs,
   stableMs: 10_000,
   closeMs: 1_000,
 }

@@ -17,6 +17,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { LogEvent } from '../../ports/log-events.js'
 import type {
+  AddressFault,
   Channel,
   Hello,
   HelloSource,
@@ -25,6 +26,7 @@ import type {
   NetworkSink,
   SendResult,
 } from '../../ports/network.js'
+import { addressFault } from './address-check.js'
 import { PieceSlabs } from './connection.js'
 import { DialAttempt, Dialler, type DiallerListener, type LinkDeps, type Outcome } from './dialler.js'
 import { Keyring } from './handshake.js'
@@ -137,6 +139,14 @@ export class WsNetwork implements Network {
     })
     this.#probes.set(id, attempt)
     attempt.start()
+  }
+
+  checkAddress(peer: NamedPeer, members: readonly string[], done: (fault?: AddressFault) => void): void {
+    const sink = this.#sink
+    if (sink === undefined) return
+    void addressFault(this.#deps, peer, members).then((fault) => {
+      if (this.#sink === sink) done(fault)
+    })
   }
 
   drop(peerId: string, reason: string): void {

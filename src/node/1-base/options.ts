@@ -64,9 +64,9 @@ export interface NodeOptions {
   /** Those of the two that the operator has named. After the first join they are only compared. */
   readonly given?: { readonly zone?: string; readonly weight?: number }
   /**
-   * Seed addresses. With none and an empty directory, the node founds a cluster. If its own address is listed, a
-   * cluster is founded once all other seeds are up and have none (see protocol/membership). A member also dials the
-   * seeds when another member is missing.
+   * Seed addresses. None is the same as only its own. If its own address is listed, a cluster is founded once all other
+   * seeds are up and have none (protocol/joining/bootstrap.ts). A member also dials the seeds when another member is
+   * missing.
    */
   readonly join: readonly string[]
   /**
@@ -74,6 +74,10 @@ export interface NodeOptions {
    * it as a member.
    */
   readonly newCluster?: boolean
+  /** No cluster can call this node, because its secret or its peer port is new. So it founds one without waiting. */
+  readonly isUnknown?: boolean
+  /** Why other hosts cannot dial this node, although `join` names some. A node without a cluster then does not start. */
+  readonly whyUnreachable?: string | undefined
   /** The dead member (name or id) to replace on joining, and whether to inherit its weight and zone. */
   readonly place?: ReplacedMember
   /** How long to wait after a warning that this replacement loses data. Default 0. */

@@ -189,6 +189,7 @@ export class Startup {
       hasRows: this.#hasRows,
       wasEmptied: !mayFound(report),
       wantsToJoin: this.#options.join.length > 0 && !this.#isNewCluster,
+      mayBeKnown: this.#options.isUnknown !== true && !this.#isNewCluster,
     })
     if (decision === 'resume') this.#resume(identity!, membership!, report)
     else if (decision === 'join') this.#listener.join(this.#hex(16), report)

@@ -286,6 +286,8 @@ export class Supervisor {
   }
 
   #join(startup: Startup, nodeId: string, report: OpenReport, addresses: readonly string[]): void {
+    const { whyUnreachable, isUnknown } = this.#options
+    if (whyUnreachable !== undefined) return this.#startDone({ kind: 'config', message: whyUnreachable })
     this.#on('join')
     this.tokenHistory = 'unknown'
     this.#lastKnown = undefined
@@ -298,7 +300,8 @@ export class Supervisor {
         random: this.#ports.random,
         log: this.#ports.log,
         request: { nodeId, name, address, peerAddress, zone, weight, boot, incarnation, place },
-        addresses,
+        addresses: addresses.length > 0 ? addresses : [peerAddress],
+        awaitCallersMs: isUnknown ? 0 : limits.awaitCallersMs,
         unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
         hearMs: limits.hearMembersMs,

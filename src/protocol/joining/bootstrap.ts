@@ -29,6 +29,9 @@
  * price is that one missing host blocks the bootstrap. The operator must then take it off the list, or tell one node
  * to found the cluster regardless.
  *
+ * A node whose list names no other node has nobody to ask. Its cluster may have grown before it lost its disk, and those
+ * members keep dialling its address. So it waits until each could have called, and founds no cluster once one has.
+ *
  * An address counts only for the node that advertises it. Any other may be a load balancer's, through which two halves
  * of the nodes could each seem complete. Such an address can find a cluster, but not found one.
  */
@@ -50,6 +53,8 @@ interface BootstrapDeps {
   readonly list: readonly string[]
   /** Why this node must not be the founder. Undefined if it may. */
   readonly unfit: string | undefined
+  /** How long it waits for calls if the list names no other node. Default 0. */
+  readonly awaitCallersMs?: number
 }
 
 export type BootstrapEffect =
@@ -71,6 +76,8 @@ interface VoteRequest {
 }
 
 const RETRY_MS = 1000
+/** Of a longer time between two ticks, only this counts as waited: a paused process takes no calls. */
+const LONGEST_TICK_MS = 500
 /** Limits the reason sent with a `no`, which is a short text for people. */
 const REASON_CHARACTERS = 300
 
@@ -94,6 +101,11 @@ export class Bootstrap {
   #againMs = 0
   /** The number of listed nodes when all were last connected without a cluster. 1 until then. */
   #nodes = 1
+  /** What is left of the wait for calls. */
+  #awaitsCallersMs: number
+  #tickedMs: number | undefined
+  /** A member that has asked for this node by its name. */
+  #caller: Newcomer | undefined
 
   constructor(deps: BootstrapDeps) {
     this.#deps = deps
@@ -103,6 +115,7 @@ export class Bootstrap {
       leadsTo: undefined,
       why: 'not reached yet',
     }))
+    this.#awaitsCallersMs = deps.awaitCallersMs ?? 0
   }
 
   /** True if this node is on its own list, as when all nodes start with one command. */
@@ -143,6 +156,11 @@ export class Bootstrap {
   /** A member has connected, so a cluster exists already. */
   memberUp(id: string): void {
     this.#members.add(id)
+  }
+
+  /** A member has dialled this address, and asked for this node's name. */
+  sought(caller: Newcomer): void {
+    this.#caller = caller
   }
 
   peerDown(id: string): void {
@@ -196,6 +214,9 @@ export class Bootstrap {
 
   /** Repeats messages: they may have been lost, and a voter that said no may agree now. */
   tick(nowMs: number, out: BootstrapEffect[]): void {
+    this.#awaitsCallersMs -= Math.min(nowMs - (this.#tickedMs ?? nowMs), LONGEST_TICK_MS)
+    this.#tickedMs = nowMs
+    if (this.#isAlone) return this.#advance(out)
     if (nowMs < this.#againMs || this.#hasBegun) return
     this.#againMs = nowMs + RETRY_MS
     this.#advance(out)
@@ -215,8 +236,22 @@ export class Bootstrap {
     if (this.#votedFor !== undefined) return `it waits for ${titleOf(this.#votedFor)} to begin`
     const reasons = [...this.#no].map(([id, why]) => `${titleOf(this.#newcomers.get(id)!)}: ${why}`)
     if (reasons.length > 0) return `it waits for ${reasons.join('; ')}`
-    if (this.#deps.unfit !== undefined) return this.#deps.unfit
+    if (this.#unfit !== undefined) return this.#unfit
     return this.#others.length > 0 ? 'it asks the others which node starts the cluster' : ''
+  }
+
+  get #isAlone(): boolean {
+    return this.#list.every(({ address }) => this.isOwn(address))
+  }
+
+  /** Why this node must not be the founder now. */
+  get #unfit(): string | undefined {
+    const { unfit, awaitCallersMs = 0 } = this.#deps
+    if (unfit !== undefined || !this.#isAlone) return unfit
+    if (this.#caller !== undefined)
+      return `it waits for ${titleOf(this.#caller)}, which knows this node as a member of its cluster`
+    if (this.#awaitsCallersMs <= 0) return undefined
+    return `the node may have lost its disk, so it waits ${awaitCallersMs / 1_000} s for members to call before it starts a cluster of its own; --new-cluster skips this wait`
   }
 
   /** The listed addresses at which no new node has been found, each with the reason. */
@@ -276,7 +311,7 @@ export class Bootstrap {
     if (this.#votedFor !== undefined) return
     const first = this.#bestCandidate()
     const own = { id: this.#deps.self, place: this.#place }
-    const mayAsk = this.#deps.unfit === undefined && own.place >= 0
+    const mayAsk = this.#unfit === undefined && own.place >= 0
     if (mayAsk && (first === undefined || isBefore(own, first))) return this.#ask(out)
     if (first === undefined) return
     this.#withdraw(out)

@@ -480,9 +480,13 @@ function decline(
   verdict: Exclude<JoinAnswer['verdict'], 'accepted'>,
   reason: string,
 ): void {
-  out.push({
-    kind: 'tell',
-    to,
-    message: { type: 'joinAnswer', id: request.id, verdict, reason, nodeId: '', bootBase: 0, state: EMPTY },
-  })
+  out.push({ kind: 'tell', to, message: refusal(request, verdict, reason) })
+}
+
+export function refusal(
+  { id }: JoinRequest,
+  verdict: Exclude<JoinAnswer['verdict'], 'accepted'>,
+  reason: string,
+): JoinAnswer {
+  return { type: 'joinAnswer', id, verdict, reason, nodeId: '', bootBase: 0, state: EMPTY }
 }

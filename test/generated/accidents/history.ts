@@ -16,6 +16,8 @@ import { INCREMENT, increment, OPTIONS, type Scene, sceneOf } from './scene.js'
 /** From the start of the victim. The first ones meet it while it is still finding its place. */
 const PROBES_MS = [30, 300, 900, 2_300]
 const LONG_PROBES_MS = [...PROBES_MS, limits.askSeedsMs + 1_000]
+/** An empty node without `--join` waits longer. */
+const FOUNDING_PROBES_MS = [...LONG_PROBES_MS, limits.awaitCallersMs + 1_000]
 /** A node that refuses to run must say what to do. */
 const REMEDY = /[Ss]tart (it|the node) (with|under)|Start with --join/
 
@@ -41,6 +43,8 @@ class History {
   /** The highest count that a client was told. */
   #count: number
   #stage = ''
+  /** The victim was cut off for its whole wait for calls, and may have founded a cluster. */
+  #wasNotCalled = false
 
   constructor(plan: Plan) {
     const scene = sceneOf(plan.role)
@@ -52,6 +56,7 @@ class History {
     this.#members = cluster.hosts.slice(1)
     this.#lagging = cluster.hosts[scene.lagging]!
     this.#count = scene.count
+    cluster.optionsOf.set(this.#victim.name, { isUnknown: false })
     for (const [at, { disk }] of cluster.hosts.entries()) disk.restore(scene.disks[at]!)
     cluster.wait(scene.nowMs)
   }
@@ -100,8 +105,10 @@ class History {
     this.#start()
     if (run.startsWith('crash-')) return this.#untilWrites(Number(run.slice('crash-'.length)))
     const beganMs = this.#cluster.timeline.nowMs
-    for (const atMs of run === 'long-alone' ? LONG_PROBES_MS : PROBES_MS) {
+    const long = this.#plan.role === 'founder-without-join' ? FOUNDING_PROBES_MS : LONG_PROBES_MS
+    for (const atMs of run === 'long-alone' ? long : PROBES_MS) {
       this.#cluster.wait(beganMs + atMs - this.#cluster.timeline.nowMs)
+      this.#wasNotCalled ||= atMs >= limits.awaitCallersMs
       this.#probe(1_000)
     }
     this.#cluster.wait(200)
@@ -119,12 +126,14 @@ class History {
   }
 
   /**
-   * The guarantees admit that a node answers alone if it takes itself for the whole cluster: at once without `--join`,
-   * and otherwise after its wait. That ends once a start has noticed that there were others.
+   * The guarantees admit that a node answers alone if it takes itself for the whole cluster. An empty one does so
+   * only after its wait for calls. A snapshot does so at once without `--join`, and otherwise after its own wait. That
+   * ends once a start has noticed that there were others.
    */
   #mayAnswerAlone(host: SimHost): boolean {
     if (host !== this.#victim || host.node!.ring().members.length > 1) return false
     if (host.disk.get('sforgot-members') !== undefined) return false
+    if (host.node!.clusterId !== this.#lagging.node!.clusterId) return this.#wasNotCalled
     const hasWaited = this.#cluster.timeline.nowMs - host.disturbedAtMs >= limits.askSeedsMs
     return hasWaited || this.#plan.role === 'founder-without-join'
   }

@@ -35,6 +35,8 @@ export function makeNode(config: Config, count: (event: string) => void): NodeMa
       zone: siteOf(identity.name, config.sites),
       weight: 1,
       join,
+      // Only the founder of the world has no addresses.
+      isUnknown: join.length === 0,
       ...(place === undefined ? {} : { place: { of: place, weight: true, zone: config.sites === 0 } }),
       ...(!config.asShipped && cutDown),
       ...(config.transferRate > 0 && { transferRate: config.transferRate }),

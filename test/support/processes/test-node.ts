@@ -1,6 +1,7 @@
 /** One real node process under test: `rotunda start`, killed and started again at will. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { appendFileSync } from 'node:fs'
+import { appendFileSync, existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Ask, http, type Reply } from './http.js'
@@ -9,6 +10,8 @@ import { until } from './until.js'
 
 /** The output lines kept for the report of a failed test. */
 const KEPT_LINES = 200
+
+const launchedIn = new Set<string>()
 
 export interface NodeSetup {
   readonly name: string
@@ -85,6 +88,7 @@ export class TestNode {
       '--stop-with-parent',
       ...flags,
       ...extra,
+      ...(this.#beginsCluster([...flags, ...extra]) ? ['--new-cluster'] : []),
     ]
     this.#scheme = schemeOf(args)
     const child = this.#spawn(args)
@@ -101,6 +105,17 @@ export class TestNode {
         resolve({ code, signal })
       })
     })
+  }
+
+  /** True at the first start in an empty directory without addresses. The node would wait 11 s for calls that cannot come. */
+  #beginsCluster(flags: readonly string[]): boolean {
+    const { directory, env = {}, launcher = LAUNCHER } = this.setup
+    const isFirst = !launchedIn.has(directory) && !existsSync(join(directory, 'engine'))
+    launchedIn.add(directory)
+    const mayJoin = /--(join|config|new-cluster)\b|ROTUNDA_(JOIN|CONFIG)/.test(
+      [...flags, ...Object.keys(env)].join(' '),
+    )
+    return isFirst && !mayJoin && launcher === LAUNCHER
   }
 
   #spawn(args: readonly string[]) {

@@ -83,17 +83,25 @@ export class ScriptedCluster {
     this.#makeHost = (name, machine = name) => {
       const where = machine.replace('/', '-core')
       const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
-      return new SimHost(identity, this.#fabric, prng.split(machine), watcher, (ports, current, join) => {
-        const zone = this.zones.get(name) ?? ''
-        return new RotundaNode(ports, {
-          ...current,
-          ...DEFAULTS,
-          zone,
-          join,
-          ...this.options,
-          ...this.optionsOf.get(name),
-        })
-      })
+      const host: SimHost = new SimHost(
+        identity,
+        this.#fabric,
+        prng.split(machine),
+        watcher,
+        (ports, current, join) => {
+          const zone = this.zones.get(name) ?? ''
+          return new RotundaNode(ports, {
+            ...current,
+            ...DEFAULTS,
+            zone,
+            join,
+            isUnknown: host.ups === 0,
+            ...this.options,
+            ...this.optionsOf.get(name),
+          })
+        },
+      )
+      return host
     }
     this.hosts = Array.from({ length: size }, (_, at) => this.#makeHost(`n${at + 1}`))
   }

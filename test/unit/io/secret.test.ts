@@ -95,6 +95,7 @@ test('on loopback all nodes of a user share a secret made on first use, and keep
   const one = findSecret({ file: undefined, dataDirectory: a, loopbackOnly: true }, env)
   const two = findSecret({ file: undefined, dataDirectory: b, loopbackOnly: true }, env)
   t.deepEqual(one.keys, two.keys)
+  t.deepEqual([one.isNew, two.isNew], [true, undefined])
   t.true(Buffer.byteLength(one.keys[0]!) >= 32)
   t.deepEqual(readSecret(join(a, 'secret')).keys, one.keys)
   t.deepEqual(readSecret(userSecretPath(env)!).keys, one.keys)
@@ -139,7 +140,9 @@ onPosix('with no place for a secret of this user the node makes one of its own, 
     const place = { file: undefined, dataDirectory, loopbackOnly: true }
     const made = findSecret(place, { HOME: '/dev/null' })
     t.regex(made.warnings.join(), /start others with --secret-file .*secret$/)
-    t.deepEqual(findSecret(place, { HOME: '/dev/null' }), { ...made, warnings: [] })
+    const { isNew, ...kept } = made
+    t.true(isNew)
+    t.deepEqual(findSecret(place, { HOME: '/dev/null' }), { ...kept, warnings: [] })
   } finally {
     if (previous === undefined) delete process.env.TMPDIR
     else process.env.TMPDIR = previous

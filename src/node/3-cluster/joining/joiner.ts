@@ -43,6 +43,8 @@ interface JoinerDeps {
   readonly addresses: readonly string[]
   /** Why this node must not found a cluster. Undefined if it may. */
   readonly unfit: string | undefined
+  /** How long it waits for calls before it founds a cluster alone. */
+  readonly awaitCallersMs: number
   /** The id of a cluster that has dialled this node as its member, if any. */
   readonly knownIn: string | undefined
   /** How long listed addresses that have not answered yet are waited for. They may lead to another cluster. */
@@ -81,12 +83,13 @@ export class Joiner {
 
   constructor(deps: JoinerDeps) {
     this.#deps = deps
-    const { request, addresses, unfit } = deps
+    const { request, addresses, unfit, awaitCallersMs } = deps
     this.#bootstrap = new Bootstrap({
       self: request.nodeId,
       ownAddress: request.peerAddress,
       list: addresses,
       unfit,
+      awaitCallersMs,
     })
     this.#clusterId = deps.knownIn
     for (const address of addresses) if (!this.#bootstrap.isOwn(address)) this.#untried.add(address)
@@ -152,7 +155,8 @@ export class Joiner {
    * dials back if all nodes share one `--join` list. A list that omits this node may point to another cluster on
    * purpose.
    */
-  sought({ peerAddress, clusterId }: Hello): void {
+  sought({ name, peerAddress, clusterId }: Hello): void {
+    this.#bootstrap.sought({ name, peerAddress })
     const isMeant = this.#bootstrap.isListed || clusterId === this.#deps.knownIn
     if (this.#over || !isMeant || this.#callers.size >= MAX_CALLERS) return
     if (this.#callers.has(peerAddress) || this.#deps.addresses.includes(peerAddress)) return

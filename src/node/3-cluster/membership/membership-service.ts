@@ -39,6 +39,7 @@ import type { Outbox } from '../../2-local/peers/outbox.js'
 import type { Peers } from '../../2-local/peers/peers.js'
 import { VersionNegotiation } from '../../2-local/peers/version-negotiation.js'
 import type { Replica } from '../../2-local/replica/replica.js'
+import { JoinAddresses } from '../joining/join-addresses.js'
 import { OwnCores } from '../joining/own-cores.js'
 import { SeedDialer } from '../joining/seed-dialer.js'
 import type { StartupMembers } from '../joining/startup-members.js'
@@ -90,6 +91,7 @@ export class MembershipService implements Service {
   readonly versions: VersionNegotiation
   readonly seeds: SeedDialer
   readonly #cores: OwnCores
+  readonly #addresses: JoinAddresses
   #stopped = false
   #changesLogged = 0
   /** Set once it has left. True if this run has recorded that itself, and so holds nothing. */
@@ -121,6 +123,7 @@ export class MembershipService implements Service {
     })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs, lacksMembership } = deps
     this.seeds = new SeedDialer({ network, membership, peers, addresses, afterMs, lacksMembership })
+    this.#addresses = new JoinAddresses(network, membership)
     const describe = (now: SupportedVersions) => this.describeSelf({ speaks: now })
     this.versions = new VersionNegotiation({
       clock,
@@ -201,7 +204,9 @@ export class MembershipService implements Service {
   }
 
   away({ kind, to }: PeerUnavailable): void {
-    if (kind === 'lost') this.#run((out) => this.#sponsor.peerDown(to, out))
+    if (kind !== 'lost') return
+    this.#addresses.peerDown(to)
+    this.#run((out) => this.#sponsor.peerDown(to, out))
   }
 
   tick(nowMs: number): void {
@@ -261,7 +266,11 @@ export class MembershipService implements Service {
     const nowMs = () => clock.monotonicMs()
     return {
       joinRequest: (from, message) =>
-        this.#run((out) => sponsor.request(from, message, this.#view(), nowMs(), out)),
+        this.#addresses.check(from, message, (answer) => {
+          if (this.#stopped) return
+          if (answer !== undefined) this.#run((out) => out.push({ kind: 'tell', to: from, message: answer }))
+          else this.#run((out) => sponsor.request(from, message, this.#view(), nowMs(), out))
+        }),
       joinPrepare: (from, { id, nodeId, ring }) => {
         const verdict = sponsor.prepare(nodeId, ring, this.#view(), nowMs())
         const state = verdict === 'stale' ? membership.encoded : EMPTY

@@ -919,4 +919,10 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     { file: 'src/protocol/life-cycle.js', find: 'hadForgotten ||', replace: '' },
   ),
+  canary(
+    'empty-node-founds-at-once',
+    'A first node that has lost its disk, and has no --join, serves an empty cluster until a member calls it.',
+    ['node/joining/founding', 'an emptied first node acknowledges nothing, and rejoins its cluster'],
+    { file: 'src/protocol/life-cycle.js', find: "found.mayBeKnown ? 'join' : 'found'", replace: "'found'" },
+  ),
 ]

@@ -114,7 +114,7 @@ onPosix('an exception that nobody foresaw is logged, and ends the node with exit
   const bomb = join(directory, 'bomb.cjs')
   writeFileSync(bomb, `process.on('SIGUSR2', () => { throw new Error('unforeseen') })`)
   const env = { NODE_OPTIONS: `--require=${bomb}` }
-  const ended = await rotunda(startFlags(nodes[0]!), {
+  const ended = await rotunda([...startFlags(nodes[0]!), '--new-cluster'], {
     env,
     signalWhen: (stdout) => stdout.includes('"ready"') && 'SIGUSR2',
   })
@@ -150,7 +150,7 @@ test.serial('a log that nobody reads any more does not end the node', async (t) 
   const node = nodes[0]!
   const child = spawn(
     process.execPath,
-    [LAUNCHER, ...startFlags(node), '--log-level', 'debug', '--stop-with-parent'],
+    [LAUNCHER, ...startFlags(node), '--new-cluster', '--log-level', 'debug', '--stop-with-parent'],
     {
       env: cleanEnvironment(),
     },
@@ -172,7 +172,7 @@ onLinux('a log on a full disk keeps no node from ending, nor hides why it cannot
   const full = openSync('/dev/full', 'w')
   t.teardown(() => closeSync(full))
   const start = (changed: Record<string, string> = {}) =>
-    spawn(process.execPath, [LAUNCHER, ...startFlags(node, changed)], {
+    spawn(process.execPath, [LAUNCHER, ...startFlags(node, changed), '--new-cluster'], {
       env: cleanEnvironment(),
       stdio: ['ignore', full, 'pipe'],
       timeout: 60_000,

@@ -309,3 +309,17 @@ test.serial(
     t.deepEqual(await named(), [])
   },
 )
+
+test.serial('a node whose advertised address cannot be dialled waits, and is not recorded', async (t) => {
+  const [n1, n2] = (await TestCluster.prepare(t, { nodes: 2 })).nodes as [TestNode, TestNode]
+  const [unused] = await freePorts(1)
+  n1.launch()
+  n2.launch('--peer-advertise', `127.0.0.1:${unused}`)
+  const said = `The members cannot dial n2 at 127.0.0.1:${unused}: nothing listens there`
+  await until('n2 says why it waits', () => n2.lines.some((line) => line.includes(said)))
+  t.is((await view(n1)).members.length, 1)
+  await n2.stop()
+  n2.launch()
+  await n2.untilReady()
+  await isOne(t, [n1, n2])
+})

@@ -83,7 +83,7 @@ async function nodeInTerminal(t: ExecutionContext, line: (start: string) => stri
   const addresses = `--listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`
   const terminal = inTerminal(
     t,
-    line(`rotunda start --name n1 --data data --engine memory ${addresses} ${flags.join(' ')}`),
+    line(`rotunda start --name n1 --data data --engine memory --new-cluster ${addresses} ${flags.join(' ')}`),
   )
   const pids = () => pidsIn(terminal.read('shown') + terminal.read('log'))
   await until('it is ready', () => pids().length > 0, START_MS)

@@ -36,7 +36,7 @@ async function started(t: ExecutionContext, line: string, count = 1) {
   const [port, peerPort] = await freePorts(2)
   const env = cleanEnvironment({
     PATH: [join(cwd, 'bin'), dirname(process.execPath), process.env.PATH].join(':'),
-    SETTINGS: `--name n1 --data data --engine memory --listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`,
+    SETTINGS: `--name n1 --data data --engine memory --new-cluster --listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`,
     ROTUNDA_SECRET_FILE: 'secret',
     ROTUNDA_CORES: `${count}`,
   })

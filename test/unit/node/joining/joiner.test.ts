@@ -21,6 +21,7 @@ function joinerOf(addresses: readonly string[], knownIn?: string) {
   }
   const joiner: Joiner = new Joiner({
     ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0, lastChanceMs: 10_000 },
+    awaitCallersMs: 0,
     random: { below: () => 0, bytes: () => new Uint8Array() },
     log: { debug() {}, info() {}, warn: (event) => void warnings.push(event), error() {} },
     begin() {},
