@@ -49,9 +49,13 @@ export function chooseCluster(sources: ClusterSources, known: readonly SettingKe
   const isForTarget = (source: Layer) =>
     namesCluster(source) ? overlap(addressesOf(source, saved), target) : remembered.size === 0
   const hasCredentials = (layer: Layer) => CREDENTIALS.some((key) => layer.has(key))
+  // If the environment and its file name different clusters, nobody can tell whose its credentials are.
+  const isEnvironmentForTarget = () => {
+    const naming = [environment, sources.fileOfEnvironment()].filter(namesCluster)
+    return naming.length === 0 ? isForTarget(environment) : naming.every(isForTarget)
+  }
   const usesEnvironment =
-    (hasCredentials(environment) || sources.token !== undefined) &&
-    isForTarget(namesCluster(environment) ? environment : sources.fileOfEnvironment())
+    (hasCredentials(environment) || sources.token !== undefined) && isEnvironmentForTarget()
   const usesFile = hasCredentials(file) && isForTarget(file)
 
   const own = (layer: Layer, usesCredentials: boolean): Layer =>
@@ -72,7 +76,9 @@ export function chooseCluster(sources: ClusterSources, known: readonly SettingKe
   const warnings =
     hasToken || withheld === undefined || flags.has('secretFile')
       ? []
-      : [`${withheld.origin} was not given for this cluster, and is not used: name a token with --token-file`]
+      : [
+          `${withheld.origin} was not given for this cluster, and is not used: name a token with --token-file, and a CA with --ca`,
+        ]
   return { layers, token, warnings }
 }
 

@@ -88,7 +88,7 @@ export class WatchAccess {
     for (const permits of this.#permits.values())
       for (const permit of permits.values()) {
         const [first] = permit.holders
-        this.#access.noteOpenCall(permit.scope, permit.caller.certificate)
+        if (!permit.caller.isOwner) this.#access.noteOpenCall(permit.scope, permit.caller.certificate)
         if (permit.narrow === permit.caller.narrow && this.refusalOf(permit, first!.keys) === undefined)
           continue
         permit.narrow = permit.caller.narrow

@@ -249,7 +249,7 @@ export class Bootstrap {
     const { unfit, awaitCallersMs = 0 } = this.#deps
     if (unfit !== undefined || !this.#isAlone) return unfit
     if (this.#caller !== undefined)
-      return `it waits for ${titleOf(this.#caller)}, which knows this node as a member of its cluster`
+      return `it waits for ${titleOf(this.#caller)}, which knows this node as a member of its cluster; if that cluster is gone for good, start with --new-cluster`
     if (this.#awaitsCallersMs <= 0) return undefined
     return `the node may have lost its disk, so it waits ${awaitCallersMs / 1_000} s for members to call before it starts a cluster of its own; --new-cluster skips this wait`
   }

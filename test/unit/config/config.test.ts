@@ -296,6 +296,14 @@ test('credentials go only to the cluster that their source names', (t) => {
   t.deepEqual(inShell('status --cluster own', shell).warnings, [])
 })
 
+test('a token of the environment is withheld if its URL and its file name different clusters', (t) => {
+  t.is(
+    sent('status --url https://staging:1', { ...PRODUCTION, ROTUNDA_URL: 'https://staging:1' }),
+    'staging:1',
+  )
+  t.is(sent('status --cluster staging', { ...PRODUCTION, ROTUNDA_CLUSTER: 'staging' }), 'staging:1')
+})
+
 test('credentials reach every address of their own cluster', (t) => {
   for (const url of ['p1:1', 'p1:1/2', 'p2:1', '[::2]:1'])
     t.regex(sent(`status --url https://${url}`, PRODUCTION), / admin.token prod.pem node.pem$/, url)

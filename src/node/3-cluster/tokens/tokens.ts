@@ -93,6 +93,8 @@ export class TokenService implements Service {
   readonly #revoked = new RevokedTokens()
   readonly #inquiry = new TokenInquiry()
   #isOnDisk = false
+  /** The record could not be read, so only another member can tell that there were no tokens. */
+  #wasDamaged = false
   readonly #proposals = new Set<Proposal>()
 
   constructor(deps: TokenServiceDeps) {
@@ -195,7 +197,8 @@ export class TokenService implements Service {
     const { start, peers, others, clock } = this.#deps
     if (start === undefined || !this.isLoaded || this.#stored.length > 0) return
     const inquiry = this.#inquiry
-    if (!inquiry.hasHeard && start.knowsMembers()) inquiry.review(others())
+    if (!inquiry.hasHeard && start.knowsMembers() && !(this.#wasDamaged && others().length === 0))
+      inquiry.review(others())
     if (inquiry.hasHeard && !this.#isOnDisk) {
       this.#isOnDisk = true
       this.#record.changed()
@@ -368,6 +371,7 @@ export class TokenService implements Service {
       if (this.#isOnDisk || (this.#deps.start?.hadHeard ?? true)) this.#inquiry.resume()
     } catch (error) {
       if (!(error instanceof WireError)) throw error
+      this.#wasDamaged = true
       this.#deps.log.warn('tokens-unreadable', {
         reason: `${error.message}; other members will send them again`,
       })

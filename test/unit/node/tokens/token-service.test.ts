@@ -294,6 +294,17 @@ test('members that have all lost their record agree that there are no tokens', (
   t.deepEqual(starting({}).history, ['none', 'none', 'none'])
 })
 
+test('a single node with a damaged record does not take it for no tokens', (t) => {
+  const members = new Members('a')
+  members.disks.set('a', Uint8Array.of(255))
+  members.inquire = true
+  for (const _ of ['start', 'restart']) {
+    members.restart()
+    members.run()
+    t.deepEqual(members.history, ['unknown'])
+  }
+})
+
 test('a new member hears of a token that has long expired', (t) => {
   const members = starting({ a: [token(1, { endsMs: TODAY_MS - YEAR_MS })] })
   t.deepEqual(members.history, ['some', 'some', 'some'])
