@@ -228,7 +228,7 @@ test('damaged bytes of a state give a state or a WireError', (t) => {
   const cluster = new MovingCluster(3, 3, chance)
   for (let step = 0; step < STEPS; step++) cluster.step()
   const bytes = encodeState(cluster.nodes[0]!.state)
-  t.is(bytes[0], 3, 'a state with moves')
+  t.is(bytes[0], 4, 'a state with moves and versions')
   t.notThrows(() => {
     for (let i = 0; i < 3000; i++) {
       const damaged = Buffer.from(bytes.subarray(0, chance(4) === 0 ? chance(bytes.length) : bytes.length))
