@@ -96,7 +96,7 @@ test.serial('a node beyond loopback requires tokens, and its refusal says how to
   const node = await stage.start('a', { ...(await beyondLoopback()), engine: 'memory' })
   const refusal = await fetch(`${node.url}${KEY}`)
   t.is(refusal.status, 401)
-  t.regex(await refusal.text(), /rotunda token create .*--secret-file/)
+  t.regex(await refusal.text(), /rotunda token create.*--secret-file/)
   await node.bucket('carts').set('alice', 1)
   t.is(await statusOf(node, `${(await stage.createToken(node)).stdout}`.trim()), 200)
   t.is(

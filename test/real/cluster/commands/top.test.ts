@@ -11,7 +11,7 @@ test('top adds up both transports and all processes, and names stay text', async
   t.timeout(200_000, 'machines under test may be slow')
   const { nodes, directory } = await TestCluster.prepare(t, {
     nodes: 1,
-    flags: ['--engine', 'memory', '--cores', '2'],
+    flags: ['--engine', 'memory', '--cores', '2', '--require-auth=false'],
   })
   const node = nodes[0]!
   node.launch()

@@ -49,6 +49,10 @@ test.serial('a pace is set for every process, is audited, and outlives a restart
     members: [{ name: 'n1' }, { name: 'n2', pace: null, unknown: 'down' }],
   })
 
+  await until(
+    'n1 serves',
+    async () => (await n1.request('POST', '/v1/cluster/pace', { body: '{}' })).status !== 503,
+  )
   for (const body of [{}, { pace: 'fast' }, { pace: 'urgent', forSeconds: 0 }, { pace: 'urgent', for: 5 }])
     t.is((await n1.request('POST', '/v1/cluster/pace', { body: JSON.stringify(body) })).status, 400)
   for (const args of [['fast'], ['--for', '2h'], ['urgent', '--for', '2'], ['urgent', '--for', '1y']])
