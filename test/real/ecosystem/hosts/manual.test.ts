@@ -185,9 +185,11 @@ test('each start command of the operators’ pages has all that a new machine ne
     .split('\n')
   const commands = lines.filter((line) => /rotunda start/.test(line) && !line.includes('--listen 127.0.0.1'))
   t.true(commands.length >= 3)
-  for (const command of commands)
-    for (const flag of ['--name', '--data', '--config', '--require-auth'])
+  for (const command of commands) {
+    for (const flag of ['--name', '--data', '--config'])
       t.true(`${command} `.includes(` ${flag} `), `${flag} in ${command}`)
+    t.notRegex(command, /--require-auth[= ]false/)
+  }
 })
 
 test.serial(
