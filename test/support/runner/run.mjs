@@ -72,7 +72,7 @@ const WAITING_AT_ONCE = 4
 const OTHERS_AT_ONCE = isFull ? 2 : 3
 
 /** These are long, and late in the alphabet. Begun last, they would run alone while a core is idle. */
-const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation)\.test\.js$/
+const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation|stored)\.test\.js$/
 
 function mostlyWaits(file) {
   return file.startsWith('dist/test/real/cluster/') && !BUSY.test(path.basename(file))
