@@ -49,7 +49,7 @@ export function chooseCluster(sources: ClusterSources, known: readonly SettingKe
   const isForTarget = (source: Layer) =>
     namesCluster(source) ? overlap(addressesOf(source, saved), target) : remembered.size === 0
   const hasCredentials = (layer: Layer) => CREDENTIALS.some((key) => layer.has(key))
-  // If the environment and its file name different clusters, nobody can tell whose its credentials are.
+  // The environment's credentials go only to a cluster that both it and its configuration file name, if they name one.
   const isEnvironmentForTarget = () => {
     const naming = [environment, sources.fileOfEnvironment()].filter(namesCluster)
     return naming.length === 0 ? isForTarget(environment) : naming.every(isForTarget)
