@@ -245,7 +245,9 @@ groups:
           summary: '{{ $labels.instance }} has no room for more watches'
           runbook_url: docs/reference/alerts.md#rotundawatchesrefused
       - alert: RotundaCertificateEnds
-        expr: rotunda_tls_certificate_days_left < 14 unless rotunda_tls_certificate_days_left >= rotunda_tls_certificate_warning_days
+        expr: >-
+          rotunda_tls_certificate_days_left < rotunda_tls_certificate_warning_days
+          or (rotunda_tls_certificate_days_left < 14 unless rotunda_tls_certificate_warning_days)
         labels: { severity: ticket }
         annotations:
           summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | printf "%.2g" }} days'

@@ -70,7 +70,9 @@ export class NextStartCheck implements NextStart {
   async #checkIfChanged(): Promise<void> {
     const { tls, mysql, auditLog } = this.#next
     const paths = [this.#file?.path, secretPath(this.#next), mysql?.passwordFile, mysql?.ca, auditLog]
-    const all = [...paths, ...Object.values(tls ?? {})].filter((path) => path !== undefined)
+    const all = [...paths, tls?.certificate, tls?.key, tls?.clientAuthorities].filter(
+      (path) => path !== undefined,
+    )
     const versions = (await Promise.all(all.map(versionOf))).join()
     if (versions === this.#checked.versions && !this.#isOld) return
     this.#fault = await this.#rehearse().then(

@@ -309,6 +309,12 @@ export const limits = {
   certificateReloadMs: 5_000,
   /** The earliest warning of a certificate's expiry. It leaves time to order one by hand. */
   certificateWarningMs: 14 * 24 * 3_600_000,
+  /** The same for the cluster's CA, whose successor every client must get. */
+  authorityWarningMs: 90 * 24 * 3_600_000,
+  /** A certificate of `tls: auto` is valid this long before and after its issue, for wrong clocks. Apple takes 825 days in all. */
+  issuedValidityMs: 365 * 24 * 3_600_000,
+  /** It is issued again at this age. */
+  issuedRenewalMs: 30 * 24 * 3_600_000,
   /** A whole request must have arrived by then: 1 MiB at 20 KB/s. */
   requestTimeoutMs: 60_000,
   /** How often `headTimeoutMs` and `requestTimeoutMs` are checked. */

@@ -1,9 +1,9 @@
 /** Validates settings and derives a node's configuration, its secret and its security warnings. */
 
 import { networkInterfaces } from 'node:os'
-import { resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { EXPOSURES } from '../common/status/access.js'
-import type { CertificateFiles } from '../io/certificate.js'
+import { type CertificateFiles, EVERY_ADDRESS } from '../io/certificate.js'
 import { findSecret, type Secret, SecretError } from '../io/secret.js'
 import type { ReplacedMember } from '../node/1-base/options.js'
 import type { EngineName } from '../ports/engine.js'
@@ -93,19 +93,20 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
   if (listen.port !== 0 && listen.host === peerListen.host && listen.port === peerListen.port) {
     throw new UsageError('--listen and --peer-listen name the same address; each needs a port of its own')
   }
+  const advertise = advertised(settings.advertise, 'advertise') ?? reachable(listen, 'advertise')
   return Object.freeze({
     name,
     dataDirectory: resolve(data),
     listen,
     peerListen,
     peerLinks: settings.peerLinks,
-    advertise: advertised(settings.advertise, 'advertise') ?? reachable(listen, 'advertise'),
+    advertise,
     peerAdvertise: fittingHandshake(
       advertised(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
     ),
     allowHosts: settings.allowHost,
     allowOrigins: settings.allowOrigin,
-    tls: tlsOf(settings, given),
+    tls: tlsOf(settings, given, advertise),
     requireClientCertificate: settings.tlsClientCa !== undefined && settings.tlsClientAuth === 'required',
     requireAuth: settings.requireAuth ?? (isLoopback(listen.host) ? undefined : true),
     isRequireAuthGiven: settings.requireAuth !== undefined,
@@ -153,11 +154,34 @@ export function secretOf(config: NodeConfig): Secret {
 }
 
 function tlsOf(
-  { tlsCert, tlsKey, tlsClientCa }: Invocation['settings'],
+  settings: Invocation['settings'],
   given: Invocation['given'],
+  advertise: HostPort,
 ): CertificateFiles | undefined {
+  const { tls, tlsCa, tlsCaKey, tlsCert, tlsKey, tlsClientCa, listen } = settings
   if (given.has('tlsClientAuth') && tlsClientCa === undefined)
     throw new UsageError('--tls-client-auth needs --tls-client-ca FILE, the CAs of the clients')
+  if (tls === 'auto') {
+    if (tlsCert !== undefined || tlsKey !== undefined)
+      throw new UsageError('--tls auto issues the certificate: give either it, or --tls-cert and --tls-key')
+    const certificate = resolve(
+      tlsCa ?? join(dirname(settings.secretFile ?? join(settings.data!, 'secret')), 'ca.pem'),
+    )
+    return {
+      certificate,
+      key: resolve(tlsCaKey ?? join(dirname(certificate), 'ca.key')),
+      clientAuthorities: absolute(tlsClientCa),
+      issuesFor: [
+        advertise.host,
+        isWildcard(listen.host) ? EVERY_ADDRESS : listen.host,
+        ...settings.allowHost,
+      ],
+    }
+  }
+  if (tlsCa !== undefined || tlsCaKey !== undefined)
+    throw new UsageError(
+      '--tls-ca and --tls-ca-key are for --tls auto; the CAs of clients go into --tls-client-ca',
+    )
   if (tlsClientCa !== undefined && tlsCert === undefined)
     throw new UsageError('--tls-client-ca needs TLS: give --tls-cert and --tls-key as well')
   if (tlsCert === undefined && tlsKey === undefined) return undefined

@@ -1,10 +1,14 @@
 /**
  * Loads, checks and reloads the PEM certificate and key that a node shows to clients. A wrong key or an expired
  * certificate is caught here, and not by the first client.
+ *
+ * With `tls: auto` the two files are those of the cluster's CA. Each process then issues a certificate of its own, which
+ * stays in memory: no start finds an old one.
  */
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import {
   checkServerIdentity,
   createSecureContext,
@@ -16,6 +20,7 @@ import { limits } from '../common/limits.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Log } from '../ports/log.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
+import { canSign, type KeyPair, keyPem, newServerPair } from './x509.js'
 
 export interface CertificateFiles {
   /** The node's certificate, followed by its intermediate certificates. */
@@ -23,6 +28,8 @@ export interface CertificateFiles {
   readonly key: string
   /** The authorities that sign client certificates. */
   readonly clientAuthorities?: string | undefined
+  /** If given, the two files are a CA's, with which the node issues its certificate for these hosts. */
+  readonly issuesFor?: readonly string[] | undefined
 }
 
 /** The bytes of the same files. */
@@ -43,6 +50,8 @@ export interface Certificate {
   readonly options: SecureContextOptions
   /** The node's certificate, and the intermediate ones that clients need. */
   readonly chain: readonly X509Certificate[]
+  /** With `issuesFor`: the CA that has signed it, and all CAs of that file. */
+  readonly issuer?: { readonly signer: X509Certificate; readonly all: readonly X509Certificate[] }
   /** Undefined if clients are not asked for certificates. */
   readonly clientAuthorities: readonly X509Certificate[] | undefined
   /** Sentences for the log: what some clients may not like about it. */
@@ -70,25 +79,18 @@ export function certificateOf(
   kept: { readonly pair?: boolean; readonly authorities?: Certificate['clientAuthorities'] } = {},
 ): Certificate {
   const about = `the certificate file ${files.certificate}`
-  const text = pemText(about, bytes.certificate)
-  const chain = chainOf(about, text, '--tls-cert names the certificate, --tls-key its key')
-  const key = keyOf(`the key file ${files.key}`, pemText(`the key file ${files.key}`, bytes.key))
+  const { chain, key, issuer } = (files.issuesFor ? issuedPair : pairOf)(
+    files,
+    bytes,
+    nowMs,
+    kept.pair === true,
+  )
   const own = chain[0]!
-  if (!own.checkPrivateKey(key)) throw new CertificateError(misfit(files, chain, key))
-  const endsMs = Date.parse(own.validTo)
-  if (Date.parse(own.validFrom) > nowMs)
-    throw new CertificateError(
-      `the certificate in ${files.certificate} is not valid until ${day(own.validFrom)}: check this machine's clock`,
-    )
-  if (endsMs <= nowMs && !kept.pair)
-    throw new CertificateError(
-      `the certificate in ${files.certificate} expired on ${day(own.validTo)}: renew it`,
-    )
   const authorities = kept.authorities ?? authoritiesOf(files, bytes, nowMs)
   try {
     const options: SecureContextOptions = {
       cert: chain.map(String).join(''),
-      key: key.export({ type: 'pkcs8', format: 'pem' }),
+      key: keyPem(key),
       // HTTP needs no renegotiation, and it costs the server more than the client.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
       // As Node's own servers do.
@@ -110,6 +112,7 @@ export function certificateOf(
     return {
       options,
       chain: [own, ...withoutReplaced(intermediates)],
+      ...(issuer && { issuer }),
       clientAuthorities: authorities,
       warnings,
     }
@@ -118,17 +121,95 @@ export function certificateOf(
   }
 }
 
+type Pair = Pick<Certificate, 'chain' | 'issuer'> & { readonly key: KeyObject }
+
+function pairOf(files: CertificateFiles, bytes: CertificateBytes, nowMs: number, isKept: boolean): Pair {
+  const about = `the certificate file ${files.certificate}`
+  const text = pemText(about, bytes.certificate)
+  const chain = chainOf(about, text, '--tls-cert names the certificate, --tls-key its key')
+  const key = keyOf(`the key file ${files.key}`, pemText(`the key file ${files.key}`, bytes.key))
+  const own = chain[0]!
+  if (!own.checkPrivateKey(key)) throw new CertificateError(misfit(files, chain, key))
+  if (Date.parse(own.validFrom) > nowMs)
+    throw new CertificateError(
+      `the certificate in ${files.certificate} is not valid until ${day(own.validFrom)}: check this machine's clock`,
+    )
+  if (Date.parse(own.validTo) <= nowMs && !isKept)
+    throw new CertificateError(
+      `the certificate in ${files.certificate} expired on ${day(own.validTo)}: renew it`,
+    )
+  return { chain, key }
+}
+
+/** A CA that is not valid yet is used: this machine's clock may be behind, and clients go by their own. */
+function issuedPair(files: CertificateFiles, bytes: CertificateBytes, nowMs: number, isKept: boolean): Pair {
+  const { all, ...authority } = clusterAuthorityOf(files, bytes)
+  const signer = authority.certificate
+  if (Date.parse(signer.validTo) <= nowMs && !isKept)
+    throw new CertificateError(
+      `the CA in ${files.certificate} expired on ${day(signer.validTo)}: check this machine's clock, or ${REPLACE_CA}`,
+    )
+  const validity = { fromMs: nowMs - limits.issuedValidityMs, untilMs: nowMs + limits.issuedValidityMs }
+  const { certificate, key } = newServerPair(authority, hostsToName(files), validity)
+  return {
+    chain: [certificate, ...(signer.checkIssued(signer) ? [] : [signer])],
+    key,
+    issuer: { signer, all },
+  }
+}
+
+const REPLACE_CA = 'replace the CA: docs/operate/tls.md#replace-the-ca'
+
+/** The file has several CAs while one replaces another. The key says which of them signs. Throws CertificateError. */
+export function clusterAuthorityOf(
+  files: CertificateFiles,
+  bytes: CertificateBytes,
+): KeyPair & { readonly all: readonly X509Certificate[] } {
+  const about = `the CA file ${files.certificate}`
+  const advice = "--tls-ca names the CA's certificate, --tls-ca-key its key"
+  const all = chainOf(about, pemText(about, bytes.certificate), advice)
+  const key = keyOf(`the key file ${files.key}`, pemText(`the key file ${files.key}`, bytes.key))
+  const certificate = withoutReplaced(all).find((one) => one.checkPrivateKey(key))
+  if (certificate === undefined)
+    throw new CertificateError(
+      `the key in ${files.key} belongs to no CA in ${files.certificate}: copy both files from a member`,
+    )
+  if (!certificate.ca)
+    throw new CertificateError(
+      `the certificate in ${files.certificate} may not sign others: --tls auto needs a CA; a node's own goes into --tls-cert`,
+    )
+  if (!canSign(key))
+    throw new CertificateError(
+      `the key in ${files.key} is of the type ${key.asymmetricKeyType}: use RSA or ECDSA`,
+    )
+  return { certificate, key, all }
+}
+
+/** A wildcard stands for the addresses that the machine has now. Loopback is for tunnels and forwarded ports. */
+function hostsToName({ issuesFor = [] }: CertificateFiles): string[] {
+  const ofMachine = () =>
+    Object.values(networkInterfaces())
+      .flatMap((each) => each ?? [])
+      // No URL can hold a link-local address.
+      .flatMap(({ address, scopeid }) => (scopeid ? [] : address))
+  const hosts = issuesFor.flatMap((host) => (host === EVERY_ADDRESS ? ofMachine() : host.replace(/\.$/, '')))
+  return [...new Set([...hosts, 'localhost', '127.0.0.1', '::1'])]
+}
+
+/** In `issuesFor`, for a node that listens on all addresses. */
+export const EVERY_ADDRESS = '0.0.0.0'
+
 /** Automatic renewal usually comes when a third of the lifetime is left, so with a quarter it has failed. */
-function expiryOf({ validFrom, validTo }: X509Certificate): Expiry {
+function expiryOf({ validFrom, validTo }: X509Certificate, mostMs = limits.certificateWarningMs): Expiry {
   const endsMs = Date.parse(validTo)
-  return { endsMs, warningMs: Math.min(limits.certificateWarningMs, (endsMs - Date.parse(validFrom)) / 4) }
+  return { endsMs, warningMs: Math.min(mostMs, (endsMs - Date.parse(validFrom)) / 4) }
 }
 
 /** Of those that are due for renewal, the first to expire. If none is, the first to become due. */
 function mostUrgent(certificates: readonly X509Certificate[], nowMs: number): Expiry {
   const dueMs = ({ endsMs, warningMs }: Expiry) => Math.max(nowMs, endsMs - warningMs)
   return certificates
-    .map(expiryOf)
+    .map((one) => expiryOf(one))
     .sort((one, other) => dueMs(one) - dueMs(other) || one.endsMs - other.endsMs)[0]!
 }
 
@@ -260,6 +341,7 @@ function reasonOf(error: unknown): string {
 /** Certificate and key are written one after the other, so a mismatch is logged only if it persists. */
 const POLLS_BEFORE_WARNING = 2
 const DAY_MS = 24 * 3_600_000
+const RENEW_FILE = 'renew the file; the node needs no restart'
 const NONE = Buffer.alloc(0)
 
 async function contentsOf(about: string, path: string): Promise<Buffer> {
@@ -274,9 +356,9 @@ async function contentsOf(about: string, path: string): Promise<Buffer> {
   }
 }
 
-async function readPair({ certificate, key }: CertificateFiles): Promise<CertificateBytes> {
+async function readPair({ certificate, key, issuesFor }: CertificateFiles): Promise<CertificateBytes> {
   return {
-    certificate: await contentsOf('the certificate file', certificate),
+    certificate: await contentsOf(issuesFor ? 'the CA file' : 'the certificate file', certificate),
     key: await contentsOf('the key file', key),
   }
 }
@@ -305,6 +387,8 @@ export class RenewedCertificate {
   readonly #timer: NodeJS.Timeout
   #contents: CertificateBytes
   #inForce: Certificate
+  /** When the certificate was issued, and for which hosts. */
+  #issued: { readonly atMs: number; readonly hosts: string }
   #isLooking = false
   #objection = ''
   #looksWithIt = 0
@@ -317,6 +401,7 @@ export class RenewedCertificate {
     this.#log = log
     this.#contents = contents
     this.#inForce = certificateOf(files, contents, Date.now())
+    this.#issued = { atMs: Date.now(), hosts: hostsToName(files).join() }
     this.#warn()
     this.#timer = setInterval(() => void this.#poll(), limits.certificateReloadMs).unref()
   }
@@ -348,11 +433,32 @@ export class RenewedCertificate {
   }
 
   get endsMs(): number {
-    return mostUrgent(this.#inForce.chain, Date.now()).endsMs
+    return this.#expiry(Date.now()).endsMs
   }
 
   get warningMs(): number {
-    return mostUrgent(this.#inForce.chain, Date.now()).warningMs
+    return this.#expiry(Date.now()).warningMs
+  }
+
+  /** True with `tls: auto`. */
+  get isIssued(): boolean {
+    return this.#files.issuesFor !== undefined
+  }
+
+  /** An issued certificate is renewed long before its end, so the CA's end counts, unless renewals have failed. */
+  #expiry(nowMs: number): Expiry {
+    const { chain, issuer } = this.#inForce
+    const own = mostUrgent(chain, nowMs)
+    if (issuer === undefined) return own
+    const ofCa = expiryOf(issuer.signer, limits.authorityWarningMs)
+    return own.endsMs - own.warningMs <= nowMs && own.endsMs < ofCa.endsMs ? own : ofCa
+  }
+
+  /** Also after the clock was set back. */
+  get #isDue(): boolean {
+    if (!this.isIssued) return false
+    const { atMs, hosts } = this.#issued
+    return Math.abs(Date.now() - atMs) > limits.issuedRenewalMs || hosts !== hostsToName(this.#files).join()
   }
 
   /** Changes only when their file does. */
@@ -403,10 +509,12 @@ export class RenewedCertificate {
   #take(found: CertificateBytes): void {
     const { certificate, key, clientAuthorities = NONE } = this.#contents
     const isSamePair = certificate.equals(found.certificate) && key.equals(found.key)
-    if (isSamePair && clientAuthorities.equals(found.clientAuthorities ?? NONE)) return
-    const kept = isSamePair ? { pair: true } : { authorities: this.clientAuthorities }
+    const isSameAuthorities = clientAuthorities.equals(found.clientAuthorities ?? NONE)
+    if (isSamePair && isSameAuthorities && !this.#isDue) return
+    const kept = { pair: isSamePair, authorities: isSameAuthorities ? this.clientAuthorities : undefined }
     this.#inForce = certificateOf(this.#files, found, Date.now(), kept)
     this.#contents = found
+    this.#issued = { atMs: Date.now(), hosts: hostsToName(this.#files).join() }
     this.#log.info('certificate-renewed', { ends: new Date(this.endsMs).toISOString() })
     this.#warn()
   }
@@ -435,17 +543,17 @@ export class RenewedCertificate {
   /** Logs daily once renewal is overdue, at expiry, and daily after it. */
   logEnds(nowMs: number): void {
     const { certificate, clientAuthorities } = this.#files
-    this.#logEnd(`the certificate in ${certificate}`, mostUrgent(this.#inForce.chain, nowMs), nowMs)
+    if (this.isIssued) this.#logEnd(`the CA in ${certificate}`, this.#expiry(nowMs), nowMs, REPLACE_CA)
+    else this.#logEnd(`the certificate in ${certificate}`, this.#expiry(nowMs), nowMs)
     const expiry = this.#authoritiesExpiry(nowMs)
     if (expiry !== undefined) this.#logEnd(`a CA in ${clientAuthorities}`, expiry, nowMs)
   }
 
-  #logEnd(what: string, { endsMs, warningMs }: Expiry, nowMs: number): void {
+  #logEnd(what: string, { endsMs, warningMs }: Expiry, nowMs: number, advice = RENEW_FILE): void {
     const days = Math.ceil((endsMs - nowMs) / DAY_MS)
     if (endsMs - nowMs > warningMs || this.#logged.get(what) === `${endsMs} ${days}`) return
     this.#logged.set(what, `${endsMs} ${days}`)
     const ends = new Date(endsMs).toISOString()
-    const advice = 'renew the file; the node needs no restart'
     if (days <= 0) this.#log.error('certificate-expired', { reason: `${what} has expired`, ends, advice })
     else this.#log.warn('certificate-expiring', { reason: `${what} expires soon`, ends, advice })
   }

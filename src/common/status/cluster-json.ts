@@ -378,7 +378,7 @@ const LAST_BACKUP = object({
 })
 export type LastBackupJson = ValueOf<typeof LAST_BACKUP>
 
-const CONDITION_FIELDS = object({
+const CONDITION_ALWAYS = {
   build: described(TEXT, 'The version of its package. Empty if the node was given none.'),
   wallMs: described(COUNT, 'The wall clock of its host, in milliseconds since 1970.'),
   time: described(TIME_OF_CLUSTER, "The cluster's time as it has it: the median of the members' clocks."),
@@ -479,6 +479,12 @@ const CONDITION_FIELDS = object({
   lastBackup: orNull(
     LAST_BACKUP,
     'The last whole backup. Null: the cluster has never had one, and expects none.',
+  ),
+}
+const CONDITION_FIELDS = object(CONDITION_ALWAYS, {
+  hasClusterCa: described(
+    FLAG,
+    "It issues its certificate from the cluster's CA, whose end then counts as the certificate's.",
   ),
 })
 export const CONDITION = new NamedSchema('Condition', CONDITION_FIELDS)

@@ -261,17 +261,19 @@ export const sickMembers = perHost(({ name }, { sickness }) => {
 })
 
 /** Judged by the member's clock, although clients use their own. */
-export const certificates = perHost(({ name }, { certificateEndsMs, certificateWarningMs, wallMs }) => {
+export const certificates = perHost(({ name }, condition) => {
+  const { certificateEndsMs, certificateWarningMs, wallMs, hasClusterCa } = condition
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs
-  const remedy =
-    'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/operate/tls.md#the-files'
-  if (leftMs <= 0)
-    return { urgency: 'now', problem: `${name}'s certificate has expired: clients refuse it`, remedy }
+  const what = `${name}'s ${hasClusterCa ? 'CA' : 'certificate'}`
+  const remedy = hasClusterCa
+    ? 'Give the cluster and its clients a new CA; no node needs a restart: docs/operate/tls.md#replace-the-ca'
+    : 'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/operate/tls.md#the-files'
+  if (leftMs <= 0) return { urgency: 'now', problem: `${what} has expired: clients refuse it`, remedy }
   return (
     leftMs < (certificateWarningMs ?? limits.certificateWarningMs) && {
       urgency: 'soon',
-      problem: `${name}'s certificate expires in ${longDuration(leftMs / 1_000)}`,
+      problem: `${what} expires in ${longDuration(leftMs / 1_000)}`,
       remedy,
     }
   )

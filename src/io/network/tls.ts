@@ -4,10 +4,10 @@
  * channel binding (`bindingOf`). A man in the middle has two different bindings, so it cannot relay a proof (RFC 5056,
  * RFC 9266; docs/internals/protocol.md).
  */
-import { generateKeyPairSync, sign } from 'node:crypto'
 import type { LookupFunction, Socket } from 'node:net'
 import { createSecureContext, connect as dial, type SecureContext, TLSSocket } from 'node:tls'
 import { coreProtocol } from '../../common/network/core-address.js'
+import { keyPem, newAuthority, newKey } from '../x509.js'
 
 const VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const
 /** The cheapest one first: both ends are ours. */
@@ -21,15 +21,13 @@ export const TLS_HANDSHAKE = 0x16
 
 /** Generates this process's certificate. The key stays in memory. */
 export function ownIdentity(): SecureContext {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const signed = toBeSigned(publicKey.export({ type: 'spki', format: 'der' }))
-  const certificate = sequence(signed, ECDSA_WITH_SHA256, bits(sign('sha256', signed, privateKey)))
+  const key = newKey()
   return createSecureContext({
     ...VERSION,
     ciphers: CIPHERS,
     ca: NO_CA,
-    key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
-    cert: `-----BEGIN CERTIFICATE-----\n${certificate.toString('base64')}\n-----END CERTIFICATE-----\n`,
+    key: keyPem(key),
+    cert: String(newAuthority(key, { fromMs: 0, untilMs: Date.UTC(9999, 0) }, 'rotunda')),
   })
 }
 
@@ -51,30 +49,3 @@ export function bindingOf(socket: Socket): Buffer | undefined {
   if (!(socket instanceof TLSSocket)) return undefined
   return socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', Buffer.alloc(0))
 }
-
-/** A minimal certificate (RFC 5280, 4.1; version 1, no extensions): a name, a dummy validity and the public key. */
-function toBeSigned(publicKey: Buffer): Buffer {
-  const serial = der(0x02, Buffer.from([1]))
-  const commonName = sequence(der(0x06, Buffer.from('550403', 'hex')), der(0x0c, Buffer.from('rotunda')))
-  const name = sequence(der(0x31, commonName))
-  const always = sequence(der(0x17, Buffer.from('000101000000Z')), der(0x18, Buffer.from('99991231235959Z')))
-  return sequence(serial, ECDSA_WITH_SHA256, name, always, name, publicKey)
-}
-
-/** Tag, length and content (X.690, 8.1). */
-function der(tag: number, content: Buffer): Buffer {
-  const { length } = content
-  const long = length < 256 ? [0x81, length] : [0x82, length >> 8, length & 255]
-  return Buffer.concat([Buffer.from([tag, ...(length < 128 ? [length] : long)]), content])
-}
-
-function sequence(...parts: readonly Buffer[]): Buffer {
-  return der(0x30, Buffer.concat(parts))
-}
-
-function bits(content: Buffer): Buffer {
-  return der(0x03, Buffer.concat([Buffer.alloc(1), content]))
-}
-
-/** 1.2.840.10045.4.3.2 (RFC 5758) */
-const ECDSA_WITH_SHA256 = sequence(der(0x06, Buffer.from('2a8648ce3d040302', 'hex')))

@@ -43,6 +43,8 @@ export interface NodePorts {
     | {
         readonly endsMs: number
         readonly warningMs?: number
+        /** The node issues it from the cluster's CA, whose end `endsMs` is. */
+        readonly isIssued?: boolean
         /** The advertised host, if the certificate does not name it. */
         readonly lacksHost?: string | undefined
         readonly clientAuthoritiesEndMs?: number | undefined

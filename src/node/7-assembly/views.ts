@@ -186,6 +186,16 @@ function expiryOf({ expiryBacklog, membership, tombstoneGc }: NodeParts): Condit
   }
 }
 
+function certificateCondition({ certificate }: NodeParts['ports']) {
+  return {
+    hasClusterCa: certificate?.isIssued === true,
+    certificateEndsMs: certificate?.endsMs,
+    clientAuthoritiesEndMs: certificate?.clientAuthoritiesEndMs,
+    certificateWarningMs: certificate?.warningMs,
+    clientAuthoritiesWarningMs: certificate?.clientAuthoritiesWarningMs,
+  }
+}
+
 function conditionOf(running: NodeParts): Condition {
   const { guard, ports, options, trends } = running
   const { build = '', exposure = [], hintBytes = limits.hintBytes, minFreeBytes } = options
@@ -232,10 +242,7 @@ function conditionOf(running: NodeParts): Condition {
     expiry: expiryOf(running),
     comparedSeconds: Math.round(running.antiEntropy.syncTimes.oldestAgeSeconds()),
     inTheClear: ports.network.inTheClear?.() ?? [],
-    certificateEndsMs: ports.certificate?.endsMs,
-    clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
-    certificateWarningMs: ports.certificate?.warningMs,
-    clientAuthoritiesWarningMs: ports.certificate?.clientAuthoritiesWarningMs,
+    ...certificateCondition(ports),
     tokens: running.tokenMonitor.report(),
     memoryShortage: running.options.memory?.shortage,
     means: ports.host?.resources(),

@@ -217,6 +217,20 @@ tests:
             exp_annotations:
               summary: 'no node of a cluster is among the targets of Prometheus'
               runbook_url: docs/reference/alerts.md#rotundaclustermissing
+  - name: the cluster's CA is reported months before its end
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_tls_certificate_days_left{instance="a"}', values: 91 80 }
+      - { series: 'rotunda_tls_certificate_warning_days{instance="a"}', values: 90 90 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: RotundaCertificateEnds }
+      - eval_time: 1m
+        alertname: RotundaCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: 'the certificate of a expires in 80 days'
+              runbook_url: docs/reference/alerts.md#rotundacertificateends
   - name: a certificate for one day, and one of a release that states no warning time
     interval: 1m
     input_series:

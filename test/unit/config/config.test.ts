@@ -78,7 +78,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', majorityOnly: 'true', transferRate: '1MiB', transfers: '5',
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
-    peerLinks: 'clear', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
+    peerLinks: 'clear', tls: 'auto', tlsCa: 'ca.pem', tlsCaKey: 'ca.key', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
     cert: 'c.pem', key: 'k.pem', byCertificate: 'true', lockOut: 'true', auditLog: 'a.log',
     noWait: 'true', lockTimeout: '90000', lease: '90s', paceFor: '2h', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
     waitForCompaction: 'true', cancelCompaction: 'true',

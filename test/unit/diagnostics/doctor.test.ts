@@ -88,6 +88,13 @@ const stored = (storage: Partial<ConditionJson['storage']>) =>
   survey(well('n1', { storage: { ...STORAGE, ...storage } }))
 const problems = (found: readonly { readonly problem: string }[]) => found.map(({ problem }) => problem)
 
+test("the end of the cluster's CA is reported as that, with the way to replace it", (t) => {
+  const ending = { wallMs: 0, certificateEndsMs: 80_000, certificateWarningMs: 90_000, hasClusterCa: true }
+  const [finding] = certificates(survey(well('n1', ending)))
+  t.regex(finding!.problem, /^n1's CA expires in/)
+  t.regex(finding!.remedy, /#replace-the-ca$/)
+})
+
 test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
 })
