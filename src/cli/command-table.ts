@@ -11,7 +11,7 @@ import type { Invocation, SettingKey } from '../config/settings.js'
 const BUCKET: Operand = { name: 'BUCKET' }
 const KEY: Operand = { name: 'KEY' }
 const PLACE: Operand = { name: 'FILE|DIR|-', check: path }
-const QUERY = ['index', 'grouped', 'equals', 'fromTerm', 'below', 'startsWith'] as const
+const QUERY = ['index', 'grouped', 'equals', 'oneOf', 'fromTerm', 'below', 'startsWith'] as const
 
 export const KEY_COMMANDS: readonly Command[] = [
   {
@@ -151,7 +151,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then apply to their names.',
       'One key per line, in byte order. A key that cannot be printed on a line is shown as --key64 and its bytes in base64url, the form that get, put and delete take.',
       '--values adds a tab and the value to each line: text as it is, or as a JSON string if it cannot be printed on a line, and other bytes as their size. Siblings get a line each. With --json the entries are as in HTTP.',
-      `With --index, keys come by term and then by key. Terms are JSON, so a text needs double quotes that the shell leaves alone: --equals '"paid"'. --prefix, --start and --end then need --equals. With --grouped, --prefix is one group, such as acme/, and goes with every condition.`,
+      `With --index, keys come by term and then by key. Terms are JSON, so a text needs double quotes that the shell leaves alone: --equals '"paid"'. --prefix, --start and --end then need --equals or --one-of. With --grouped, --prefix is one group, such as acme/, and goes with every condition.`,
       '--key64 shows all keys in that form, and takes --prefix, --start and --end in it. Keys that are written or deleted meanwhile may or may not be listed.',
     ],
     examples: [

@@ -103,6 +103,8 @@ export const limits = {
   indexTerms: 1_000,
   /** The JSON of a term in a query. */
   queryTermBytes: 16 * KiB,
+  /** The terms of `oneOf`. Each may cost a member one scan for a page. */
+  queryTerms: 100,
   /** One step of a build or a sweep, and the rows and entries at which a build's ends early. */
   indexStepKeys: 1_024,
   indexStepBytes: 2 * MiB,

@@ -96,6 +96,7 @@ export const OPERATIONS = {
       'index',
       'grouped',
       'equals',
+      'oneOf',
       'from',
       'below',
       'startsWith',

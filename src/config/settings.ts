@@ -645,6 +645,12 @@ export const SETTINGS = {
     help: 'Only keys whose indexed field has this term.',
     parse: (text: string) => text,
   },
+  oneOf: {
+    flag: 'one-of',
+    shape: 'JSON',
+    help: 'Only keys whose indexed field has a term of this array.',
+    parse: (text: string) => text,
+  },
   fromTerm: {
     flag: 'from',
     longName: 'from-term',

@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { hash } from 'node:crypto'
 import { writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type {
@@ -242,6 +243,11 @@ function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Pro
 /** The keys that a cursor belongs to. */
 type Bounds = Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse' | 'query'>
 
+/** Begins the cursor of a previous page, and no other. The client looks for it. */
+const BACK = 'B'
+/** The cursor behind a previous page that has lost all its keys. */
+const FIRST = 'first'
+
 /** What a cursor is sealed with. Applications hold cursors, so none of these forms may change. */
 function bindingOf({
   prefix,
@@ -255,12 +261,19 @@ function bindingOf({
   head.writeUInt16BE(prefix.length, 1)
   head.writeUInt16BE(start.length, 3)
   if (!query) return ['range', Buffer.concat([head, prefix, start, end])]
-  const { field, low, high, group } = query
-  const terms = Buffer.from(`${low.length} ${high.length} ${low}${high}`, 'latin1')
+  const { field, low, high, group, only } = query
+  const terms = only
+    ? hash('sha256', JSON.stringify([...only]), 'buffer')
+    : Buffer.from(`${low.length} ${high.length} ${low}${high}`, 'latin1')
   return [
     'query',
     Buffer.concat([Buffer.from(field + (group ? '\x01' : '\0')), terms, head, prefix, start, end]),
   ]
+}
+
+function backBindingOf(bounds: Bounds): [Purpose, Uint8Array] {
+  const [purpose, bound] = bindingOf(bounds)
+  return ['previous', Buffer.concat([Buffer.from(`${purpose} `), bound])]
 }
 
 /** The key after which the next page begins; undefined for an empty cursor. Throws BAD_PARAM. */
@@ -268,9 +281,10 @@ export function afterCursor(
   server: ServerState,
   bounds: Bounds,
   cursor: string | undefined,
+  binding = bindingOf,
 ): Uint8Array | undefined {
   if (!cursor) return undefined
-  const [purpose, bound] = bindingOf(bounds)
+  const [purpose, bound] = binding(bounds)
   const opened = openToken(server, purpose, bounds.bucket, bound, cursor)
   if (opened !== undefined) return opened.payload
   throw badParameter(
@@ -290,4 +304,35 @@ export function cursorAt(
   if (next === undefined) return null
   const [purpose, bound] = bindingOf(bounds)
   return server.tokens.seal(purpose, bounds.bucket, bound, '', next)
+}
+
+/** Where a page of keys begins, and in which direction it is read. */
+export type PageStart = Pick<ListRequest, 'after' | 'goesBack'>
+
+/** Throws BAD_PARAM. */
+export function pageStartOf(server: ServerState, bounds: Bounds, cursor: string | undefined): PageStart {
+  if (cursor === FIRST) return { after: undefined }
+  if (!cursor?.startsWith(BACK)) return { after: afterCursor(server, bounds, cursor) }
+  // The client gives this for a page that came without `previous`.
+  if (cursor === BACK) throw badParameter('A node of 0.10.0 made this page, and it knows no previous pages')
+  const after = afterCursor(server, bounds, cursor.slice(1), backBindingOf)
+  return { after: after?.length ? after : undefined, goesBack: true }
+}
+
+/** The cursors on both sides of a page. `listed` is in the order in which it was read. */
+export function cursorsAround(
+  server: ServerState,
+  bounds: Bounds,
+  { after, goesBack }: PageStart,
+  { keys, positions = keys, next }: Listed,
+): { cursor: string | null; previous: string | undefined } {
+  const before = (position: Uint8Array) => {
+    const [purpose, bound] = backBindingOf(bounds)
+    return BACK + server.tokens.seal(purpose, bounds.bucket, bound, '', position)
+  }
+  // An empty page is left from its far end, which may be that of the range.
+  const turn = positions[0] ?? next
+  if (!goesBack)
+    return { cursor: cursorAt(server, bounds, next), previous: after && before(turn ?? NO_BYTES) }
+  return { cursor: after ? (cursorAt(server, bounds, turn) ?? FIRST) : null, previous: next && before(next) }
 }

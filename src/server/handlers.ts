@@ -48,6 +48,8 @@ import {
   type ClearStep,
   clearStep,
   cursorAt,
+  cursorsAround,
+  pageStartOf,
   type Start,
   withCallback,
 } from './buckets.js'
@@ -138,6 +140,8 @@ export interface Results {
     Pick<Listed, 'keys'> & {
       readonly objects: Listed['objects']
       readonly positions: readonly string[] | undefined
+      /** Undefined on the first page. */
+      readonly previous: string | undefined
     }
   clear: Page & { readonly deleted: number }
   buckets: BucketList
@@ -304,18 +308,20 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     const { bucket, prefix, start, end, reverse, values, limit, conflicts, r, deadlineMs } = given
     const query = queryOf(given.texts, given, given.grouped)
     const range = { bucket, prefix, start, end, reverse, query }
-    const after = afterCursor(server, range, given.cursor)
-    const request = { after, values, limit, conflicts, r, deadlineMs, ...range }
+    const from = pageStartOf(server, range, given.cursor)
+    const { after, goesBack } = from
+    const request = { after, goesBack, values, limit, conflicts, r, deadlineMs, ...range }
+    const inOrder = <Item>(items: readonly Item[]) => (goesBack ? items.toReversed() : items)
     return mapped<Listed, Results['list']>(
       (done) => server.database.list(request, done),
-      ({ keys, objects, positions = keys, next }) => ({
+      (listed) => ({
         status: 'ok',
-        keys,
-        objects,
+        keys: inOrder(listed.keys),
+        objects: listed.objects && inOrder(listed.objects),
         positions: given.showsPositions
-          ? positions.map((position) => asBuffer(position).toString('hex'))
+          ? inOrder(listed.positions ?? listed.keys).map((position) => asBuffer(position).toString('hex'))
           : undefined,
-        cursor: cursorAt(server, range, next),
+        ...cursorsAround(server, range, from, listed),
       }),
     )
   },

@@ -8,15 +8,15 @@ import type { IndexQuery } from '../protocol/indexes/query.js'
 import {
   ALL_TERMS,
   between,
-  equalTo,
   isScalar,
+  oneOf,
   type Scalar,
   startingWith,
   type TermRange,
 } from '../protocol/indexes/terms.js'
 import { badParameter } from './parameter.js'
 
-const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
+const CONDITIONS = ['equals', 'oneOf', 'from', 'below', 'startsWith'] as const
 
 /** Gives a parameter of the request as text. */
 export type QueryTexts = (name: 'index' | (typeof CONDITIONS)[number]) => string | undefined
@@ -48,19 +48,21 @@ export function queryOf(
       'A query of a grouped index needs one group as its prefix, such as acme/, with no other slash and nothing behind it',
     )
   // The cursors of such a query would show the keys and terms of other tenants.
-  if (given[0] !== 'equals' && ((prefix.length && !grouped) || start?.length || end?.length))
+  const namesTerms = given[0] === 'equals' || given[0] === 'oneOf'
+  if (!namesTerms && ((prefix.length && !grouped) || start?.length || end?.length))
     throw badParameter(
-      'In a query, prefix, start and end bound the keys, and need equals; from, below and startsWith bound the terms. A grouped index takes a group as the prefix of any query',
+      'In a query, prefix, start and end bound the keys, and need equals or oneOf; from, below and startsWith bound the terms. A grouped index takes a group as the prefix of any query',
     )
   if (conflicts) throw badParameter('A listing takes index or conflicts, not both')
   return { field: fieldOf(index), ...termsOf(textOf), ...(grouped && { group: latin1(prefix) }) }
 }
 
 function termsOf(textOf: QueryTexts): TermRange {
-  const [equals, from, below, startsWith] = CONDITIONS.map((name) => parseTerm(name, textOf(name)))
-  if (typeof equals === 'number' && Math.abs(equals) > Number.MAX_SAFE_INTEGER)
+  const [equals, several, from, below, startsWith] = CONDITIONS.map((name) => parseTerms(name, textOf(name)))
+  const named = [equals, several].flat().filter(isScalar)
+  if (named.some((term) => typeof term === 'number' && Math.abs(term) > Number.MAX_SAFE_INTEGER))
     throw badParameter('A number beyond 2^53 − 1 would also equal its neighbours; store such ids as texts')
-  if (equals !== undefined) return equalTo(equals)
+  if (equals !== undefined || several !== undefined) return oneOf(named)
   if (typeof startsWith === 'string') return startingWith(startsWith)
   if (startsWith !== undefined) throw badParameter('The condition startsWith takes a text, in double quotes')
   const types = [
@@ -72,17 +74,20 @@ function termsOf(textOf: QueryTexts): TermRange {
   return between(from as number | string | undefined, below as number | string | undefined)
 }
 
-function parseTerm(name: string, text: string | undefined): Scalar | undefined {
+function parseTerms(name: string, text: string | undefined): Scalar | Scalar[] | undefined {
   if (text === undefined) return undefined
   if (Buffer.byteLength(text) > limits.queryTermBytes)
     throw badParameter(`The condition ${name} has at most ${limits.queryTermBytes} bytes`)
   try {
     const term: unknown = JSON.parse(text)
-    if (isScalar(term)) return term
+    if (name !== 'oneOf' && isScalar(term)) return term
+    if (name === 'oneOf' && Array.isArray(term) && term.length <= limits.queryTerms && term.every(isScalar))
+      return term
   } catch {
     // It gets the same message as an array or an object.
   }
+  const list = name === 'oneOf' ? `an array of up to ${limits.queryTerms} terms, each ` : ''
   throw badParameter(
-    `The condition ${name} takes JSON: a text in double quotes, a number, true, false or null`,
+    `The condition ${name} takes JSON: ${list}a text in double quotes, a number, true, false or null`,
   )
 }

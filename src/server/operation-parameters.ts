@@ -127,7 +127,7 @@ export const PARAMETERS = {
     ),
     limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
     cursor: rawText(
-      'From the page before; opaque, and bound to bucket, prefix, start, end, reverse and the query. Empty: from the start.',
+      'The cursor or the previous of another page; opaque, and bound to bucket, prefix, start, end, reverse and the query. Empty: from the start.',
     ),
     conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.', false),
     index: queryText(
@@ -140,7 +140,11 @@ export const PARAMETERS = {
     ),
     equals: queryText(
       'equals',
-      'With index: only this term, as JSON, such as "paid" or 5. Only this condition goes with prefix, start and end.',
+      'With index: only this term, as JSON, such as "paid" or 5. Only this condition and oneOf go with prefix, start and end.',
+    ),
+    oneOf: queryText(
+      'oneOf',
+      `With index: only these terms, as a JSON array of up to ${limits.queryTerms}, such as ["open","paid"].`,
     ),
     from: queryText('from', 'With index: the lowest number or text, as JSON.'),
     below: queryText('below', 'With index: only numbers or texts below this one, as JSON.'),

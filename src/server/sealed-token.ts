@@ -50,9 +50,17 @@ const FINGERPRINTS = 0
 const MAX_FINGERPRINT_BYTES = LONGEST_TEXT_HINT - NODE_ID_BYTES
 
 /** The MAC covers the purpose, so a cursor never passes for a context. */
-export type Purpose = 'context' | 'cursor' | 'watch' | 'narrow' | 'range' | 'query'
+export type Purpose = 'context' | 'cursor' | 'watch' | 'narrow' | 'range' | 'query' | 'previous'
 
-const PURPOSES: Record<Purpose, number> = { context: 1, cursor: 2, watch: 3, narrow: 4, range: 5, query: 6 }
+const PURPOSES: Record<Purpose, number> = {
+  context: 1,
+  cursor: 2,
+  watch: 3,
+  narrow: 4,
+  range: 5,
+  query: 6,
+  previous: 7,
+}
 
 /** The payload is a copy. */
 export interface TokenContent {

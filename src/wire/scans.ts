@@ -83,7 +83,11 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
 export interface ListIndex extends Omit<ListRange, 'type'> {
   readonly type: 'listIndex'
   readonly field: string
+  /** For several terms: only these positions, lowest first. It is written behind `leftMs`, and needs that. */
+  readonly spans?: readonly PositionSpan[] | undefined
 }
+/** Empty means no bound. */
+export type PositionSpan = Pick<ListRange, 'prefix' | 'start' | 'end'>
 /** What one member holds of a key. */
 export interface KeyState {
   readonly key: Uint8Array
@@ -178,6 +182,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     skipped: nodeIds,
     field: text(limits.indexFieldBytes),
     leftMs,
+    spans: trailing(counted(record({ prefix: position, start: position, end: position }), 12)),
   },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
   listFirstKeys: { limit: u32, from: keyBytes, to: keyBytes, ring: digest64, leftMs },

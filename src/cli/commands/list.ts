@@ -38,7 +38,13 @@ interface Listing<Item> {
 }
 
 /** The settings by their parameters. */
-const CONDITIONS = { equals: 'equals', from: 'fromTerm', below: 'below', startsWith: 'startsWith' } as const
+const CONDITIONS = {
+  equals: 'equals',
+  oneOf: 'oneOf',
+  from: 'fromTerm',
+  below: 'below',
+  startsWith: 'startsWith',
+} as const
 
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
@@ -83,6 +89,8 @@ function termsOf(settings: Settings): HttpRequest['query'] {
     if (text === undefined) return [parameter, text]
     const term = jsonOrUndefined(text)
     if (key === 'startsWith' ? typeof term === 'string' : term !== undefined) return [parameter, text]
+    if (key === 'oneOf')
+      throw new UsageError(`--one-of takes a JSON array in quotes, such as '["open","paid"]'`)
     const [{ flag }, quoted] = [setting(key), JSON.stringify(text).replaceAll("'", "'\\''")]
     throw new UsageError(
       `--${flag} takes JSON, and a shell removes bare double quotes: for a text, write --${flag} '${quoted}'`,

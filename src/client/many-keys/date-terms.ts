@@ -65,8 +65,8 @@ export class TimeField {
     this.#deadline = deadline
   }
 
-  /** The conditions as JSON. Rejects with a CodecError. */
-  async termsOf(dates: Dates): Promise<Fields> {
+  /** The stored form of each Date. Rejects with a CodecError. */
+  async termsOf(dates: Dates): Promise<(string | number)[]> {
     const forms = await this.#forms(dates)
     const unitMs = forms.find((form) => typeof form === 'number')
     const isSql = forms.includes('sql')
@@ -76,18 +76,16 @@ export class TimeField {
         ...(await this.#found(dates.map(([, date]) => [{ startsWith: date.toJSON().slice(0, 11) }]))),
       )
     if ((unitMs || isSql) && new Set(forms).size > 1) this.#refuse('it holds times in several forms')
-    return jsonTerms(
-      dates.map(([condition, date]) => {
-        if (unitMs) return [condition, +date / unitMs]
-        // After the year 9999 it begins with a plus, which sorts before all digits.
-        const text = date.toJSON()
-        if (text[0] === '+' && condition !== 'equals') return [condition, DIGITS.below]
-        if (!isSql && !forms.includes('utc')) return [condition, text]
-        if (condition === 'equals' || +date % 1_000)
-          this.#refuse('its texts can only be found by a range of whole seconds')
-        return [condition, text.slice(0, 19).replace('T', isSql ? ' ' : 'T')]
-      }),
-    )
+    return dates.map(([condition, date]) => {
+      if (unitMs) return +date / unitMs
+      // After the year 9999 it begins with a plus, which sorts before all digits.
+      const text = date.toJSON()
+      if (text[0] === '+' && condition !== 'equals') return DIGITS.below
+      if (!isSql && !forms.includes('utc')) return text
+      if (condition === 'equals' || +date % 1_000)
+        this.#refuse('its texts can only be found by a range of whole seconds')
+      return text.slice(0, 19).replace('T', isSql ? ' ' : 'T')
+    })
   }
 
   #refuse(why: string): never {

@@ -53,10 +53,12 @@ export type TermAt<Value, Path extends string> = unknown extends Value
 
 type Bound<Of> = Of extends string ? string : Of extends number ? number : Of extends Date ? Date : never
 
-/** At most one condition, or `from` with `below`. `prefix`, `start` and `end` bound the keys, and need `equals`, except for the `prefix` of a grouped index. */
+/** At most one condition, or `from` with `below`. `prefix`, `start` and `end` bound the keys, and need `equals` or `oneOf`, except for the `prefix` of a grouped index. */
 export interface Condition<Of = Term> {
   /** Only this term. */
   readonly equals?: Of
+  /** Only these terms, up to 100. */
+  readonly oneOf?: readonly Of[]
   /** Only numbers or texts from this one on. */
   readonly from?: Bound<Of> | undefined
   /** Only numbers or texts below this one. */
@@ -88,7 +90,7 @@ export interface Index<Value, Of = Term> {
   entries(
     options?: Condition<Of> & PageOptions & ReadOptions,
   ): AsyncGenerator<[key: string, value: Value], void, undefined>
-  /** One page of `entries`, and the cursor of the next. */
+  /** One page of `entries`, and the cursors of its neighbours. */
   page(options?: Condition<Of> & PageOptions & ReadOptions): Promise<Page<Value>>
   /** The number of keys that match. It lists them, so it takes as long as `keys`. */
   count(options?: Condition<Of> & CountOptions & ReadOptions): Promise<number>
@@ -101,6 +103,7 @@ export interface Indexable<Value> {
 
 const MISPLACED: ForeignOption = [/^grouped$/, () => true, 'use index(field, { grouped: true })']
 
+const MAX_TERMS = 100
 const POLL_MS = { first: 10, longest: 1_000 }
 /** How long `create` waits for the last members once queries work. Until they finish, no other owner may fail. */
 const LAST_MEMBERS_MS = 5_000
@@ -142,17 +145,23 @@ export function openIndex<Value>(
     (options: Condition & PageOptions = {}): Result => {
       const terms = termsOf(options)
       caller.warnings.checkPlace(`index.${method}`, options)
-      const { equals, from, below, startsWith, ...rest } = options
-      // Copies, since the caller may change its Dates while the query runs.
-      const dates = Object.entries({ equals, from, below }).flatMap(([name, term]) =>
-        isDate(term) ? [[name, new Date(+term)] as const] : [],
+      const { equals, oneOf, from, below, startsWith, ...rest } = options
+      const dates = terms.flatMap(([name, each]) =>
+        name === 'startsWith'
+          ? []
+          : each.filter(isDate).map((date) => [name === 'oneOf' ? 'equals' : name, date] as const),
       )
       let found: Promise<Fields> | undefined
       const lateFields =
         dates[0] &&
         ((deadline: Deadline) =>
-          (found ??= new TimeField(caller, bucket, fields, rest, deadline).termsOf(dates)))
-      return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms }, lateFields }), rest)
+          (found ??= new TimeField(caller, bucket, fields, rest, deadline)
+            .termsOf(dates)
+            .then((stored) => fieldsOf(terms, stored))))
+      // Keys with one term are in their own order. Others need their positions for the cursor of a ListError.
+      const positions = !('equals' in options) && { positions: true }
+      const all = { ...fields, ...fieldsOf(terms, []), ...positions }
+      return run(new Listing(caller, { ...bucket, fields: all, lateFields }), rest)
     }
   return {
     create: (options = {}) =>
@@ -165,25 +174,44 @@ export function openIndex<Value>(
   }
 }
 
-/** The conditions as JSON. One that is mistyped, or undefined by mistake, must not match every key. */
-function termsOf(options: Condition): Fields {
+type Terms = (readonly [condition: string, terms: unknown[]])[]
+
+/** The conditions as JSON. `stored` has the terms for their Dates, in their order. */
+function fieldsOf(terms: Terms, stored: unknown[]): Fields {
+  return Object.fromEntries(
+    terms.map(([name, each]) => {
+      const json = each.map((term) => (isDate(term) && stored.length > 0 ? stored.shift() : term))
+      return [name, JSON.stringify(name === 'oneOf' ? json : json[0])]
+    }),
+  )
+}
+
+/** Copies the conditions. One that is mistyped, or undefined by mistake, must not match every key. */
+function termsOf(options: Condition): Terms {
   const foreign = Object.keys(options ?? {}).find((name) =>
-    /^\$?(eq|is|ne|not|in|gte?|lte?|to|min|max|above|after|before|between|value|term|contains|includes|like|beginsWith|endsWith)$/.test(
+    /^\$?(eq|is|ne|not|in|any(Of)?|gte?|lte?|to|min|max|above|after|before|between|value|term|contains|includes|like|beginsWith|endsWith)$/.test(
       name,
     ),
   )
   if (foreign) throw badArgument(`a query has no condition ${foreign}; it takes ${CONDITIONS.join(', ')}`)
   refuseForeign('a query', options, [MISPLACED])
   checkOptions(options, KNOWN_OPTIONS, 'a query')
-  // Keys with one term are in their own order. Others need their positions for the cursor of a ListError.
-  const terms: Record<string, unknown> = 'equals' in options ? {} : { positions: true }
+  const terms: Terms = []
   for (const name of CONDITIONS) {
     const given = options[name]
-    if (given === undefined && !(name === 'equals' && name in options)) continue
-    const text = typeof given === 'bigint' ? undefined : JSON.stringify(given)
-    if (text === undefined || /^[[{]/.test(text) || (text === 'null' && given !== null))
-      throw badArgument(`${name} must be a text, a finite number, true, false or null`)
-    terms[name] = text
+    const isList = name === 'oneOf'
+    if (given === undefined && !((name === 'equals' || isList) && name in options)) continue
+    if (isList && !(Array.isArray(given) && given.length <= MAX_TERMS))
+      throw badArgument(`oneOf must be an array of up to ${MAX_TERMS} terms`)
+    const copyOf = (term: unknown) => {
+      const text = typeof term === 'bigint' ? undefined : JSON.stringify(term)
+      if (text === undefined || /^[[{]/.test(text) || (text === 'null' && term !== null))
+        throw badArgument(
+          `${isList ? 'each of ' : ''}${name} must be a text, a finite number, true, false or null`,
+        )
+      return isDate(term) ? new Date(+term) : JSON.parse(text)
+    }
+    terms.push([name, Array.from(isList ? (given as Term[]) : [given], copyOf)])
   }
   return terms
 }

@@ -50,7 +50,7 @@ export interface ListError<Value = unknown> extends Error {
 }
 
 export interface PageOptions extends ListOptions {
-  /** From the page before, or from a ListError, which must have had the same range and direction. */
+  /** The `cursor` or `previous` of a page, or from a ListError. That call must have had the same range and direction. */
   readonly cursor?: string | null | undefined
 }
 
@@ -59,6 +59,8 @@ export interface Page<Value> {
   readonly entries: [key: string, value: Value][]
   /** For the next page; undefined at the end. */
   readonly cursor: string | undefined
+  /** The cursor of the page before. The first page has none. */
+  readonly previous?: string
 }
 
 type Key = string | Uint8Array
@@ -86,10 +88,11 @@ interface Answer {
   readonly entries?: readonly CallReply[]
   /** In hex. A query has them if its keys are not in their own order. */
   readonly positions?: readonly string[] | undefined
-  readonly cursor?: string | null
+  readonly cursor?: string | null | undefined
+  readonly previous?: string | null | undefined
 }
 
-/** An answer, and the node's cursor with which it was asked for. */
+/** An answer, and the node's cursor with which it was asked for. On the way back it is turned round, cursors and all. */
 interface Part extends Answer {
   readonly from: string | undefined
 }
@@ -114,7 +117,10 @@ const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse', 'limit'])
 const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'onError'])
 const PAGE_OPTIONS = new Set([...LIST_OPTIONS, 'cursor'])
 
-export const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
+export const CONDITIONS = ['equals', 'oneOf', 'from', 'below', 'startsWith'] as const
+
+/** Begins each cursor that leads back. Alone it stands for the `previous` that 0.10.0 does not give, and nodes refuse it. */
+const BACK = 'B'
 
 const REQUEST_KEYS = 500
 const DEFAULT_PAGE_KEYS = 100
@@ -201,8 +207,10 @@ export class Listing<Value> {
     const walk = { options, unreadable: 0 }
     let place = placeOf(options.cursor)
     let bytes = 0
+    let first: Part | undefined
     do {
       const part = await this.#partAt(place, options, true, limit - entries.length, deadline)
+      first ??= part
       const decoded = this.#decodedAtOnce(part)
       if (decoded) entries.push(...decoded)
       else for await (const entry of this.#entriesOf(part, walk, entries)) entries.push(entry)
@@ -215,7 +223,13 @@ export class Listing<Value> {
       deadline.leftMs > deadline.timeoutMs / 2 &&
       walk.unreadable < PAGE_UNREADABLE
     )
-    return { entries, cursor: place.cursor }
+    const goesBack = first.from?.[0] === BACK
+    if (goesBack && !place.cursor && entries.length === 0)
+      return this.#page({ ...options, cursor: undefined }, deadline)
+    const [cursor, previous] = goesBack
+      ? [first.previous ?? undefined, place.cursor]
+      : [place.cursor, first.previous ?? (first.from && BACK)]
+    return { entries: goesBack ? entries.reverse() : entries, cursor, ...(previous && { previous }) }
   }
 
   /** The next answer is fetched while one is used, so ending the iteration must abort that request. */
@@ -260,10 +274,17 @@ export class Listing<Value> {
     wanted: number,
     deadline: Deadline,
   ): Promise<Part> {
-    const answer = await this.#ask(options, values, cursor, wanted, deadline)
+    let answer = await this.#ask(options, values, cursor, wanted, deadline)
+    const goesBack = cursor?.[0] === BACK
+    if (goesBack) {
+      for (const list of [answer.keys, answer.entries, answer.positions]) (list as unknown[])?.reverse()
+      answer = { ...answer, cursor: answer.previous, previous: answer.cursor }
+    }
     if (behind === undefined) return { from: cursor, ...answer }
     const all = answer.positions ?? answer.keys.map(hexOf)
-    const positions = all.filter((position) => (options.reverse ? position < behind : position > behind))
+    const positions = all.filter((position) =>
+      !options.reverse === goesBack ? position < behind : position > behind,
+    )
     const keys = answer.keys.slice(all.length - positions.length)
     const entries = answer.entries?.slice(all.length - positions.length)
     return { from: cursor, ...answer, keys, positions, ...(entries && { entries }) }

@@ -75,7 +75,7 @@ const TABLE: readonly (readonly [names: string, takes: readonly Place[], where: 
   ['cursor', [...listings('entries page'), ...WATCHES], 'entries, page or watch'],
   ['onError', [...listings('keys entries page'), ...ofKeys('getMany')], 'keys, entries, page or getMany'],
   ['onProgress', ofKeys('clear'), 'clear'],
-  ['equals from below startsWith', of('index', 'keys entries page count'), 'a query of index(field)'],
+  ['equals oneOf from below startsWith', of('index', 'keys entries page count'), 'a query of index(field)'],
   ['key', LIVE, 'watch or mirror'],
   ['initial', WATCHES, 'watch'],
   ['wait', plain('mirror'), 'mirror'],

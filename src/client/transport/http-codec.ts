@@ -193,7 +193,7 @@ async function unmarkedReplyOf(response: Response, fields: Fields, arriving: () 
       versions: versionsIn(entry),
       value: atomicValueIn(entry),
     }))
-    return { status: 'ok', cursor: json.cursor, keys, entries, positions: json.positions }
+    return { ...json, status: 'ok', keys, entries }
   }
   // A redirect can turn a write into a GET, or lead to another page of a node.
   if (op === 'get' || fields.return ? context === undefined : !isMarked || status !== NO_CONTENT) {

@@ -16,24 +16,28 @@ interface Bounds {
   readonly end: Uint8Array
 }
 
-/** The bounds of keys apply only to a query for one term. */
-export function positionBounds(query: IndexQuery, { prefix, start, end }: Bounds): Bounds {
-  const { group = '' } = query
-  if (isOneTerm(query)) {
-    // A bound outside the group lies before or behind all its positions.
-    const at = (key: Uint8Array) =>
-      latin1(key).startsWith(group)
-        ? positionAt(query.low, key, group)
-        : Buffer.from(GROUP + latin1(key), 'latin1')
-    return {
-      prefix: at(prefix),
-      start: start.length > 0 ? at(start) : start,
-      end: end.length > 0 ? at(end) : end,
-    }
-  }
+/** The bounds of keys apply only to a query that names its terms. Several of those have a span each. */
+export function positionBounds(query: IndexQuery, keys: Bounds): Bounds & { readonly spans?: Bounds[] } {
+  const { group = '', only } = query
+  if (isOneTerm(query)) return spanOf(query.low, group, keys)
   const all = positionsOf(query)
   const within = (rest: string) => Buffer.from(headOf(group) + rest, 'latin1')
-  return { prefix: within(''), start: within(all.start), end: within(all.end) }
+  const bounds = { prefix: within(''), start: within(all.start), end: within(all.end) }
+  if (only === undefined) return bounds
+  // Long texts may be filed alike.
+  const terms = new Map([...only].map((term) => [filedAs(term), term]))
+  return { ...bounds, spans: [...terms.values()].map((term) => spanOf(term, group, keys)) }
+}
+
+function spanOf(term: string, group: string, { prefix, start, end }: Bounds): Bounds {
+  // A bound outside the group lies before or behind all its positions.
+  const at = (key: Uint8Array) =>
+    latin1(key).startsWith(group) ? positionAt(term, key, group) : Buffer.from(GROUP + latin1(key), 'latin1')
+  return {
+    prefix: at(prefix),
+    start: start.length > 0 ? at(start) : start,
+    end: end.length > 0 ? at(end) : end,
+  }
 }
 
 /** Gives the position of a key at the first term of its value that matches; undefined if none does. */
@@ -51,7 +55,7 @@ function headOf(group: string): string {
   return group && GROUP + group
 }
 
-function positionAt(term: string, key: Uint8Array, group = ''): Buffer {
+export function positionAt(term: string, key: Uint8Array, group = ''): Buffer {
   const filed = headOf(group) + filedAs(term)
   const rest = group ? key.subarray(group.length) : key
   const position = Buffer.allocUnsafe(filed.length + rest.length)

@@ -20,6 +20,8 @@ export type Scalar = null | boolean | number | string
 export interface TermRange {
   readonly low: string
   readonly high: string
+  /** Only these of them, lowest first. */
+  readonly only?: ReadonlySet<string> | undefined
 }
 
 const [NULL, FALSE, TRUE, NUMBER, TEXT, END] = ['\x01', '\x02', '\x03', '\x04', '\x05', '\x06'] as const
@@ -60,6 +62,12 @@ function utf8Of(text: string): string {
 export function equalTo(value: Scalar): TermRange {
   const low = termOf(value)
   return { low, high: `${low}\0` }
+}
+
+export function oneOf(values: readonly Scalar[]): TermRange {
+  const terms = [...new Set(values.map(termOf))].sort()
+  if (terms.length === 1) return equalTo(values[0]!)
+  return { ...ALL_TERMS, only: new Set(terms) }
 }
 
 /** UTF-8 has no byte 0xff. */
@@ -113,11 +121,17 @@ export function keyAt(position: Uint8Array): Uint8Array {
 /** The first of the terms in the range, in the direction of a query. */
 export function firstMatch(
   terms: Iterable<string>,
-  { low, high }: TermRange,
+  { low, high, only }: TermRange,
   reverse: boolean,
 ): string | undefined {
   let first: string | undefined
   for (const term of terms)
-    if (low <= term && term < high && (first === undefined || term > first === reverse)) first = term
+    if (
+      low <= term &&
+      term < high &&
+      only?.has(term) !== false &&
+      (first === undefined || term > first === reverse)
+    )
+      first = term
   return first
 }

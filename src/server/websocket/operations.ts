@@ -366,7 +366,7 @@ function list(call: OpContext): void {
     showsPositions: READ.list.positions(fields),
   }
   const isBrief = flagField(fields, 'brief', false) && !isAtomicBucket(bucket)
-  ask(call, 'list', given, ({ keys, objects, positions, cursor }) => {
+  ask(call, 'list', given, ({ keys, objects, positions, cursor, previous }) => {
     const names = keys.map(textOrBytes)
     const entries = objects?.map(
       (object, at) =>
@@ -375,7 +375,7 @@ function list(call: OpContext): void {
           ...readAnswer(server, bucket, keys[at]!, object),
         },
     )
-    return { status: 'ok', keys: names, entries, positions, cursor }
+    return { status: 'ok', keys: names, entries, positions, cursor, previous }
   })
 }
 

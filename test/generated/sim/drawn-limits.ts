@@ -154,6 +154,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'indexRegisterEntries',
     'indexTermBytes',
     'indexTerms',
+    'queryTerms',
     'queryTermBytes',
     'keyBytes',
     'listPageKeys',

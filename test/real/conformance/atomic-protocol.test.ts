@@ -246,10 +246,8 @@ test('listings and explanations keep atomic and plain keys apart', async (t) => 
   t.deepEqual((await server.get('/v1/kv/names')).json.keys, ['carol'])
   const page = (await server.get('/v1/atomic/names?limit=1')).json
   t.deepEqual(page.keys, ['alice'])
-  t.deepEqual((await server.get(`/v1/atomic/names?cursor=${page.cursor}`)).json, {
-    keys: ['bob'],
-    cursor: null,
-  })
+  const { previous, ...rest } = (await server.get(`/v1/atomic/names?cursor=${page.cursor}`)).json
+  t.deepEqual([rest, typeof previous], [{ keys: ['bob'], cursor: null }, 'string'])
   t.deepEqual((await server.get('/v1/buckets')).json, { buckets: ['names'], cursor: null })
   const buckets = (await server.get('/v1/buckets?atomic=true&limit=1')).json
   t.deepEqual(buckets.buckets, ['locks'])

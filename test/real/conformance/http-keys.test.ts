@@ -164,13 +164,15 @@ test('the listing has pages in byte order; cursors are bound to bucket and prefi
   const first = await server.get('/v1/kv/pages?prefix=a/&limit=1')
   t.deepEqual(first.json.keys, ['a/1'])
   const next = first.json.cursor as string
-  t.deepEqual((await server.get(`/v1/kv/pages?prefix=a/&limit=9&cursor=${next}`)).json, {
-    keys: ['a/2', 'a/3', 'a/é'],
-    cursor: null,
-  })
+  const { previous, ...rest } = (await server.get(`/v1/kv/pages?prefix=a/&limit=9&cursor=${next}`)).json
+  t.deepEqual(rest, { keys: ['a/2', 'a/3', 'a/é'], cursor: null })
+  t.true(typeof previous === 'string' && !('previous' in first.json))
   for (const path of [
     `/v1/kv/pages?cursor=${next}`,
     `/v1/kv/pages?prefix=a&cursor=${next}`,
+    `/v1/kv/pages?prefix=a&cursor=${previous}`,
+    `/v1/kv/pages?prefix=a/&cursor=B${next}`,
+    '/v1/kv/pages?prefix=a/&cursor=B',
     `/v1/kv/other?prefix=a/&cursor=${next}`,
     `/v1/kv/pages?prefix=a/&cursor=${next}A`,
     `/v1/kv/pages?prefix=a/&cursor=${next.slice(1)}`,

@@ -58,6 +58,7 @@ test.serial('a Date finds what a schema has stored as text, milliseconds or seco
       await times(3, (at) => bucket.set(`a/${at + 1}`, { v: timeOn(at + 1) }))
       for (const query of [DAY_2, { equals: timeOn(2) }, { equals: timeOn(2), prefix: 'a/' }])
         t.is(await keysOf(index, query), 'a/2', `${form} in ${kind}`)
+      t.is(await keysOf(index, { oneOf: [timeOn(3), null, timeOn(1)] }), 'a/1 a/3')
       t.is(await index.count({ below: new Date(8.64e15) }), 3)
     }
 })
@@ -152,7 +153,9 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
       const asked = { equals: 'paid', prefix: 'alice/', reverse: true, limit: 1 } as const
       const { entries, cursor } = await byStatus.page(asked)
       t.deepEqual(entries, [['alice/3', { status: 'paid', total: 7 }]])
-      t.deepEqual(await byStatus.page({ ...asked, cursor }), {
+      const { previous, ...second } = await byStatus.page({ ...asked, cursor })
+      t.deepEqual(await byStatus.page({ ...asked, cursor: previous }), { entries, cursor })
+      t.deepEqual(second, {
         entries: [['alice/1', { status: 'paid', total: 5 }]],
         cursor: undefined,
       })
@@ -413,7 +416,7 @@ test.serial('the routes list indexes, bound their number, and refuse bad queries
   t.is((await http('buckets/routes', { method: 'DELETE' })).status, 204)
   t.deepEqual(await (await http('kv/routes?index=v&equals="paid"')).json(), { keys: ['k'], cursor: null })
   const bad =
-    'equals=paid equals= equals=[1] equals=9007199254740993 equals=1&from=0 from=1&below="a" from=null startsWith=1 prefix=k from=1&end=k conflicts=true'
+    'oneOf=1 oneOf=[[1]] oneOf=[1e99] oneOf=[1]&equals=1 equals=paid equals= equals=[1] equals=9007199254740993 equals=1&from=0 from=1&below="a" from=null startsWith=1 prefix=k from=1&end=k conflicts=true'
   for (const query of [...bad.split(' ').map((one) => `index=v&${one}`), 'equals=1', 'index='])
     t.is((await http(`kv/routes?${query}`)).status, 400, query)
   const create = async (field: string) =>
@@ -431,6 +434,10 @@ test.serial(
       { equals: undefined },
       { equals: Number.NaN },
       { equals: {} },
+      { oneOf: undefined },
+      { oneOf: 'ab' },
+      { oneOf: [1, undefined] },
+      { oneOf: Array(101).fill(1) },
       { equal: 1 },
       { gte: 1 },
       { to: 1 },

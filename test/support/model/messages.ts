@@ -227,7 +227,10 @@ export const message = fc.oneof(
     ),
   }),
   of('listIndex', {
-    leftMs,
+    leftMs: u32,
+    spans: fc.option(fc.array(fc.record({ prefix: bytes(9), start: bytes(9), end: bytes(9) })), {
+      nil: undefined,
+    }),
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(1_500), after: bytes(100), field: shortText },
     ...{
       start: bytes(100),

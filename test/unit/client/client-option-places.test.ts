@@ -50,7 +50,17 @@ const OPTIONS: Fields = {
     onError: spy,
     onProgress: spy,
   },
-  ...{ equals: 1, from: 1, below: 1, startsWith: 'a', key: 'k', initial: false, wait: false, atomic: true },
+  ...{
+    equals: 1,
+    oneOf: [1],
+    from: 1,
+    below: 1,
+    startsWith: 'a',
+    key: 'k',
+    initial: false,
+    wait: false,
+    atomic: true,
+  },
   ...{ subject: 'ann', allow: [{ bucket: 'b', key: 'k' }] },
 }
 /** These effects need sockets or a full node. The tests of the transports and of watches show them. */

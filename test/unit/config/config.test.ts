@@ -82,7 +82,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     cert: 'c.pem', key: 'k.pem', byCertificate: 'true', lockOut: 'true', auditLog: 'a.log',
     noWait: 'true', lockTimeout: '90000', lease: '90s', paceFor: '2h', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
     waitForCompaction: 'true', cancelCompaction: 'true',
-    waitForIndex: 'true', index: 'f', equals: '1', fromTerm: '1', below: '2', startsWith: '"a"',
+    waitForIndex: 'true', index: 'f', equals: '1', oneOf: '[1]', fromTerm: '1', below: '2', startsWith: '"a"',
     keyField: 'a,b', numbers: 'c', decimal: 'comma', encoding: 'latin2',
     pad: 'a:8', columns: 'a,b', dialect: 'mysql', null: 'NA', nest: 'true', shortRows: 'true', types: 'a:time,b:json', timeZone: 'UTC',
     exact: 'true', anonymousNarrowTokens: 'true', noInitial: 'true', cursor: 'c', atomic: 'true',

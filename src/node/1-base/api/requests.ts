@@ -170,6 +170,8 @@ export interface ListRequest {
   readonly r?: QuorumChoice | undefined
   /** The last key of the page before, or undefined at the start. */
   readonly after: Uint8Array | undefined
+  /** Gives the keys before `after` instead, the nearest first. Each has the position that it has on the way forth. */
+  readonly goesBack?: boolean | undefined
   /** 1 … limits.listPageKeys */
   readonly limit: number
   /** The keys will be deleted. A node that was just paused refuses this, as it does a write with an operation id. */

@@ -22,8 +22,9 @@ import {
   type Message,
   ReplicaStatus,
 } from '../../../wire/messages.js'
+import type { PositionSpan } from '../../../wire/scans.js'
 import type { MessageHandlers, Service } from '../../1-base/service.js'
-import type { FirstKey, IndexPage, StorageGuard } from '../../1-base/storage/index.js'
+import type { FirstKey, IndexPage, IndexRange, StorageGuard } from '../../1-base/storage/index.js'
 import type { Build } from '../../2-local/replica/index-builds.js'
 import { PageTime } from '../../2-local/replica/page-time.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../../2-local/replica/replica.js'
@@ -90,13 +91,33 @@ export class KeyLister implements Service {
       isListing: true,
     }
     const scan = this.#scan(time)
-    this.#deps.guard.scanIndex(range, (page) => {
+    this.#scanSpans(range, question.spans, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
       if (!time.isAwaited()) return
       // The sweep of a dropped build may have overtaken the scan.
       if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
       else this.#readRows(asker, question, page, build !== undefined, scan)
     })
+  }
+
+  /** Scans one span after the other, until the page is full. Without spans, it scans the whole range. */
+  #scanSpans(range: IndexRange, spans: ListIndex['spans'], done: (page: IndexPage) => void): void {
+    const { guard } = this.#deps
+    if (spans === undefined) return guard.scanIndex(range, done)
+    const { after, reverse } = range
+    const isPassed = ({ prefix }: PositionSpan) =>
+      after !== undefined && Buffer.compare(prefix, after.subarray(0, prefix.length)) === (reverse ? 1 : -1)
+    const left = (reverse ? spans : spans.toReversed()).filter((span) => !isPassed(span))
+    const keys: Uint8Array[] = []
+    const take = (page: IndexPage): void => {
+      keys.push(...page.keys)
+      const span = left.pop()
+      if (span === undefined || page.next !== undefined || page.failed) return done({ ...page, keys })
+      if (keys.length === range.maxRows || page.damaged) return done({ ...page, keys, next: keys.at(-1) })
+      const maxRows = range.maxRows - keys.length
+      guard.scanIndex({ ...range, ...span, end: unlessEmpty(span.end), maxRows }, take)
+    }
+    take({ keys: [], next: undefined, damaged: false, failed: false })
   }
 
   #scan(time: PageTime): Scan {
@@ -236,7 +257,7 @@ interface Scan {
   readonly time: PageTime
 }
 
-type Question = Omit<ListRange, 'type'>
+type Question = Omit<ListRange, 'type'> & Pick<ListIndex, 'spans'>
 
 function unknownState(key: Uint8Array): KeyState {
   return { key, live: false, conflict: false, digest: NOTHING }

@@ -24,6 +24,7 @@ import { type Count, countedOwners, digestToAsk } from '../../../protocol/member
 import { type Membership, propertiesOf } from '../../../protocol/membership/membership.js'
 import { isMoving, type Scope, scanQuorumOf, scopeOf } from '../../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../../wire/messages.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
 import { OVERLOADED, outOfRange } from '../../1-base/api/refusals.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../../1-base/api/requests.js'
 import type { PeerUnavailable, Service } from '../../1-base/service.js'
@@ -31,6 +32,7 @@ import { Waits } from '../../1-base/waits.js'
 import { type Conversations, staleRingPauseMs } from '../../2-local/peers/conversations.js'
 import { valueBytesOf } from '../../2-local/peers/outbox.js'
 import type { Peers } from '../../2-local/peers/peers.js'
+import type { VersionNegotiation } from '../../2-local/peers/version-negotiation.js'
 import { timed } from '../../2-local/replica/page-time.js'
 import type { Coordinator } from '../../5-requests/coordinator.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
@@ -39,7 +41,8 @@ import type { SpareMembers } from './spare-members.js'
 export interface ListingDeps {
   readonly clock: Clock
   readonly membership: Membership
-  readonly peers: Pick<Peers, 'isUp' | 'health' | 'lateAfterMs'>
+  readonly peers: Pick<Peers, 'isUp' | 'isConnected' | 'health' | 'lateAfterMs'>
+  readonly versions: Pick<VersionNegotiation, 'inUse' | 'wireWith'>
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
@@ -110,9 +113,19 @@ const NO_ATOMIC_R: Failure = {
   message: 'A listing of atomic keys takes no r: it needs a majority of all owners.',
 }
 
+const ONE_OF_TOO_EARLY: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: 'The condition oneOf needs 0.11.0 or later on every member.',
+}
+
 /** False if the shorter question `listKeys` serves it. */
-function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
-  return Boolean(start?.length || end?.length || reverse || values)
+function needsRanges({ start, end, reverse, goesBack, values }: ListRequest): boolean {
+  return Boolean(start?.length || end?.length || reverse || goesBack || values)
+}
+
+function descends({ reverse = false, goesBack = false }: ListRequest): boolean {
+  return reverse !== goesBack
 }
 
 export class Listing implements Service {
@@ -236,6 +249,7 @@ export class Listing implements Service {
     const scope = scopeOf(membership, page.request)
     const asked = this.#asked(scope, page.borrows ? 'quorum' : page.r)
     const { voters } = asked
+    if (query?.only && !this.#allKnowOneOf(asked.members)) return page.done(ONE_OF_TOO_EARLY)
     const begunMs = clock.monotonicMs()
     const members = page.spares ? this.#deps.spareMembers.leaveOut(asked, begunMs) : asked.members
     page.spares = members.length < asked.members.length
@@ -246,7 +260,7 @@ export class Listing implements Service {
       id,
       members,
       question,
-      reverse,
+      reverse: descends(page.request),
       limit: wantedBy(page) * (startsOver(page.request) ? ROUND_GROWTH ** page.rounds : 1),
       r: page.r,
       voters,
@@ -283,6 +297,14 @@ export class Listing implements Service {
     this.#run(id, (_, out) => machine.start(out))
   }
 
+  /** A member that was just downgraded says so on its link before gossip does. */
+  #allKnowOneOf(members: readonly string[]): boolean {
+    const { versions, peers, membership } = this.#deps
+    const isOld = (member: string) =>
+      member !== membership.self && peers.isConnected(member) && versions.wireWith(member) < WIRE_NEEDED.oneOf
+    return versions.inUse.wire >= WIRE_NEEDED.oneOf && !members.some(isOld)
+  }
+
   #asked(scope: Scope, r: QuorumChoice): Asked {
     const { ring, partition, members, owners } = scope
     const votersOf = this.#votersOf(scope, r)
@@ -316,7 +338,8 @@ export class Listing implements Service {
     const { ring, self } = membership
     const { request, rounds } = page
     const [after, values] = [startOf(page) ?? NOTHING, needsValues(request)]
-    const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, query, conflicts } = request
+    const { bucket, prefix, start = NOTHING, end = NOTHING, query, conflicts } = request
+    const reverse = descends(request)
     // Asking for three standard deviations more than a member's share rarely leaves a page short.
     const wanted = wantedBy(page)
     // The keys of a page may all be of one group.

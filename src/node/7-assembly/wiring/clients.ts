@@ -96,7 +96,11 @@ export function wireAtomic(base: Base, { membershipService }: Cluster, later: La
   return { adoptions, atomicKeys, raiseFloor }
 }
 
-export function wireListing(base: Base, { atomicKeys }: Atomic) {
+export function wireListing(
+  base: Base,
+  { membershipService: { versions } }: Cluster,
+  { atomicKeys }: Atomic,
+) {
   const { guard, membership, peers } = base
   const { clock } = base.ports
   const { conversations, coordinator, replica, perform, reply } = base.requests
@@ -109,6 +113,7 @@ export function wireListing(base: Base, { atomicKeys }: Atomic) {
       clock,
       membership,
       peers,
+      versions,
       coordinator,
       spareMembers: new SpareMembers({ membership, peers, steadyMs, holdsHintsFor }),
       atomicKeys,

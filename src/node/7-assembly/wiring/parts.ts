@@ -58,7 +58,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const identity = wireIdentity(base, cluster)
   const settings = wireSettings(base, cluster)
   const atomic = wireAtomic(base, cluster, later)
-  const listing = wireListing(base, atomic)
+  const listing = wireListing(base, cluster, atomic)
   const health = wireHealth(base, cluster, settings)
   const handoff = wireHandoff(base, cluster, health)
   const repair = wireRepair(base, cluster, atomic, health, handoff)

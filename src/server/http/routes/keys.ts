@@ -44,6 +44,7 @@ const KEYS = new NamedSchema(
       },
     },
     {
+      previous: { ...TEXT, description: 'The cursor of the page before. The first page has none.' },
       positions: listOf(TEXT, 'With positions=true: one for each key, in hex.'),
       entries: listOf(
         { oneOf: [VERSIONS, ATOMIC_ENTRY] },
@@ -70,12 +71,13 @@ export const listKeys = defineRoute({
 function sendPage(
   exchange: Exchange,
   bucket: Uint8Array,
-  { keys, objects, positions, cursor }: Results['list'],
+  { keys, objects, positions, cursor, previous }: Results['list'],
 ): void {
   const page = {
     keys: keys.map((key) => bytesMember('key', key)).map((named) => named.key ?? named),
     positions,
     cursor,
+    previous,
   }
   if (objects === undefined) return sendJson(exchange, page)
   const parts: BodyPart[] = [Buffer.from(`${JSON.stringify(page).slice(0, -1)},"entries":[`)]

@@ -271,7 +271,7 @@ function requestOf(query: Query, after: string | undefined) {
   const prefix = Buffer.from(query.prefix)
   return {
     query: queryOf(
-      (name) => (name === 'index' ? query.field : JSON.stringify(query[name])),
+      (name) => (name === 'index' ? query.field : JSON.stringify(query[name as keyof Query])),
       { prefix },
       query.grouped,
     ),
