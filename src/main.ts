@@ -2,6 +2,7 @@
 import { COMMANDS, type Command } from './cli/command-table.js'
 import { prepareForHangup } from './cli/hangup.js'
 import { markAsVerdict, print, printError, syncOutput } from './cli/terminal.js'
+import { hideTokens } from './common/network/connection-string.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
 import type { Invocation } from './config/settings.js'
@@ -76,6 +77,8 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   const invocation = resolve(command, args)
   if (!command.logs) for (const warning of invocation.warnings) printError(`warning: ${warning}`)
   const { ca, cert, key, tokenFile } = invocation.settings
+  const pem = invocation.ofString?.ca
+  if (pem !== undefined) (await import('./cli/remote/credentials.js')).useCaOfString(pem)
   if (ca !== undefined) (await import('./cli/remote/credentials.js')).useCa(ca)
   if (cert !== undefined || key !== undefined)
     (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
@@ -117,7 +120,9 @@ function report(error: unknown): number {
   else if (refused !== undefined) printError(refused)
   else
     process.stderr.write(
-      withSourceLines(`rotunda: a bug: ${error instanceof Error ? error.stack : String(error)}\n`),
+      withSourceLines(
+        hideTokens(`rotunda: a bug: ${error instanceof Error ? error.stack : String(error)}\n`),
+      ),
     )
   return FAULT
 }

@@ -7,6 +7,7 @@
  *     ROTUNDA_CONFIG=prod.json ROTUNDA_TOKEN_FILE=admin.token rotunda status --cluster staging
  *
  * sends staging neither that token nor the one in the file. Two sources name the same cluster if they share an address.
+ * A connection string counts as an address, a token and a CA of its source.
  */
 import { UsageError } from '../config/errors.js'
 import { type Given, parsed } from '../config/given.js'
@@ -14,6 +15,7 @@ import { nearest } from '../config/nearest.js'
 import { type HostPort, hostPortText } from '../config/parsers.js'
 import { type SettingKey, setting } from '../config/settings.js'
 import { type Clusters, SAVED_SETTINGS } from './saved-clusters.js'
+import { withStringExpanded } from './string-settings.js'
 
 export type Layer = ReadonlyMap<SettingKey, Given>
 
@@ -40,7 +42,8 @@ const CREDENTIALS: readonly SettingKey[] = ['tokenFile', 'secretFile', 'ca', 'ce
 const NOTHING: Layer = new Map()
 
 /** `known`: the command's settings. Throws UsageError if the sources disagree, or name no saved cluster. */
-export function chooseCluster(sources: ClusterSources, known: readonly SettingKey[]): Choice {
+export function chooseCluster(typed: ClusterSources, known: readonly SettingKey[]): Choice {
+  const sources = expanded(typed)
   const { flags, environment, file, saved } = sources
   const decider = deciderOf(sources, known.includes('cluster'))
   const remembered = savedSettings(decider.has('url') ? undefined : decider.get('cluster'), saved)
@@ -68,7 +71,9 @@ export function chooseCluster(sources: ClusterSources, known: readonly SettingKe
   const above = place < 0 ? given : given.slice(0, place + 1)
   // A key belongs to its certificate.
   const ofSaved = without(remembered, above.some((layer) => layer.has('cert')) ? ['key'] : [])
-  const layers = [...above, ofSaved, ...given.slice(above.length)]
+  // Only a flag overrides what came in one string with the address.
+  const ofString = new Map([...decider].filter(([, { content }]) => content !== undefined))
+  const layers = [flags, ofString, ...above, ofSaved, ...given.slice(above.length)]
   const token = usesEnvironment ? sources.token : undefined
 
   const hasToken = token !== undefined || layers.some((layer) => layer.has('tokenFile'))
@@ -82,13 +87,23 @@ export function chooseCluster(sources: ClusterSources, known: readonly SettingKe
   return { layers, token, warnings }
 }
 
+function expanded(sources: ClusterSources): ClusterSources {
+  return {
+    ...sources,
+    flags: withStringExpanded(sources.flags),
+    environment: withStringExpanded(sources.environment, sources.token),
+    file: withStringExpanded(sources.file),
+    fileOfEnvironment: () => withStringExpanded(sources.fileOfEnvironment()),
+  }
+}
+
 /** Why this shell would refuse commands once the saved cluster `name` is in use. */
 export function conflictWithChoice(sources: ClusterSources, name: string): string[] {
   if (!namesCluster(sources.environment) && !namesCluster(sources.file)) return []
   const { clusters } = sources.saved()
   try {
     if (Object.hasOwn(clusters, name))
-      deciderOf({ ...sources, saved: () => ({ clusters, inUse: name }) }, true)
+      deciderOf({ ...expanded(sources), saved: () => ({ clusters, inUse: name }) }, true)
     return []
   } catch (error) {
     if (!(error instanceof UsageError)) throw error

@@ -397,6 +397,7 @@ const CLUSTER_COMMANDS: readonly Command[] = [
     settings: ['url', 'ca', 'cert', 'key', 'tokenFile', 'json', 'config'],
     notes: [
       'Commands that talk to a node then take --cluster NAME. Only the path of the token file is saved, and only for this user.',
+      'The token and the CA of a connection string are saved in files of their own. Give the string in ROTUNDA_URL, since other users can see arguments.',
       'If the name is already saved, its address is replaced.',
     ],
     examples: ['rotunda cluster add prod --url https://10.0.0.1:7400 --token-file prod.token'],
@@ -767,6 +768,8 @@ const TABLE: readonly Command[] = [
       'scope',
       'ends',
       'out',
+      'connectionString',
+      'connectTo',
       'byCertificate',
       'lockOut',
       'secretFile',
@@ -775,6 +778,8 @@ const TABLE: readonly Command[] = [
       'timeout',
       'config',
     ],
+    // An application may keep its string in ROTUNDA_CONNECTION_STRING.
+    flagsOnly: ['connectionString'],
     notes: [
       'Needs an admin token in --token-file or ROTUNDA_TOKEN. For the first token, --secret-file proves that you know the secret of the cluster.',
       'The first token closes the nodes on loopback that were not given --require-auth=false. It is refused while they have callers, unless you add --lock-out.',
@@ -783,7 +788,7 @@ const TABLE: readonly Command[] = [
     ],
     examples: [
       'rotunda token create admin --scope admin --secret-file secret --out admin.token',
-      'rotunda token create shop --scope read:shop-,write:shop- --out shop.token',
+      'rotunda token create shop --scope read:shop-,write:shop- --connection-string',
     ],
     load: async () => (await import('./commands/token.js')).createToken,
   },

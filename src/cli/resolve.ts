@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { isConnectionString } from '../common/network/connection-string.js'
 import { UsageError } from '../config/errors.js'
 import { type Given, givenValue, keyNamed, parsed, parseSettings, withOrigin } from '../config/given.js'
 import { nearest } from '../config/nearest.js'
@@ -57,9 +58,19 @@ export function resolve(command: Command, args: readonly string[], from = proces
       ? chooseCluster(clusterSources, command.settings)
       : { layers: [flags, environment, file], token: undefined, warnings: [] }
   const given = new Map(choice.layers.toReversed().flatMap((layer) => [...layer]))
-  const token = choice.token?.texts[0]
+  // Such a command asks no cluster.
+  if (readsFiles && given.get('url')?.texts.some(isConnectionString)) given.delete('url')
+  const ofString = { token: given.get('tokenFile')?.content, ca: given.get('ca')?.content }
+  const token = ofString.token ?? choice.token?.texts[0]
   const resolveAgain = () => resolve(command, args, from)
-  const invocation = { ...parseSettings(command.settings, given), operands, warnings, token, resolveAgain }
+  const invocation = {
+    ...parseSettings(command.settings, given),
+    operands,
+    warnings,
+    token,
+    ofString,
+    resolveAgain,
+  }
   warnings.push(...ignoredSettings(command, invocation, sources), ...choice.warnings)
   if (command.name === 'cluster use' && operands[0] !== undefined)
     warnings.push(...conflictWithChoice(clusterSources, operands[0]))
@@ -158,6 +169,8 @@ function countOperands({ name, operands: wanted, settings }: Command, operands: 
   if (dashed !== undefined)
     throw new UsageError(`${JSON.stringify(dashed)} begins with a dash; flags begin with two hyphens: --`)
   const operand = operands[wanted.length]!
+  if (settings.includes('url') && isConnectionString(operand))
+    throw new UsageError(`${name} takes a connection string in ROTUNDA_URL, or as --url`)
   if (settings.includes('url') && /^https?:\/\//i.test(operand))
     throw new UsageError(`${name} takes an address as --url ${operand}`)
   throw new UsageError(surplus(name, wanted, operand))

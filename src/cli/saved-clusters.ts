@@ -1,7 +1,9 @@
 /**
  * The user's named clusters, in `clusters.json` in the configuration directory. The file holds paths of secrets, never
- * the secrets.
+ * the secrets. What came in a connection string is kept in files of the folder `clusters` beside it.
  */
+import { randomBytes } from 'node:crypto'
+import { rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { UsageError } from '../config/errors.js'
 import { writeDurablyNow } from '../io/durable-file.js'
@@ -67,9 +69,33 @@ function parsed(text: string): Clusters | undefined {
 }
 
 /** Writes atomically, readable only by this user. */
-export function save(clusters: Clusters, path = clustersPath()): void {
-  if (path === undefined)
-    throw new UsageError('this user has no configuration directory: name one in XDG_CONFIG_HOME')
+export function save(clusters: Clusters, path = pathToWrite()): void {
   makeDirectory(dirname(path))
   writeDurablyNow(path, `${JSON.stringify(clusters, undefined, 2)}\n`)
+}
+
+function pathToWrite(): string {
+  const path = clustersPath()
+  if (path !== undefined) return path
+  throw new UsageError('this user has no configuration directory: name one in XDG_CONFIG_HOME')
+}
+
+function keptFolder(): string {
+  return join(dirname(pathToWrite()), 'clusters')
+}
+
+/** Returns its path. That is new, so a command that is killed leaves no old address with another cluster's token. */
+export function keepFile(name: string, extension: string, content: string): string {
+  const path = join(keptFolder(), `${name}-${randomBytes(4).toString('hex')}.${extension}`)
+  makeDirectory(keptFolder())
+  writeDurablyNow(path, content)
+  return path
+}
+
+/** For a cluster that was replaced or removed. The user's own files stay, and so do those that are still named. */
+export function removeKeptFiles(old: SavedCluster | undefined): void {
+  const named = Object.values(load().clusters).flatMap((cluster) => Object.values(cluster))
+  for (const path of [old?.ca, old?.tokenFile])
+    if (path !== undefined && dirname(path) === keptFolder() && !named.includes(path))
+      rmSync(path, { force: true })
 }

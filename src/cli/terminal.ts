@@ -1,5 +1,6 @@
 /** Command output. Results go to standard output, and one-line errors to standard error. */
 import { fsyncSync, writeFileSync } from 'node:fs'
+import { hideTokens } from '../common/network/connection-string.js'
 import { systemErrorText, withPath } from '../config/errors.js'
 import { plainJson } from '../io/plain-json.js'
 import { statOf } from './closed-pipe.js'
@@ -76,7 +77,7 @@ export function jsonText(content: unknown): string {
 export const CLEAR = '\u001b[2J\u001b[3J\u001b[H'
 
 export function printError(line: string): void {
-  process.stderr.write(`rotunda: ${oneLine(line)}\n`)
+  process.stderr.write(`rotunda: ${oneLine(hideTokens(line))}\n`)
 }
 
 /** Makes untrusted text safe to print: one line, without control or bidi characters. */

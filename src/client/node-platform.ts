@@ -218,7 +218,7 @@ export const nodePlatform: Platform = {
  * Refuses file paths: Node reads one in `ca` as an empty list, and trusts nothing. The error omits the text, which may
  * be a key.
  */
-function checkTls(tls: ClientTls): void {
+export function checkTls(tls: ClientTls): void {
   checkOption('tls', tls, typeof tls !== 'string', 'an object: { ca, cert, key }')
   for (const name of ['ca', 'cert', 'key'] as const) {
     const isPath = (pem: unknown): boolean =>

@@ -1,4 +1,5 @@
 /** Creates a client on any platform: checks URLs and options, and picks the transport. */
+import { isConnectionString } from '../common/network/connection-string.js'
 import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { bound } from './async-context.js'
 import { Client, type ClientOptions, type Transport } from './client.js'
@@ -19,6 +20,9 @@ export function normalUrl(given: unknown): string {
       typeof text === 'string' ? JSON.stringify(text) : Object(text) === text ? 'an object' : String(text)
     throw badArgument(`${shown} is not the URL of a node, such as http://127.0.0.1:7400`)
   }
+  // In Node, `open` has taken it apart before.
+  if (typeof text === 'string' && isConnectionString(text))
+    throw badArgument('a connection string is for Node.js only: give URLs, and a narrow token')
   // A port alone would be read as an IP address, and a path as a host.
   if (typeof text !== 'string' || /^\s*(\d+\s*$|\.|\/[^/])/.test(text)) return refuse()
   const withScheme = /^[a-z]+:\/\//i.test(text) ? text.replace(/^ws/i, 'http') : `http://${text}`

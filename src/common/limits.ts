@@ -143,6 +143,8 @@ export const limits = {
   retiredTokensBytes: 768 * KiB,
   /** Verified tokens that the server caches, of each kind. */
   tokenCacheEntries: 1_024,
+  /** A connection string that the command makes. It holds a few CAs, and fits a variable on Windows. */
+  connectionStringBytes: 16 * KiB,
   /** Scopes per token, each with a prefix. */
   tokenScopes: 16,
   tokenNameBytes: 64,

@@ -8,6 +8,8 @@ export interface Given {
   /** For error messages: "--data", "ROTUNDA_DATA", "data in rotunda.json (line 3, column 5)". */
   readonly origin: string
   readonly texts: readonly string[]
+  /** For a setting that names a file: what a connection string holds in its place. There are no texts then. */
+  readonly content?: string
 }
 
 /** Finds a setting by its key (`peerListen`) or flag (`peer-listen`). */

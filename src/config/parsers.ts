@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { LABEL_PATTERN, limits } from '../common/limits.js'
+import { isConnectionString } from '../common/network/connection-string.js'
 import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import { usableCores } from '../io/resources.js'
@@ -363,6 +364,7 @@ export function nodeUrl(text: string): URL {
 
 /** Separated by commas. Beside a password, which may hold commas too, each URL needs its scheme. */
 export function nodeUrls(text: string): readonly URL[] {
+  if (isConnectionString(text)) throw new UsageError('takes no connection string')
   return text.split(text.includes('@') ? /,(?=\s*https?:\/\/)/i : ',').map((each) => nodeUrl(each.trim()))
 }
 

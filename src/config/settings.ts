@@ -406,7 +406,7 @@ export const SETTINGS = {
   url: {
     flag: 'url',
     shape: 'URL,…',
-    help: 'The address of any node of the cluster. Of several, the first that is ready is asked.',
+    help: 'The address of any node of the cluster, or a connection string. Of several nodes, the first that is ready is asked.',
     parse: nodeUrls,
     repeats: true,
     fallback: 'http://127.0.0.1:7400',
@@ -458,6 +458,19 @@ export const SETTINGS = {
     help: 'Write the token to this new file, which only you can read.',
     parse: path,
     without: 'standard output',
+  },
+  connectionString: {
+    flag: 'connection-string',
+    help: "Give a connection string in place of the token. It also holds the members' addresses and the CA.",
+    parse: toggle,
+    fallback: 'false',
+  },
+  connectTo: {
+    flag: 'connect-to',
+    shape: 'URL,…',
+    help: 'The addresses for the connection string, such as that of a load balancer.',
+    parse: nodeUrls,
+    without: 'those of up to five members',
   },
   byCertificate: {
     flag: 'by-certificate',
@@ -1083,8 +1096,10 @@ export interface Invocation {
   readonly operands: readonly string[]
   /** Warnings about input that works but is probably a mistake. */
   readonly warnings: readonly string[]
-  /** The text of ROTUNDA_TOKEN, unless it was given for another cluster. */
+  /** The token of a connection string or of ROTUNDA_TOKEN, unless it was given for another cluster. */
   readonly token?: string | undefined
+  /** What a connection string gives in place of --token-file and --ca. */
+  readonly ofString?: { readonly token: string | undefined; readonly ca: string | undefined }
   /** The same command line, with the configuration file as it is now. Throws UsageError. */
   resolveAgain(): Invocation
 }

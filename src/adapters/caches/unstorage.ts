@@ -2,12 +2,14 @@
  * `rotunda/unstorage`: a driver for unstorage (https://unstorage.unjs.io), the storage of Nuxt and Nitro:
  * `createStorage({ driver: rotundaDriver(db) })`, or `{ driver: 'rotunda/unstorage', url }` in their configuration.
  */
+
 import type { Client, ClientOptions } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
 import { RotundaError } from '../../client/errors.js'
 import { open } from '../../client/node.js'
 import { ISOLATES_REQUESTS } from '../../client/platform.js'
 import type { Watch, WatchEvent } from '../../client/watch/watch.js'
+import { isConnectionString } from '../../common/network/connection-string.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import { ttlMsOfSeconds } from '../durations.js'
 import { storedKey } from '../keys.js'
@@ -28,9 +30,9 @@ export interface RotundaDriverOptions extends ReportOptions {
 
 /** For a configuration that must be plain data. The driver opens a client at its first call, and closes it in `dispose`. */
 export interface RotundaDriverConfig extends RotundaDriverOptions, Pick<ClientOptions, 'zone' | 'r' | 'w'> {
-  /** The URLs of nodes, as a list or separated by commas. Default: the environment's ROTUNDA_URL. */
+  /** The URLs of nodes, as a list or separated by commas, or a connection string. Default: the environment's ROTUNDA_URL. */
   readonly url?: string | readonly string[] | undefined
-  /** Default: the environment's ROTUNDA_TOKEN. */
+  /** Default: that of the connection string, or else the environment's ROTUNDA_TOKEN. */
   readonly token?: string | undefined
   readonly timeoutMs?: number | undefined
   /** Default: `http` on Cloudflare Workers, else `websocket`. */
@@ -48,7 +50,7 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 function openFrom({
   url,
-  token = process.env.ROTUNDA_TOKEN,
+  token: givenToken,
   transport = ISOLATES_REQUESTS ? 'http' : 'websocket',
   timeoutMs,
   zone,
@@ -58,6 +60,8 @@ function openFrom({
   const urls = url ?? process.env.ROTUNDA_URL
   if (!urls) throw new TypeError('the driver needs a client, the option url, or the variable ROTUNDA_URL')
   const list = typeof urls === 'string' ? urls.split(/\s*,\s*/) : urls
+  // The environment's token may be that of another cluster.
+  const token = givenToken ?? ([list].flat().some(isConnectionString) ? undefined : process.env.ROTUNDA_TOKEN)
   return open(list, {
     transport,
     zone,

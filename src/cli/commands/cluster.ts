@@ -3,17 +3,22 @@ import { resolve } from 'node:path'
 import { UsageError } from '../../config/errors.js'
 import { nearest } from '../../config/nearest.js'
 import type { Invocation } from '../../config/settings.js'
-import { type Clusters, load, type SavedCluster, save } from '../saved-clusters.js'
+import { type Clusters, keepFile, load, removeKeptFiles, type SavedCluster, save } from '../saved-clusters.js'
 import { printError, printJson, printLine, table } from '../terminal.js'
 
-export async function addCluster({ operands, settings, given }: Invocation): Promise<number> {
+export async function addCluster({ operands, settings, given, ofString }: Invocation): Promise<number> {
   const [name] = operands as [string]
   const { urls, ca, cert, key, tokenFile } = settings
   if (!given.has('url'))
     throw new UsageError('cluster add needs --url, the address of any node of the cluster')
   if (urls.some(({ username, password }) => username !== '' || password !== ''))
     throw new UsageError('--url has a password in it, which would be kept in a file: leave it out')
-  const paths = { ca, cert, key, tokenFile }
+  const { inUse, clusters } = load()
+  const kept = (kind: string, content?: string) => content && keepFile(name, kind, content)
+  const paths = {
+    ...{ ca: ca ?? kept('pem', ofString?.ca), cert, key },
+    tokenFile: tokenFile ?? kept('token', ofString?.token),
+  }
   const own: SavedCluster = {
     url: urls.map(({ href }) => href.replace(/\/$/, '')).join(),
     // Save absolute paths, since later commands run in other directories.
@@ -21,8 +26,8 @@ export async function addCluster({ operands, settings, given }: Invocation): Pro
       Object.entries(paths).flatMap(([each, path]) => (path === undefined ? [] : [[each, resolve(path)]])),
     ),
   }
-  const { inUse, clusters } = load()
   save({ inUse, clusters: { ...clusters, [name]: own } })
+  removeKeptFiles(clusters[name])
   if (settings.json) await printJson({ name, ...own })
   else
     await printLine(
@@ -66,6 +71,7 @@ export async function removeCluster({ operands, settings }: Invocation): Promise
   demand(clusters, name)
   const { [name]: removed, ...others } = clusters
   save({ inUse: inUse === name ? null : inUse, clusters: others })
+  removeKeptFiles(removed)
   if (settings.json) await printJson({ name, ...removed })
   else await printLine(`${name} is no longer saved here. The cluster itself keeps running.`)
   return 0

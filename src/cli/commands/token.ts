@@ -3,13 +3,14 @@ import { randomBytes } from 'node:crypto'
 import { fstatSync, rmSync } from 'node:fs'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
-import { createDurablyNow } from '../../io/durable-file.js'
+import { createDurablyNow, writeDurablyNow } from '../../io/durable-file.js'
 import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
 import { type Grant, parseScope } from '../../protocol/tokens/tokens.js'
 import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
 import { hasToken, isReadableByAll } from '../remote/credentials.js'
 import { ask, json, postJson } from '../remote/http.js'
 import { printError, printJson, printLine, table } from '../terminal.js'
+import { finalString, stringOfGiven } from './token-string.js'
 
 interface Token {
   readonly id: string
@@ -29,26 +30,39 @@ const TOKEN_BYTES = 32
 
 /** The token is generated locally and only its hash is sent, so an eavesdropper learns nothing useful. */
 export async function createToken(invocation: Invocation): Promise<number> {
-  const { scope: scopes, byCertificate, out, json: asJson } = invocation.settings
+  const { scope: scopes, byCertificate, out, connectionString, connectTo, json: asJson } = invocation.settings
   if (scopes.length === 0)
     throw new UsageError(
       'token create needs --scope: read, write, admin or status, or read:PREFIX for some buckets',
     )
   if (byCertificate && out !== undefined)
     throw new UsageError('--by-certificate makes no token, so there is nothing to write to --out')
+  if (byCertificate && connectionString)
+    throw new UsageError('--by-certificate makes no token, and a connection string needs one')
+  if (connectTo !== undefined && !connectionString)
+    throw new UsageError('--connect-to needs --connection-string')
   const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}`
+  const draft = connectionString ? stringOfGiven(invocation.settings, token) : token
   // The file comes first: a token that cannot be saved must not take its name in the cluster.
-  if (out !== undefined) saveToken(out, token)
+  if (out !== undefined) saveToken(out, draft)
   const made = await register(invocation, token).catch((error: unknown) => {
     if (out !== undefined) rmSync(out, { force: true })
     throw error
   })
+  const text = connectionString ? await finalString(invocation.settings, token) : token
+  if (out !== undefined && text !== draft) writeDurablyNow(out, `${text}\n`)
   const printsToken = !byCertificate && out === undefined
   const allows = scopesInWords(made.scopes)
-  if (asJson) await printJson(printsToken ? { ...made, token } : made)
+  if (asJson)
+    await printJson(
+      printsToken ? { ...made, token, ...(connectionString && { connectionString: text }) } : made,
+    )
   else if (byCertificate)
     await printLine(`Certificates with the name ${made.name} have the scopes ${made.scopes.join(' ')}.`)
-  else await printLine(printsToken ? token : `The token is in ${out}.`)
+  else
+    await printLine(
+      printsToken ? text : `The ${connectionString ? 'connection string' : 'token'} is in ${out}.`,
+    )
   if (!asJson) printError(`${made.name} ${allows}`)
   if (printsToken && isReadableByAll(fstatSync(process.stdout.fd)))
     printError(

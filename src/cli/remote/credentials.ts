@@ -1,6 +1,6 @@
 /**
  * The command's API token, trusted CAs and client certificate. They are module state, since a process runs one
- * command. No flag takes a token directly, because other users of the host can see arguments.
+ * command. No flag takes a bare token, because other users of the host can see arguments.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -21,10 +21,11 @@ export function useToken(path: string | undefined, ofVariable: string | undefine
   const text = path === undefined ? ofVariable : readSettingFile('--token-file', path, MAX_FILE_BYTES)
   const found = text?.trim()
   if (found === undefined || (found === '' && path === undefined)) return
-  if (!/^[!-~]+$/.test(found)) {
-    const origin = path === undefined ? TOKEN_VARIABLE : `--token-file: the file ${path}`
-    throw new UsageError(`${origin} must hold one API token and nothing else`)
-  }
+  const origin = path === undefined ? TOKEN_VARIABLE : `--token-file: the file ${path}`
+  // Its token is for the cluster that it names, which need not be this one.
+  if (found.includes('/token=rotunda_'))
+    throw new UsageError(`${origin} holds a connection string, which belongs in ROTUNDA_URL`)
+  if (!/^[!-~]+$/.test(found)) throw new UsageError(`${origin} must hold one API token and nothing else`)
   token = found
   if (path !== undefined && isReadableByAll(statSync(path)))
     printError(`others may read the token file ${path}; run: chmod 600 ${path}`)
@@ -71,6 +72,10 @@ export function useCa(path: string): void {
     const why = error instanceof TextFileError ? error.message : 'holds no certificate in PEM'
     throw new UsageError(`--ca: the file ${path} ${why}`)
   }
+}
+
+export function useCaOfString(pem: string): void {
+  authorities = pem
 }
 
 /** Throws UsageError unless the files hold a certificate and its key. */

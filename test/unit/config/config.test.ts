@@ -79,7 +79,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
     peerLinks: 'clear', tls: 'auto', tlsCa: 'ca.pem', tlsCaKey: 'ca.key', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
-    cert: 'c.pem', key: 'k.pem', byCertificate: 'true', lockOut: 'true', auditLog: 'a.log',
+    cert: 'c.pem', key: 'k.pem', byCertificate: 'true', lockOut: 'true', connectionString: 'true', connectTo: 'https://lb:1', auditLog: 'a.log',
     noWait: 'true', lockTimeout: '90000', lease: '90s', paceFor: '2h', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
     waitForCompaction: 'true', cancelCompaction: 'true',
     waitForIndex: 'true', index: 'f', equals: '1', oneOf: '[1]', fromTerm: '1', below: '2', startsWith: '"a"',

@@ -60,6 +60,12 @@ await checkLogin(await served(app))`,
   })),
   {
     page: 'docs/develop/client.md',
+    text: 'connect(process.env.ROTUNDA_URL)',
+    // A test cluster has no tokens. test/real/cluster/operations/connection-string.test.ts gives a real string.
+    around: (code) => `process.env.ROTUNDA_URL = String(process.env.ROTUNDA_URL).split(',')[0]\n${code}`,
+  },
+  {
+    page: 'docs/develop/client.md',
     text: 'ca.pem',
     around: (code) => `import { writeFileSync } from 'node:fs'
 import { rootCertificates } from 'node:tls'
