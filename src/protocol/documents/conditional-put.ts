@@ -13,7 +13,6 @@ import { coveredBy, coversContext, decodeObject, objectClock, type Sibling } fro
 import { creatorsOf, hasMissedDelete, isConditionalPut, isLive, joinCreators } from './deletes/deletes.js'
 import { isTouch } from './deletes/tombstone.js'
 import { type Creator, EMPTY_DOCUMENT, hashOf, NEVER_MS } from './document.js'
-import { MAYBE_ELSEWHERE } from './document-write.js'
 import { encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { storedLife } from './lives.js'
@@ -21,6 +20,7 @@ import { type Content, documentIn, hasRemains, mayBeJsonObject, putOf } from './
 import { GONE_SINCE_READ } from './updates/stale-reads.js'
 import { Seen } from './updates/update.js'
 import { mayHaveMissedDelete } from './updates/without-context.js'
+import { MAYBE_ELSEWHERE } from './verdict.js'
 import { documentAttributes } from './versions.js'
 
 export interface ConditionalPut extends Content {

@@ -1,12 +1,11 @@
 /**
- * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change is applied
- * whole, recognised as a repeat, found to have nothing to do, or refused, independently of the others.
+ * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change gets a
+ * verdict of its own (verdict.ts), and is applied whole or not at all.
  */
 
 import { md5Hex } from '../../common/encoding/md5.js'
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { isRemoval } from '../../common/values/removals.js'
 import {
   CODES,
   clockOf,
@@ -19,16 +18,16 @@ import {
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { type Change, hasReadDocument, parseExpiry, removesAnything, tooLarge } from './change.js'
+import { type Change, hasReadDocument, parseExpiry, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes/deletes.js'
-import { purged, versionsToPurge } from './deletes/hidden-values.js'
+import { purged } from './deletes/hidden-values.js'
 import { withExpiredAsRemains } from './deletes/missed-deletes.js'
-import { isTouch, withSkips } from './deletes/tombstone.js'
+import { withSkips } from './deletes/tombstone.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { hasEndedSilently, withNextLife } from './lives.js'
-import { hasNameBefore, knowsName, mayHaveForgotten, nameOf, withoutOldNames } from './names.js'
+import { nameOf, withoutOldNames } from './names.js'
 import type { ChangeOrder } from './order.js'
 import {
   documentsAmong,
@@ -42,9 +41,8 @@ import { withSharedExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
 import { beginConditional, beginWrite } from './terms.js'
 import { withTotals } from './totals.js'
-import { GONE_SINCE_READ, refusalForLife, type Stored } from './updates/stale-reads.js'
 import { Seen, seenText } from './updates/update.js'
-import { isGoneSinceRead, losesNothing } from './updates/without-context.js'
+import { type Draft, type Grounds, verdictOf } from './verdict.js'
 import { documentAttributes, lastExpiryMs, newestOf, shownBytes } from './versions.js'
 
 export interface DocumentRules {
@@ -67,6 +65,8 @@ const SWEEP_CHANGES = 16
 /** The kernel copies a derived value at once, so all writes share this. A buffer for each would cost full collections. */
 const SHARED_BUFFER = Buffer.allocUnsafeSlow(256 * 1024)
 const NOTHING = new Uint8Array(0)
+
+type Begun = ReturnType<typeof beginWrite>
 
 /** What a write starts from. */
 interface Base {
@@ -132,30 +132,31 @@ export class DocumentWrite implements Deriver {
       : baseOf(live, tombstones, newest)
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
+    const hasReadMajority = this.isInformed || this.hasOwnWrites
     const begun = beginWrite(withSkips(base.document, tombstones), {
       node,
       lastMark,
       mark,
-      isInformed: this.isInformed || this.hasOwnWrites,
+      isInformed: hasReadMajority,
     })
-    const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
-    const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
-    const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
-    const stored = {
+    const grounds: Grounds = {
       object,
+      siblings,
       versions: base.versions,
       document: base.document,
       isNew: base.isNew,
       exists,
       tombstones,
-      isInformed,
+      isInformed: this.isInformed || (this.hasOwnWrites && siblings.length > 0),
+      hasReadMajority,
+      unread: this.unread,
+      keptNames: this.#rules.keptNames,
       nowMs,
     }
-    let { applied, encoded } = this.#apply(timely, stored, begun, false)
+    let { applied, encoded } = this.#apply(orders, grounds, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
-      ({ applied, encoded } = this.#apply(timely, stored, begun, true))
-    for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
+      ({ applied, encoded } = this.#apply(orders, grounds, begun, true))
     const keepsExpiry = !base.isNew || applied.length === 0 || (exists && !applied.some(resetsExpiry))
     this.expiryMs = this.#expiryAfter(applied, keepsExpiry ? base.versions : [])
     if (applied.length === 0) {
@@ -190,72 +191,55 @@ export class DocumentWrite implements Deriver {
   /** With `isNearLimit` the document is encoded after each change, to find those that make it too large. */
   #apply(
     orders: readonly ChangeOrder[],
-    stored: Stored & Base,
-    begun: ReturnType<typeof beginWrite>,
+    grounds: Grounds,
+    begun: Begun,
     isNearLimit: boolean,
   ): { applied: ChangeOrder[]; encoded: Encoded } {
     const applied: ChangeOrder[] = []
-    let { document } = begun
+    let draft = this.#draft(grounds, begun.document, false)
     let encoded: Encoded | undefined
-    let digest: string | undefined
-    const digestNow = () => (digest ??= md5Hex(this.#shown(stored, document, applied.length > 0)))
     let conditionalTerm: number | undefined
     this.refusals.clear()
     for (const order of orders) {
-      const { change, operation, wallMs, readContext } = order
-      const name = operation.length === 0 ? undefined : nameOf(operation)
-      if (name !== undefined && knowsName(document, name)) continue
-      if (order.mustExist && !stored.exists && applied.length === 0) {
-        this.refusals.set(order, this.unread ?? (stored.isInformed ? NO_DOCUMENT : MAYBE_ELSEWHERE))
-        continue
-      }
-      if (order.purges && versionsToPurge([...stored.versions, ...stored.tombstones]).length === 0) continue
-      const unmet = this.#unmetCondition(order, stored, digestNow)
-      if (unmet !== undefined) {
-        this.refusals.set(order, unmet)
-        continue
-      }
-      if (readContext === undefined && isGoneSinceRead(change, stored)) {
-        if (!losesNothing(order, stored.nowMs)) this.refusals.set(order, GONE_SINCE_READ)
-        continue
-      }
-      // A node that is cut off may lack a document whose expiry the removal extends.
-      const isMissing = stored.isNew && applied.length === 0
-      const mayExtend = order.expiryMs !== undefined && !this.isInformed && !this.hasOwnWrites
-      if (isMissing && isRemoval(change) && !mayExtend) continue
+      const verdict = verdictOf(order, grounds, draft)
+      if (typeof verdict !== 'string') this.refusals.set(order, verdict)
+      if (verdict !== 'apply') continue
       try {
-        const isConditional = order.mustExist || readContext !== undefined || hasReadDocument(change)
-        const next = isConditional ? asConditional(order, document, begun.term, conditionalTerm) : undefined
-        const attempt = { change: asReadNow(change, document), name, wallMs }
-        const before = next?.document ?? document
-        const changed = applyChange(order.purges ? purged(before) : before, next?.term ?? begun.term, attempt)
-        const refusal = this.#rules.refusalOf?.(changed, document)
-        if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
+        const { document } = draft
+        const conditional = asConditional(order, document, begun.term, conditionalTerm)
+        const changed = this.#changed(order, document, conditional ?? { document, term: begun.term })
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
-        document = changed
-        digest = undefined
-        conditionalTerm ??= next?.term
+        draft = this.#draft(grounds, changed, true)
+        conditionalTerm ??= conditional?.term
         applied.push(order)
       } catch (error) {
         this.refusals.set(order, failureOf(error))
       }
     }
-    return { applied, encoded: encoded ?? this.#encode(document, SHARED_BUFFER) }
+    return { applied, encoded: encoded ?? this.#encode(draft.document, SHARED_BUFFER) }
   }
 
-  #unmetCondition(
-    { change, readContext }: ChangeOrder,
-    stored: Stored,
-    digestNow: () => string,
-  ): Failure | undefined {
-    if (this.unread !== undefined && removesAnything(change)) return this.unread
-    const refusal = readContext && refusalForLife(readContext, change, stored)
-    const digest = change.update?.digest
-    return refusal ?? (digest === undefined || digest === digestNow() ? undefined : STALE_READ)
+  /** Throws RotundaError if the change does not fit the document, or its result breaks a rule. */
+  #changed({ change, operation, wallMs, purges }: ChangeOrder, before: Document, begun: Begun): Document {
+    const name = operation.length === 0 ? undefined : nameOf(operation)
+    const attempt = { change: asReadNow(change, before), name, wallMs }
+    const changed = applyChange(purges ? purged(begun.document) : begun.document, begun.term, attempt)
+    const refusal = this.#rules.refusalOf?.(changed, before)
+    if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
+    return changed
+  }
+
+  #draft(grounds: Grounds, document: Document, isChanged: boolean): Draft {
+    let digestNow: string | undefined
+    const isAsRead: Draft['isAsRead'] = ({ digest }) => {
+      digestNow ??= md5Hex(this.#shown(grounds, document, isChanged))
+      return digest === digestNow
+    }
+    return { document, isChanged, isAsRead }
   }
 
   /** What a read would return, if the changes that have led to `document` were written. */
-  #shown({ object, versions, isNew }: Stored & Base, document: Document, isChanged: boolean): Uint8Array {
+  #shown({ object, versions, isNew }: Grounds, document: Document, isChanged: boolean): Uint8Array {
     const isAlone = !isNew && siblingCount(object) === 1 && isDocument(versions[0]!)
     const { nowMs, newest } = this.#rules
     return isChanged || isAlone ? showDocument(document) : shownBytes(object, nowMs, newest)
@@ -298,13 +282,14 @@ export class DocumentWrite implements Deriver {
   }
 }
 
-/** The document and the term for a conditional change. `term` is that of an earlier one in this write. */
+/** The document and the term for a change, if it is conditional. `term` is that of an earlier one in this write. */
 function asConditional(
-  { change }: ChangeOrder,
+  { change, mustExist, readContext }: ChangeOrder,
   stored: Document,
   ordinary: number,
   term: number | undefined,
-) {
+): Begun | undefined {
+  if (!mustExist && readContext === undefined && !hasReadDocument(change)) return undefined
   const seen = change.update?.seen
   const document = seen ? withCreatorsOfRead(stored, new Seen(stored, seen).creators) : stored
   return term === undefined ? beginConditional(document, ordinary) : { document, term }
@@ -376,41 +361,6 @@ function baseOf(live: readonly Sibling[], tombstones: readonly Sibling[], newest
     versions: copies,
     isNew: false,
   }
-}
-
-/** True for a repeat whose first attempt may be part of `base`, or deleted, although its name is not there. */
-function isTooLate(
-  { ageMs, wallMs, operation }: ChangeOrder,
-  { document, versions }: Base,
-  siblings: readonly Sibling[],
-  keptNames: number,
-): boolean {
-  if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
-  const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
-  if (mayHaveForgotten(document, sinceMs, keptNames)) return true
-  // A delete may drop names too. The repeat would bring back what it removed.
-  const isDelete = (sibling: Sibling) => sibling.tombstone && (!isTouch(sibling) || hasRemains(sibling))
-  if (siblings.some((sibling) => isDelete(sibling) && sibling.wallMs >= sinceMs)) return true
-  // A put drops all names, and may keep the counts that its writer had read.
-  const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
-  return document.origin !== 0 && !isOlder
-}
-
-const STALE_READ: Failure = { status: 'error', code: 'STALE_READ' }
-const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
-
-const NO_DOCUMENT: Failure = {
-  status: 'error',
-  code: 'NOT_FOUND',
-  message: 'The document does not exist, and this change may not create it; nothing was written.',
-}
-
-export const MAYBE_ELSEWHERE: Failure = {
-  status: 'error',
-  code: 'QUORUM_UNMET',
-  message:
-    'Too few owners of the key answered to tell whether the document exists, and this change may not create it; nothing was written.',
-  begun: false,
 }
 
 const NO_JSON_OBJECT: Failure = {

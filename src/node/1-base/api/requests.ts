@@ -60,6 +60,8 @@ export interface WriteRequest {
   readonly preferred: string
   /** Makes a put with a context the write of a document's update, which a concurrent delete wins over. */
   readonly update?: { readonly seen: string; readonly maxValueBytes: number } | undefined
+  /** Of a put: it fails with STALE_READ if the key has a version that `context` has not read. */
+  readonly ifUnchanged?: boolean | undefined
   /** Of a delete or a change: the key's first reachable owner coordinates it, in turn with the document's changes. */
   readonly isOrdered?: boolean | undefined
   /** An earlier attempt with the same operation id may still be on its way. */

@@ -21,6 +21,8 @@ import { isDocument } from '../origins.js'
 import { visibleVersions } from '../versions.js'
 import { Seen } from './update.js'
 
+export const STALE_READ: Failure = { status: 'error', code: 'STALE_READ' }
+
 export const GONE_SINCE_READ: Failure = {
   status: 'error',
   code: 'DOCUMENT_CHANGED',

@@ -63,7 +63,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'repeat-applied-again',
     'A coordinator applies a change although the document knows its name.',
     REPEATS,
-    { file: at('document-write'), find: 'knowsName(document, name))', replace: 'false)' },
+    { file: at('verdict'), find: 'knowsName(draft.document, nameOf(operation)))', replace: 'false)' },
   ),
   canary(
     'repeat-not-taken-back',
@@ -80,7 +80,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     "A repeat is applied although its document may have forgotten the first attempt's name.",
     TOTALS,
     {
-      file: at('document-write'),
+      file: at('verdict'),
       find: 'mayHaveForgotten(document, sinceMs, keptNames))',
       replace: 'false)',
     },
@@ -126,8 +126,8 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     { file: 'src/protocol/coordinator/read-then-write.js', find: 'removed.some(hasLife)', replace: 'false' },
   ),
   canary('rerun-ignores-digest', 'An update with rerun is merged into a document that has changed.', APART, {
-    file: at('document-write'),
-    find: 'digest === digestNow()',
+    file: at('verdict'),
+    find: 'draft.isAsRead({ digest, seen })',
     replace: 'true',
   }),
   {
@@ -172,7 +172,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   {
     name: 'removal-at-fallback',
     description: 'A removal succeeds without effect at a fallback that holds one increment.',
-    patches: [{ file: at('document-write'), find: 'removesAnything(change)', replace: 'false' }],
+    patches: [{ file: at('verdict'), find: 'removesAnything(change)', replace: 'false' }],
     test: {
       file: 'unit/node/documents/document-routing',
       title: 'a change that removes anything is refused while no owner can be read',
@@ -206,7 +206,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   {
     name: 'heartbeat-creates-document',
     description: 'A change with create: false creates a missing document.',
-    patches: [{ file: at('document-write'), find: 'order.mustExist && !stored.exists', replace: 'false' }],
+    patches: [{ file: at('verdict'), find: 'order.mustExist && !grounds.exists', replace: 'false' }],
     test: {
       file: 'unit/protocol/documents/document-stale-reads',
       title: 'create: false is refused if the document is deleted, expired or unknown',

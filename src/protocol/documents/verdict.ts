@@ -1,0 +1,100 @@
+/** Decides whether a change is applied to a document. It changes nothing: document-write.ts acts on the result. */
+
+import type { Failure } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { isRemoval } from '../../common/values/removals.js'
+import type { Sibling } from '../../kernel/index.js'
+import { removesAnything } from './change.js'
+import { versionsToPurge } from './deletes/hidden-values.js'
+import { isTouch } from './deletes/tombstone.js'
+import type { Document } from './document.js'
+import { hasNameBefore, knowsName, mayHaveForgotten, nameOf } from './names.js'
+import type { ChangeOrder } from './order.js'
+import { hasRemains } from './origins.js'
+import { GONE_SINCE_READ, refusalForLife, STALE_READ, type Stored } from './updates/stale-reads.js'
+import { isGoneSinceRead, losesNothing } from './updates/without-context.js'
+
+/** A `Failure` refuses the change. A `repeat` is part of the document already. A change with `no-effect` succeeds unwritten. */
+export type Verdict = Failure | 'repeat' | 'no-effect' | 'apply'
+
+/** What the changes of one write are judged by. */
+export interface Grounds extends Stored {
+  /** All siblings of the object, and those that its document was made of. */
+  readonly siblings: readonly Sibling[]
+  readonly versions: readonly Sibling[]
+  /** A majority of the owners was read, or one of this zone. */
+  readonly hasReadMajority: boolean
+  /** If no owner was read: the refusal of changes that remove something, or need a document and find none. */
+  readonly unread: Failure | undefined
+  /** How many names the document remembers. */
+  readonly keptNames: number
+}
+
+/** The write, as far as its earlier changes have made it. */
+export interface Draft {
+  readonly document: Document
+  readonly isChanged: boolean
+  /** True if a read would return what the update has read. */
+  isAsRead(update: { readonly digest: string; readonly seen?: string | undefined }): boolean
+}
+
+export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): Verdict {
+  const { change, operation, readContext } = order
+  if (isTooLate(order, grounds)) return REPEAT_TOO_LATE
+  if (operation.length > 0 && knowsName(draft.document, nameOf(operation))) return 'repeat'
+  if (order.mustExist && !grounds.exists && !draft.isChanged)
+    return grounds.unread ?? (grounds.isInformed ? NO_DOCUMENT : MAYBE_ELSEWHERE)
+  if (order.purges && versionsToPurge([...grounds.versions, ...grounds.tombstones]).length === 0)
+    return 'no-effect'
+  const unmet = unmetCondition(order, grounds, draft)
+  if (unmet !== undefined) return unmet
+  if (readContext === undefined && isGoneSinceRead(change, grounds))
+    return losesNothing(order, grounds.nowMs) ? 'no-effect' : GONE_SINCE_READ
+  // A node that is cut off may lack a document whose expiry the removal extends.
+  const mayExtend = order.expiryMs !== undefined && !grounds.hasReadMajority
+  const isMissing = grounds.isNew && !draft.isChanged
+  return isMissing && isRemoval(change) && !mayExtend ? 'no-effect' : 'apply'
+}
+
+function unmetCondition(
+  { change, readContext }: ChangeOrder,
+  grounds: Grounds,
+  draft: Draft,
+): Failure | undefined {
+  if (grounds.unread !== undefined && removesAnything(change)) return grounds.unread
+  const refusal = readContext && refusalForLife(readContext, change, grounds)
+  const { digest, seen } = change.update ?? {}
+  return refusal ?? (digest === undefined || draft.isAsRead({ digest, seen }) ? undefined : STALE_READ)
+}
+
+/** True for a repeat whose first attempt may be part of the document, or deleted, although its name is not there. */
+function isTooLate(
+  { ageMs, wallMs, operation }: ChangeOrder,
+  { document, versions, siblings, keptNames }: Grounds,
+): boolean {
+  if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
+  const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
+  if (mayHaveForgotten(document, sinceMs, keptNames)) return true
+  // A delete may drop names too. The repeat would bring back what it removed.
+  const isDelete = (sibling: Sibling) => sibling.tombstone && (!isTouch(sibling) || hasRemains(sibling))
+  if (siblings.some((sibling) => isDelete(sibling) && sibling.wallMs >= sinceMs)) return true
+  // A put drops all names, and may keep the counts that its writer had read.
+  const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
+  return document.origin !== 0 && !isOlder
+}
+
+const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
+
+const NO_DOCUMENT: Failure = {
+  status: 'error',
+  code: 'NOT_FOUND',
+  message: 'The document does not exist, and this change may not create it; nothing was written.',
+}
+
+export const MAYBE_ELSEWHERE: Failure = {
+  status: 'error',
+  code: 'QUORUM_UNMET',
+  message:
+    'Too few owners of the key answered to tell whether the document exists, and this change may not create it; nothing was written.',
+  begun: false,
+}
