@@ -9,18 +9,24 @@ x-node: &node
   security_opt: ['no-new-privileges:true']
   stop_grace_period: 30s
   restart: unless-stopped
-  secrets: [rotunda]
+  secrets: [rotunda, ca.pem, ca.key]
   # `docker compose up --wait NAME` returns when the node holds all its rows, and the next one may go.
   healthcheck:
     # One string, because podman-compose quotes a list wrongly.
     test: >-
-      node -e "fetch('http://127.0.0.1:7400/health/settled').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"
+      NODE_EXTRA_CA_CERTS=/run/secrets/ca.pem
+      node -e "fetch((process.env.ROTUNDA_TLS ? 'https' : 'http') + '://127.0.0.1:7400/health/settled').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"
     interval: 5s
     timeout: 5s
     start_period: 24h
 x-settings: &settings
   ROTUNDA_SECRET_FILE: /run/secrets/rotunda
   ROTUNDA_JOIN: a:7500,b:7500,c:7500
+  # From the file .env. It has no default, since TLS would cut off the clients of a cluster that ran without it.
+  ROTUNDA_TLS: ${ROTUNDA_TLS?write ROTUNDA_TLS=auto into .env for TLS, or ROTUNDA_TLS= to go on without it. See docs/operate/containers.md}
+  # For commands that are run in a container.
+  ROTUNDA_URL: https://localhost:7400,http://localhost:7400
+  ROTUNDA_CA: /run/secrets/ca.pem
 services:
   a:
     <<: *node
@@ -39,5 +45,8 @@ services:
     ports: ['127.0.0.1:7402:7400']
 secrets:
   rotunda: { file: ./secret }
+  # Each node issues its own certificate from this CA, and renews it.
+  ca.pem: { file: ./ca.pem }
+  ca.key: { file: ./ca.key }
 # Compose mistakes a one-letter name for a Windows drive.
 volumes: { data-a: {}, data-b: {}, data-c: {} }

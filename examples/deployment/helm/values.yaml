@@ -11,8 +11,15 @@ secretName: rotunda
 # Clients need API tokens (docs/operate/tokens.md#api-tokens). With false, anyone who reaches a pod can read and write.
 requireAuth: true
 
-# A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS.
-# The certificate names localhost, RELEASE-clients and each pod, as RELEASE-0.RELEASE (docs/operate/kubernetes.md#tls).
+# Whether clients use TLS. With false, tokens and data travel unencrypted.
+# A new release has TLS. For an upgrade of one without it, and for `helm template`, you must set true or false.
+tls:
+
+# A secret with the cluster's CA, as tls.crt and tls.key. Each pod issues its own certificate from it, and renews it.
+caSecretName: rotunda-ca
+
+# In place of the CA: a secret with a certificate of your own, as tls.crt and tls.key. cert-manager makes such secrets.
+# It names localhost, RELEASE-clients and each pod, as RELEASE-0.RELEASE (docs/operate/kubernetes.md#a-certificate-of-your-own).
 tlsSecretName:
 
 storage:

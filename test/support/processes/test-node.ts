@@ -36,7 +36,7 @@ export interface Exit {
 }
 
 function schemeOf(flags: readonly string[]): 'http' | 'https' {
-  return flags.includes('--tls-cert') ? 'https' : 'http'
+  return flags.some((flag) => /^--tls(-cert|=auto)?$/.test(flag)) ? 'https' : 'http'
 }
 
 export class TestNode {

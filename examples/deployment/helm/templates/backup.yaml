@@ -6,8 +6,10 @@
 {{- end -}}
 {{- end -}}
 {{- $name := printf "%s-backup" .Release.Name -}}
-{{- $scheme := ternary "https" "http" (not (empty .Values.tlsSecretName)) -}}
-{{- $hasCa := and .Values.tlsSecretName .Values.backup.caKey -}}
+{{- $tls := include "rotunda.tls" . -}}
+{{- $scheme := ternary "http" "https" (eq $tls "off") -}}
+{{- $caKey := ternary "tls.crt" .Values.backup.caKey (eq $tls "auto") -}}
+{{- $hasCa := and (ne $tls "off") $caKey -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -108,7 +110,8 @@ spec:
             {{- end }}
             {{- if $hasCa }}
             - name: tls
-              secret: { secretName: {{ .Values.tlsSecretName }}, items: [{ key: {{ .Values.backup.caKey }}, path: ca.crt }] }
+              # Only the certificate: a job gets no private key.
+              secret: { secretName: {{ .Values.tlsSecretName | default (include "rotunda.caSecretName" .) }}, items: [{ key: {{ $caKey }}, path: ca.crt }] }
             {{- end }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- if .Values.monitor.enabled -}}
+{{- $tls := include "rotunda.tls" . -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -14,13 +15,13 @@ spec:
       authorization:
         credentials: { name: {{ .Values.monitor.tokenSecretName }}, key: token }
       {{- end }}
-      {{- if .Values.tlsSecretName }}
+      {{- if ne $tls "off" }}
       scheme: https
       tlsConfig:
-        # Pods are scraped by IP address, which no certificate lists.
+        # Pods are scraped by IP address, which a certificate need not list.
         serverName: {{ .Release.Name }}-clients
-        {{- with .Values.monitor.caKey }}
-        ca: { secret: { name: {{ $.Values.tlsSecretName }}, key: {{ . }} } }
+        {{- with ternary "tls.crt" .Values.monitor.caKey (eq $tls "auto") }}
+        ca: { secret: { name: {{ $.Values.tlsSecretName | default (include "rotunda.caSecretName" $) }}, key: {{ . }} } }
         {{- end }}
       {{- end }}
       relabelings:

@@ -1,5 +1,6 @@
 {{- $name := .Release.Name -}}
-{{- $scheme := ternary "https" "http" (not (empty .Values.tlsSecretName)) -}}
+{{- $tls := include "rotunda.tls" . -}}
+{{- $scheme := ternary "http" "https" (eq $tls "off") -}}
 {{- $join := list -}}
 {{- range $number := until (int .Values.replicas) -}}
 {{- $join = append $join (printf "%s-%d.%s:7500" $name $number $name) -}}
@@ -48,6 +49,8 @@ metadata:
   labels: { app: {{ $name }} }
 data:
   join: {{ join "," $join | quote }}
+  # For the check of the next upgrade.
+  tls: {{ $tls | quote }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -103,7 +106,12 @@ spec:
             - --secret-file=/etc/rotunda/secret
             - --allow-host={{ join "," (concat $hosts .Values.allowHosts) }}
             - --drain={{ .Values.drainSeconds }}
-            {{- if .Values.tlsSecretName }}
+            {{- if eq $tls "auto" }}
+            # The certificate names the pod and the hosts of --allow-host.
+            - --tls=auto
+            - --tls-ca=/etc/rotunda-tls/tls.crt
+            - --tls-ca-key=/etc/rotunda-tls/tls.key
+            {{- else if eq $tls "own" }}
             - --tls-cert=/etc/rotunda-tls/tls.crt
             - --tls-key=/etc/rotunda-tls/tls.key
             {{- end }}
@@ -118,6 +126,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: JOIN
               valueFrom: { configMapKeyRef: { name: {{ $name }}, key: join } }
+            {{- if eq $tls "auto" }}
+            # For commands that are run in the pod.
+            - { name: ROTUNDA_URL, value: 'https://localhost:7400' }
+            - { name: ROTUNDA_CA, value: /etc/rotunda-tls/tls.crt }
+            {{- end }}
             {{- if eq (toString .Values.requireAuth) "false" }}
             # A variable, so that --require-auth in `flags` can override it.
             - { name: ROTUNDA_REQUIRE_AUTH, value: 'false' }
@@ -146,16 +159,16 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secret, mountPath: /etc/rotunda, readOnly: true }
-            {{- if .Values.tlsSecretName }}
+            {{- if ne $tls "off" }}
             - { name: tls, mountPath: /etc/rotunda-tls, readOnly: true }
             {{- end }}
             - { name: tmp, mountPath: /tmp }
       volumes:
         - name: secret
           secret: { secretName: {{ .Values.secretName }}, defaultMode: 0440 }
-        {{- if .Values.tlsSecretName }}
+        {{- if ne $tls "off" }}
         - name: tls
-          secret: { secretName: {{ .Values.tlsSecretName }}, defaultMode: 0440 }
+          secret: { secretName: {{ .Values.tlsSecretName | default (include "rotunda.caSecretName" .) }}, defaultMode: 0440 }
         {{- end }}
         - name: tmp
           emptyDir: {}

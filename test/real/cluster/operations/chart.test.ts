@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { ExecutionContext } from 'ava'
@@ -13,21 +13,16 @@ import { ROOT } from '../../../house/repository.js'
 import { needing } from '../../../support/needing.js'
 import { TestCluster } from '../../../support/processes/cluster.js'
 import type { Manifest } from '../../../support/processes/control-plane.js'
-import { http } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
 const withHelm = needing('helm', spawnSync('helm', ['version']).status === 0)
 
+const TEMPLATE = ['template', 'db', '--namespace=shop', join(ROOT, 'examples/deployment/helm')]
+
 function render(...values: string[]) {
-  const args = [
-    'template',
-    'db',
-    '--namespace=shop',
-    join(ROOT, 'examples/deployment/helm'),
-    ...values.flatMap((one) => ['--set', one]),
-  ]
+  const args = [...TEMPLATE, ...['tls=true', ...values].flatMap((one) => ['--set', one])]
   const all: Manifest[] = parseAllDocuments(execFileSync('helm', args, { encoding: 'utf8' })).map(
     (document) => {
       if (document.errors.length > 0) throw document.errors[0]
@@ -40,6 +35,14 @@ function render(...values: string[]) {
   return { all, find, set, container: set.template.spec.containers[0] }
 }
 
+/** Makes the CA as the manual does, with the names that it has in the secret and in a job. Returns its certificate. */
+function makeCa(directory: string): string {
+  const page = readFileSync(join(ROOT, 'docs/operate/kubernetes.md'), 'utf8')
+  const script = `${/^openssl req .*\n.*/m.exec(page)![0]}; mv ca.key tls.key; cp ca.pem tls.crt; mv ca.pem ca.crt`
+  execFileSync('sh', ['-ec', script], { cwd: directory, stdio: 'pipe' })
+  return readFileSync(join(directory, 'tls.crt'), 'utf8')
+}
+
 /** A low transfer rate stands for much data. */
 const VALUES = ['drainSeconds=0', 'flags={--transfer-rate=1MiB,--partitions=16}']
 const WAIT_MS = 90_000
@@ -48,10 +51,14 @@ class StatefulSet {
   chart = render(...VALUES)
   readonly pods: TestNode[] = []
   readonly secretFile: string
+  readonly ca: string
+  readonly #directory: string
   readonly #slots: readonly TestNode[]
 
   constructor(t: ExecutionContext, { nodes, directory }: TestCluster) {
     this.#slots = nodes
+    this.#directory = directory
+    this.ca = makeCa(directory)
     this.secretFile = join(directory, 'secret')
     t.teardown(async () => {
       await Promise.all(this.pods.map((pod) => pod.kill()))
@@ -89,12 +96,28 @@ class StatefulSet {
       text
         .replace(/\$\((\w+)\)/g, (_, name) => variable(name))
         .replace(/db-(\d+)\.db:(7[45]00)/g, (_, number, at) => address(Number(number), at === '7500'))
-        .replace('/etc/rotunda/secret', this.secretFile),
+        .replace('/etc/rotunda/secret', this.secretFile)
+        .replace('/etc/rotunda-tls', this.#directory),
     )
     const name = args.find((one) => one.startsWith('--name='))!.slice('--name='.length)
     const flags = args.slice(1).filter((one) => !/^--(name|data|listen|peer-listen)=/.test(one))
-    this.pods[ordinal] = new TestNode({ name, port, peerPort, directory, flags })
+    this.pods[ordinal] = new TestNode({ name, port, peerPort, directory, flags, ca: this.ca })
     this.pods[ordinal].launch()
+  }
+
+  /** `kubectl exec` in the first pod. */
+  exec(args: readonly string[]) {
+    const variables = this.chart.container.env.flatMap(({ name, value }: Manifest) =>
+      value === undefined
+        ? []
+        : [
+            [
+              name,
+              value.replace('7400', this.pods[0]!.setup.port).replace('/etc/rotunda-tls', this.#directory),
+            ],
+          ],
+    )
+    return rotunda(args, { env: Object.fromEntries(variables) })
   }
 
   isReady(pod: TestNode): Promise<boolean> {
@@ -138,6 +161,33 @@ withHelm('the chart limits memory, lets unready pods find each other, and render
   t.regex(JSON.stringify(jobs.find('CronJob', 'db-restore')), /"restore",.*"--bucket=carts"\]/)
 })
 
+withHelm('helm template needs a choice of TLS, and probes, jobs and Prometheus follow it', (t) => {
+  const refusal = (...args: string[]) =>
+    spawnSync('helm', [...TEMPLATE, ...args], { encoding: 'utf8' }).stderr
+  t.regex(refusal(), /cannot tell a new release .* tls=true .* tls=false/)
+  t.regex(refusal('--is-upgrade'), /cut off the clients .* tls=false/)
+  t.regex(refusal('--set', 'tls=auto'), /tls must be true or false/)
+  t.regex(refusal('--set', 'tls=false,tlsSecretName=own'), /Remove one of the two/)
+  const used = (...values: string[]) => {
+    const { find, set, container } = render('backup.enabled=true', 'monitor.enabled=true', ...values)
+    const job = find('CronJob', 'db-backup').spec.jobTemplate.spec.template.spec
+    const secretOf = ({ volumes }: Manifest) => volumes.find(({ name }: Manifest) => name === 'tls')?.secret
+    const [{ scheme, tlsConfig }] = find('PodMonitor').spec.podMetricsEndpoints
+    return [
+      [container.readinessProbe.httpGet.scheme, container.livenessProbe.httpGet.scheme, scheme],
+      job.containers[0].args.find((arg: string) => arg.startsWith('--url=')).split(/[=:]/)[1],
+      [secretOf(set.template.spec)?.secretName, secretOf(job)?.secretName, tlsConfig?.ca.secret.name],
+      [secretOf(job)?.items.map(({ key }: Manifest) => key), tlsConfig?.ca.secret.key],
+    ]
+      .flat(2)
+      .filter(Boolean)
+      .join(' ')
+  }
+  t.is(used(), 'HTTPS HTTPS https https rotunda-ca rotunda-ca rotunda-ca tls.crt tls.crt')
+  t.is(used('tls=null', 'tlsSecretName=own'), 'HTTPS HTTPS https https own own own ca.crt ca.crt')
+  t.is(used('tls=false'), 'HTTP HTTP http')
+})
+
 withHelm('the chart always says whether tokens are required, so that no upgraded pod exits', (t) => {
   const variable = { name: 'ROTUNDA_REQUIRE_AUTH', value: 'false' }
   const said = ({ container: { args, env } }: ReturnType<typeof render>) => [
@@ -160,16 +210,26 @@ withHelm('the CronJob adds a point with a token, and is not taken for a node', a
   t.notDeepEqual(metadata.labels, set.selector.matchLabels)
   t.truthy(find('PersistentVolumeClaim', spec.volumes[0].persistentVolumeClaim.claimName))
   const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1, flags: ['--require-auth'] })
-  nodes[0]!.launch()
-  await nodes[0]!.untilReady()
-  const { url } = nodes[0]!
+  const node = new TestNode({ ...nodes[0]!.setup, ca: makeCa(directory) })
+  t.teardown(() => node.kill())
+  node.launch(
+    '--tls=auto',
+    '--tls-ca',
+    join(directory, 'tls.crt'),
+    '--tls-ca-key',
+    join(directory, 'tls.key'),
+  )
+  await node.untilReady()
+  const { url } = node
   const secret = ['--secret-file', join(directory, 'secret'), '--out', join(directory, 'token')]
-  await rotunda(['token', 'create', 'backup', '--scope', 'admin', ...secret, '--url', url])
+  await rotunda(['token', 'create', 'backup', '--scope', 'admin', ...secret, '--url', url], {
+    env: { ROTUNDA_CA: join(directory, 'tls.crt') },
+  })
   const restore = find('CronJob', 'db-restore').spec
   t.true(restore.suspend)
   for (const { containers } of [spec, restore.jobTemplate.spec.template.spec]) {
     const args = (containers[0].args as string[]).map((arg) =>
-      arg.replace(/\/backups|\/etc\/rotunda-token/, directory).replace('http://db-clients:7400', url),
+      arg.replace(/\/backups|\/etc\/rotunda-(token|tls)/, directory).replace('https://db-clients:7400', url),
     )
     const { code, stderr } = await rotunda(args)
     t.deepEqual([code, stderr], [0, ''], args[0])
@@ -181,8 +241,9 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   const set = new StatefulSet(t, await TestCluster.prepare(t, { nodes: 4 }))
   await set.apply()
   await set.untilAllReady()
+  // Node checks the certificate against the header.
   const statusAs = async (host: string) =>
-    (await http('GET', `${set.pods[0]!.url}/v1/kv/b/k`, { headers: { host } })).status
+    (await set.pods[0]!.request('GET', '/v1/kv/b/k', { headers: { host } })).status
   for (const host of [
     'db-clients',
     'db-clients.shop',
@@ -190,19 +251,11 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
     'db-0.db.shop.svc',
   ])
     t.is(await statusAs(host), 401, host)
-  t.is(await statusAs('db-clients.other'), 421)
-  const url = ['--url', set.pods[0]!.url]
-  const made = await rotunda([
-    'token',
-    'create',
-    'root',
-    '--scope',
-    'admin',
-    '--secret-file',
-    set.secretFile,
-    ...url,
-  ])
-  const token = made.stdout.toString().trim()
+  await t.throwsAsync(statusAs('db-clients.other'), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' })
+  const secret = ['--secret-file', set.secretFile, '--connection-string']
+  const made = await set.exec(['token', 'create', 'root', '--scope', 'admin', ...secret])
+  const string = made.stdout.toString()
+  const token = string.trim().split('token=')[1]!
   const headers = { Authorization: `Bearer ${token}` }
   const paths = Array.from({ length: 30 }, (_, index) => `/v1/kv/b/k${index}`)
   for (const path of paths)
@@ -226,7 +279,7 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   const first = [...set.pods]
   await set.apply(upgraded, 'replicas=4')
   await set.untilAllReady()
-  t.like(await rotunda(['leave', 'db-3', '--wait', ...url], { env: { ROTUNDA_TOKEN: token } }), { code: 0 })
+  t.like(await rotunda(['leave', 'db-3', '--wait'], { env: { ROTUNDA_URL: string } }), { code: 0 })
   await set.apply(upgraded)
   await set.apply(upgraded, 'replicas=4')
   await set.pods[3]!.ended()

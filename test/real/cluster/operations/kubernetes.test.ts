@@ -51,6 +51,10 @@ async function namespace(name: string) {
       const { spec } = await plane.call('GET', `/apis/apps/v1/namespaces/${name}/statefulsets/rotunda`)
       return [spec.replicas, spec.template.spec.containers[0].image]
     },
+    hasTls: async () => {
+      const { spec } = await plane.call('GET', `/apis/apps/v1/namespaces/${name}/statefulsets/rotunda`)
+      return spec.template.spec.containers[0].args.includes('--tls=auto')
+    },
     list: async (kind: string, api = 'api/v1'): Promise<Manifest[]> =>
       (await plane.call('GET', `/${api}/namespaces/${name}/${kind}`)).items,
   }
@@ -73,8 +77,8 @@ function upgradeScript(): string {
 onKubernetes(
   'helm --wait ends on two workers beside a tainted control plane, before any backup',
   async (t) => {
-    const { helm, documentedUpgrade, list } = await namespace('new')
-    const values = 'backup.enabled=true,backup.schedule=0 0 1 1 *,tlsSecretName=tls,zones=true'
+    const { helm, documentedUpgrade, hasTls, list } = await namespace('new')
+    const values = 'backup.enabled=true,backup.schedule=0 0 1 1 *,zones=true'
     await helm('install', 'rotunda', join(ROOT, CHART), '--set', values, ...WAIT)
     const nodes = (await list('pods')).filter(({ metadata }) => metadata.labels.app === 'rotunda')
     t.is(nodes.length, 3)
@@ -86,6 +90,7 @@ onKubernetes(
 
     // The API server would refuse a new image in the job that exists.
     await documentedUpgrade('--set', 'image=rotunda:new')
+    t.true(await hasTls(), 'a new release has TLS, and keeps it')
     const jobs = await list('jobs', 'apis/batch/v1')
     t.true(jobs.some(({ spec }) => spec.template.spec.containers[0].image === 'rotunda:new'))
   },
@@ -129,20 +134,22 @@ onKubernetes(
 
 for (const release of MIXED)
   onKubernetes(
-    `upgrades from the chart of ${release.version} keep four replicas`,
+    `upgrades from the chart of ${release.version} keep four replicas, and turn on no TLS unasked`,
     async (t) => {
-      const { helm, documentedUpgrade, installed } = await namespace(
+      const { helm, documentedUpgrade, installed, hasTls } = await namespace(
         `from-${release.ref.replaceAll('.', '-')}`,
       )
       const upgrade = (...args: string[]) => helm('upgrade', 'rotunda', join(ROOT, CHART), ...args)
       await helm('install', 'rotunda', releasedChart(release), '--set', 'image=rotunda:old,replicas=4')
 
-      await t.throwsAsync(upgrade('--set', 'image=rotunda:new'), {
+      const unasked = { message: /cut off the clients .* --set tls=false/ }
+      await t.throwsAsync(upgrade('--reuse-values', '--set', 'image=rotunda:new'), unasked)
+      await t.throwsAsync(upgrade('--set', 'image=rotunda:new,tls=false'), {
         message: /from 4 to 3\..*--set replicas=4\./,
       })
       t.deepEqual(await installed(), [4, 'rotunda:old'])
 
-      await upgrade('--reuse-values', '--set', 'image=rotunda:reused')
+      await upgrade('--reuse-values', '--set', 'image=rotunda:reused,tls=false')
       t.deepEqual(await installed(), [4, 'rotunda:reused'])
       if (release.version === '0.2.0')
         await t.throwsAsync(upgrade('--reuse-values', '--set', 'backup.enabled=true'), {
@@ -153,6 +160,12 @@ for (const release of MIXED)
       t.deepEqual(await installed(), [4, 'rotunda:new'])
       await upgrade('--reuse-values', '--set', 'replicas=3')
       t.deepEqual(await installed(), [3, 'rotunda:new'])
+
+      // This upgrade forgets all values, and so the choice.
+      await t.throwsAsync(upgrade('--set', 'image=rotunda:new'), unasked)
+      t.false(await hasTls())
+      await documentedUpgrade('--set', 'tls=true', '--wait=false')
+      t.true(await hasTls())
     },
     release,
   )

@@ -36,7 +36,7 @@ async function check(lab, base) {
 }
 
 async function useImage(lab) {
-  const [compose] = blocksOf('operate/containers.md', 'Docker Compose', 1)
+  const compose = blocksOf('operate/containers.md', 'Docker Compose', 2).join('')
   const [dev] = blocksOf('operate/containers.md', 'A cluster for development', 1)
   const network = await lab.network('compose')
   const run = (script) =>
@@ -47,12 +47,12 @@ async function useImage(lab) {
   say('containers: three nodes with Compose')
   const file = 'examples/deployment/compose.yaml'
   cpSync(path.join(ROOT, file), path.join(FOLDER, file))
-  const [token] = /rotunda_[\w-]{43}/.exec(await run(compose))
-  writeFileSync(path.join(FOLDER, 'token'), token, { mode: 0o600 })
-  await rotunda('put carts alice milk --token-file token')
+  await run(compose)
+  const url = '--url "$(cat examples/deployment/root.url)"'
+  await rotunda(`put carts alice milk ${url}`)
   await run('cd examples/deployment; docker compose down; docker compose up --wait')
-  assert.equal(await rotunda('get carts alice --token-file token --url 127.0.0.1:7402'), 'milk')
-  const { condition } = JSON.parse(await rotunda('status --json --token-file token'))
+  assert.equal(await rotunda(`get carts alice ${url}`), 'milk')
+  const { condition } = JSON.parse(await rotunda(`status --json ${url}`))
   assert.equal(condition.means.memoryLimitBytes, 2 ** 30)
   await run('cd examples/deployment; docker compose down')
 

@@ -60,9 +60,10 @@ function readManual() {
   const named = (page, heading, ...names) =>
     blocksOf(`operate/kubernetes${page}.md`, heading, names.length).map((block, at) => [names[at], block])
   return Object.fromEntries([
-    ...named('', 'Install', 'install'),
+    ...named('', 'Install', 'makeCa', 'install'),
     ...named('', 'Shell functions', 'functions', 'firstToken'),
-    ...named('', 'TLS', 'enableTls'),
+    ...named('', 'Connect clients', 'connect'),
+    ...named('', 'A certificate of your own', 'ownCertificate'),
     ...named('', 'Metrics', 'metrics'),
     ...named('-changes', 'Upgrade or restart', 'upgrade', 'restart'),
     ...named('-changes', 'Add and remove pods', 'grow', 'shrink'),
@@ -75,7 +76,7 @@ function readManual() {
 
 async function check(lab, base, programs, tarball) {
   const manual = readManual()
-  const { install, functions, firstToken, enableTls, upgrade } = manual
+  const { makeCa, install, functions, firstToken, connect, ownCertificate, upgrade } = manual
   const images = [install, upgrade].map((block) => /image=(\S+)/.exec(block)[1])
 
   say(`kubernetes: starting a cluster, which logs to ${path.relative(ROOT, FOLDER)}`)
@@ -94,7 +95,7 @@ async function check(lab, base, programs, tarball) {
 
   say('kubernetes: an installation in three zones')
   await Promise.all([
-    paste(install.replace('--wait', '--wait --timeout 15m --set zones=true')),
+    paste(makeCa, install.replace('--wait', '--wait --timeout 15m --set zones=true')),
     playZones(cluster),
   ])
   await addVolumes(cluster, 7)
@@ -102,10 +103,13 @@ async function check(lab, base, programs, tarball) {
   assert.deepEqual(zonesIn(await paste(firstToken)), ZONES)
   assert.doesNotMatch(await run('kubectl logs rotunda-0'), /chmod/)
 
-  say('kubernetes: TLS is turned on')
+  await paste(connect)
+  await run(`kubectl exec rotunda-1 -- rotunda put shop-carts alice milk --url "$(cat shop.url)"`)
+
+  say("kubernetes: a certificate of the operator's own")
   await run(MAKE_CA + certificateScript(1))
-  await paste(enableTls)
-  defined.push(enableTls.trim().split('\n').at(-1))
+  await paste(ownCertificate)
+  defined.push(ownCertificate.trim().split('\n').at(-1))
   // The machine is in the last zone by now.
   assert.deepEqual(zonesIn(await paste('rotunda status')), ZONES)
 
