@@ -2,7 +2,7 @@
 import { SKIP } from 'rotunda-client'
 import { db } from './db.mjs'
 
-export const customers = db.documents('customers', { rerun: true })
+export const customers = db.documents('customers')
 
 function parseAddress(line) {
   const [street, ...rest] = line.split(', ')
@@ -21,7 +21,7 @@ export async function setAddress(id, address) {
   await customers.change(id, change, { create: false })
 }
 
-/** Leaves the field `address` alone: in a failover, it could overwrite one that the customer has just saved. */
+/** Leaves the field `address` alone: in a network partition, it cannot see one that the customer has just saved. */
 function converted(customer) {
   if (customer?.addressLine === undefined) return SKIP // erased or converted since it was listed
   const { addressLine, ...rest } = customer

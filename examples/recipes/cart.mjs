@@ -12,14 +12,15 @@ export async function putIn(user, product) {
 }
 
 export async function takeOut(user, piece) {
-  await removePieces(user, [piece])
+  // Removals merge, so this needs no majority of the cart's owners.
+  await removePieces(user, [piece], {}, { rerun: false })
 }
 
 /** Compares ids, since a schema may show a piece otherwise than it is stored. */
-async function removePieces(user, gone, fields) {
+async function removePieces(user, gone, fields, options) {
   const stays = (piece) => !gone.some(({ id }) => id === piece.id)
   const change = (cart) => (cart ? { ...cart, ...fields, pieces: cart.pieces?.filter(stays) } : SKIP)
-  await carts.update(user, change, { rerun: true }).catch((error) => {
+  await carts.update(user, change, options).catch((error) => {
     if (error.code !== 'DOCUMENT_CHANGED') throw error // deleted since it was read
   })
 }

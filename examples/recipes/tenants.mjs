@@ -2,7 +2,7 @@
 import { SKIP } from 'rotunda-client'
 import { db } from './db.mjs'
 
-export const tickets = db.documents('tickets@grouped', { rerun: true }) // TENANT/ID → { status, due, … }
+export const tickets = db.documents('tickets@grouped') // TENANT/ID → { status, due, … }
 
 function prefixOf(tenant) {
   if (typeof tenant !== 'string' || !tenant) throw new TypeError('a tenant needs a name')

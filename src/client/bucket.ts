@@ -5,8 +5,10 @@ import type { Caller } from './caller.js'
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
 import { NormalizingUpdate } from './documents/normalizing-update.js'
-import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
-import { KeyUpdate, sameExpiry, type Updatable } from './key-update.js'
+import { RotundaError, repeatableAs } from './errors.js'
+import { KeyReader } from './key-reader.js'
+import { KeyUpdate } from './key-update.js'
+import { type KeyWriter, PutWriter } from './key-writer.js'
 import {
   type ClearOptions,
   clearKeys,
@@ -57,27 +59,17 @@ import type {
 } from './options/call-options.js'
 import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './options/foreign-options.js'
 import type { KeyQueue } from './queue/key-queue.js'
-import type { Base, DocumentChange, Draft, Get, SetValue, Work } from './queue/key-work.js'
+import type { DocumentChange, Get, Work } from './queue/key-work.js'
 import type { Read, Updated, Versions } from './results.js'
 import type { Writable } from './schemas/types.js'
 import type { Skip, Skipped, Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
-import {
-  type CallReply,
-  type Fields,
-  type KeyState,
-  type Marked,
-  markedAs,
-  type RawVersion,
-  versionsOf,
-  type Written,
-  writtenIn,
-} from './transport/target.js'
-import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from './value-coder.js'
+import { type CallReply, type Fields, type Marked, type Written, writtenIn } from './transport/target.js'
+import { type NormalizeOptions, namedFields, type ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
-export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input> {
+export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input>, RerunOptions {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
   /** For the reads through this object that name none. It goes before the client's. */
@@ -93,18 +85,11 @@ type Key = string | Uint8Array
 const NULL_CONTEXT =
   'delete got { context: null }, so the read found nothing to delete; skip the call, or leave out context to delete whatever the key holds now'
 
-/** What a bucket gets from its client, beside the program's options. */
-export interface OfClient {
+/** The options of a client that its buckets need. */
+export interface OfClient extends RerunOptions {
   readonly r?: Quorum | undefined
   readonly w?: Quorum | undefined
-  /** The default of `rerun`. */
-  readonly rerun?: boolean
-  /** For a plain bucket: the same keys as documents. */
-  readonly asDocuments?: () => unknown
 }
-
-/** How often an update may merge a key's siblings to get below the sibling cap. */
-const MAX_MERGES = 16
 
 /** A text and its UTF-8 get the same id. Other bytes are marked with a lone surrogate, which no valid key has. */
 function idOf(name: Key): string {
@@ -157,10 +142,6 @@ function named<Result>(operation: string, write: Promise<Result>): Promise<Resul
   return write.catch((error) => Promise.reject(repeatableAs(operation, error)))
 }
 
-function isAtSiblingCap(error: unknown): boolean {
-  return error instanceof RotundaError && error.code === 'TOO_MANY_SIBLINGS' && !error.isIndeterminate
-}
-
 /** `ttlMs` as the `ttl` of a request, in seconds. The node checks the upper limit. */
 function ttlOf(ttlMs: number | undefined): number | 'none' {
   if (ttlMs === Number.POSITIVE_INFINITY) return 'none'
@@ -172,26 +153,18 @@ export function ttlField(ttlMs: number | undefined): Fields | undefined {
   return ttlMs === undefined ? undefined : { ttl: ttlOf(ttlMs) }
 }
 
-function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } | undefined {
-  if (versions.some(({ expiresAt }) => expiresAt === undefined)) return undefined
-  return { expiresAt: new Date(Math.max(...versions.map(({ expiresAt }) => expiresAt!.getTime()))) }
-}
-
 /** Without its private members, so that a bucket of `rotunda` is also one of `rotunda-client`. */
 export interface Bucket<Value, Input = never>
   extends Pick<PlainBucket<Value, Input>, keyof PlainBucket<unknown>> {}
 
-export class PlainBucket<Value, Input = never> {
+export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWriter> {
   readonly #caller: Caller
   readonly #name: Key
-  readonly #coder: ValueCoder<Value>
+  protected readonly reader: KeyReader<Value>
+  protected readonly writer: Writer
   readonly #quorums: Pick<BucketOptions<Value>, 'r' | 'w'>
-  readonly #merge: Merge<Value> | undefined
-  /** What a SiblingsError advises, if not the usual. */
-  protected readonly siblingsAdvice: string | undefined
-  protected readonly holdsDocuments: boolean = false
-  readonly #rerun: boolean | undefined
-  readonly #asDocuments: OfClient['asDocuments']
+  /** The default of `rerun`. */
+  readonly #reruns: boolean
 
   static {
     traceMethods<PlainBucket<unknown>>(
@@ -201,7 +174,14 @@ export class PlainBucket<Value, Input = never> {
     )
   }
 
-  constructor(caller: Caller, name: Key, options: BucketOptions<Value>, ofClient: OfClient = {}) {
+  /** `documentWriter` makes it a bucket of documents. */
+  constructor(
+    caller: Caller,
+    name: Key,
+    options: BucketOptions<Value>,
+    ofClient: OfClient,
+    documentWriter?: (reader: KeyReader<Value>) => Writer,
+  ) {
     checkOptions(options)
     refuseForeign('a bucket', options, [...FOREIGN_SCOPES, ...FOREIGN_TO_PLAIN])
     const { merge, r, w } = options
@@ -210,25 +190,20 @@ export class PlainBucket<Value, Input = never> {
     checkOption('ttlMs', (options as SetOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
-    this.#coder = new ValueCoder(caller, name, options)
-    this.#merge = merge
-    this.#rerun = (options as RerunOptions).rerun ?? ofClient.rerun
-    this.#asDocuments = ofClient.asDocuments
-    checkOption('rerun', this.#rerun, typeof this.#rerun === 'boolean', 'true or false')
-    caller.warnings.checkPlace(new.target === PlainBucket ? 'db.bucket' : 'db.documents', options)
-  }
-
-  /** The field of the requests that take their turn with the updates of a bucket with `rerun`. */
-  protected get ordered(): true | undefined {
-    return (this.holdsDocuments && this.#rerun) || undefined
+    this.reader = new KeyReader(caller, name, options, !!documentWriter)
+    this.writer = documentWriter?.(this.reader) ?? (new PutWriter(this.reader) as KeyWriter as Writer)
+    const { rerun } = options
+    checkOption('rerun', rerun, typeof rerun === 'boolean', 'true or false')
+    this.#reruns = rerun ?? (ofClient.rerun !== false && (!!documentWriter || merge === undefined))
+    caller.warnings.checkPlace(documentWriter ? 'db.documents' : 'db.bucket', options)
   }
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
     this.checkPlace('get', options)
     const deadline = this.#caller.deadline(options)
-    return this.#toRead(
+    return this.reader.toRead(
       key,
-      await this.#versions(
+      await this.reader.versions(
         key,
         await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline),
         deadline,
@@ -244,7 +219,10 @@ export class PlainBucket<Value, Input = never> {
     this.checkPlace('getMany', options)
     const { r } = this.withQuorums(options)
     const read = async (key: Key, deadline: Deadline) =>
-      this.#toRead(key, await this.#versions(key, await this.#readInTurn(key, r, deadline), deadline))
+      this.reader.toRead(
+        key,
+        await this.reader.versions(key, await this.#readInTurn(key, r, deadline), deadline),
+      )
     return await readMany(this.#caller, keys, options, read, { found: false, context: null })
   }
 
@@ -253,7 +231,7 @@ export class PlainBucket<Value, Input = never> {
     const deadline = this.#caller.deadline(options)
     this.checkPlace('versions', options)
     const reply = await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline, false)
-    const all = await this.#versions(key, reply, deadline)
+    const all = await this.reader.versions(key, reply, deadline)
     return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones }
   }
 
@@ -286,11 +264,11 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /**
-   * Reads the key, calls `change` once (but see `rerun`), and writes the result with the context of the read. Without `ttlMs` the value
-   * keeps its expiry. If `change` returns `SKIP`, nothing is written.
+   * Reads the key, calls `change`, and writes the result unless another write came between. Then `change` runs again, so it
+   * must have no other effects. Without `ttlMs` the value keeps its expiry. If `change` returns `SKIP`, nothing is written.
    *
-   * One client runs its updates of a key in order, each on the previous result. There is no lock between clients:
-   * their concurrent updates become siblings for `merge`, so two increments may count as one.
+   * It needs a majority of the key's owners. With `rerun: false`, or a `merge` on a plain bucket, `change` runs once and
+   * concurrent results merge, so two increments may count as one.
    */
   update(
     key: Key,
@@ -309,32 +287,17 @@ export class PlainBucket<Value, Input = never> {
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('update', options)
-    const reruns = options.rerun ?? this.#rerun ?? false
+    const reruns = options.rerun ?? this.#reruns
     checkOption('rerun', reruns, typeof reruns === 'boolean', 'true or false')
-    checkOption('rerun', reruns, this.holdsDocuments || !reruns, 'left out: it is for db.documents')
     this.checkPlace('update', options)
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = this.withQuorums(options)
     const how = { r, w, ttl: ttlField(ttlMs), reruns, normalize: namedFields(options) }
     return await this.#admitted(key, deadline, () => {
       const call = { key: ownKey(key), change, deadline, ...how }
-      const update = how.normalize
-        ? new NormalizingUpdate(this.#updatable(), call)
-        : new KeyUpdate(this.#updatable(), call)
+      const update = new (how.normalize ? NormalizingUpdate : KeyUpdate)(this.reader, this.writer, call)
       return update.resultOf(this.#queueOf(key).add(update, deadline))
     })
-  }
-
-  #updatable(): Updatable<Value> {
-    return {
-      holdsDocuments: this.holdsDocuments,
-      ordered: this.ordered,
-      coder: this.#coder,
-      read: (...given) => this.#read(...given),
-      toEdit: (...given) => this.#toEdit(...given),
-      write: (...given) => this.writeUpdate(...given),
-      asDocuments: () => ((this.#asDocuments?.() ?? this) as PlainBucket<Value>).#updatable(),
-    }
   }
 
   /**
@@ -368,7 +331,7 @@ export class PlainBucket<Value, Input = never> {
       context,
       operation,
       w,
-      ordered: this.ordered,
+      ordered: this.writer.ordered,
     }
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
@@ -429,8 +392,8 @@ export class PlainBucket<Value, Input = never> {
     return {
       fields: { bucket: this.#name },
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
-      readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
-      coder: this.#coder,
+      readOf: (key, reply, deadline) => this.reader.readOf(key, reply, deadline),
+      coder: this.reader.coder,
     }
   }
 
@@ -451,9 +414,15 @@ export class PlainBucket<Value, Input = never> {
     return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
       const changed = key ?? reply.key
       try {
-        const all = await this.#versions(changed, reply, this.#caller.deadline(rest))
+        const all = await this.reader.versions(changed, reply, this.#caller.deadline(rest))
         const shown = key ?? (keyText(changed) as Watched)
-        return { type: 'change', key: shown, versions: all.versions, cursor, ...this.#toRead(changed, all) }
+        return {
+          type: 'change',
+          key: shown,
+          versions: all.versions,
+          cursor,
+          ...this.reader.toRead(changed, all),
+        }
       } catch (error) {
         return { type: 'error', key: changed, error: error as Error, cursor }
       }
@@ -514,11 +483,10 @@ export class PlainBucket<Value, Input = never> {
   }
 
   protected checkPlace(method: string, options: object): void {
-    this.#caller.warnings.checkPlace(`${this.holdsDocuments ? 'documents' : 'bucket'}.${method}`, options)
-  }
-
-  protected get coder(): ValueCoder<Value> {
-    return this.#coder
+    this.#caller.warnings.checkPlace(
+      `${this.writer.holds === 'documents' ? 'documents' : 'bucket'}.${method}`,
+      options,
+    )
   }
 
   /** The options of a call with the bucket's `r` and `w`. Refuses other stores' ways to ask for consistency. */
@@ -534,11 +502,6 @@ export class PlainBucket<Value, Input = never> {
       this.#caller.charge(deadline, change.text.length)
       return this.#queueOf(key).add(change, deadline)
     })
-  }
-
-  /** What `get` makes of a node's answer. */
-  protected async readOf(key: Key, reply: KeyState, deadline: Deadline): Promise<Read<Value>> {
-    return this.#toRead(key, await this.#versions(key, reply, deadline))
   }
 
   async #admitted<Result>(key: Key, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
@@ -568,7 +531,7 @@ export class PlainBucket<Value, Input = never> {
       const fields = { op: 'get', bucket: this.#name, key, r }
       return await this.#callInTurn('get', key, fields, deadline, mayReadBack ? `${r}` : undefined)
     }
-    return await queue.track(this.#read(key, r, deadline))
+    return await queue.track(this.reader.read(key, r, deadline))
   }
 
   async #callInTurn(
@@ -601,9 +564,9 @@ export class PlainBucket<Value, Input = never> {
     const how = { ...given, operation }
     const options = given.operation ? undefined : `${given.w}`
     return this.#admitted(key, deadline, () => {
-      const bytes = this.#coder.encoded(key, value, deadline)
-      const { contentType } = this.#coder.codec
-      const isKnown = options !== undefined && !this.holdsDocuments && !isPromise(bytes)
+      const bytes = this.reader.coder.encoded(key, value, deadline)
+      const { contentType } = this.reader.coder.codec
+      const isKnown = options !== undefined && this.writer.holds === 'values' && !isPromise(bytes)
       const sets = isKnown
         ? { value: bytes, contentType, etag: operation, ttl: given.ttl, expiresAt: undefined }
         : undefined
@@ -620,133 +583,13 @@ export class PlainBucket<Value, Input = never> {
         named(
           operation,
           kind === 'put'
-            ? this.#put(key, bytes, how, deadline)
-            : this.writeSet(key, bytes, how, deadline, sets),
+            ? this.writer.put(key, bytes, how, deadline)
+            : this.writer.set(key, bytes, how, deadline, sets),
         )
       if (!isPromise(bytes)) return add(() => write(bytes))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
       const written = add(async () => write(await bytes))
       return Promise.all([written, bytes]).then(() => written)
     })
-  }
-
-  #read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<CallReply> {
-    return this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
-  }
-
-  async #versions(key: Key, reply: KeyState, deadline: Deadline): Promise<Versions<Value>> {
-    const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
-    // Without a schema nothing is awaited: promises are much of what a read costs.
-    const versions =
-      this.#coder.schema === undefined
-        ? decoded
-        : await Promise.all(
-            decoded.map(async (version, at) => ({
-              ...version,
-              value: await this.#coder.checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
-            })),
-          )
-    const { context = null, etag } = reply
-    return markedAs(reply, etag === undefined ? { versions, context } : { versions, context, etag })
-  }
-
-  /** What `get` makes of an answer, and the function that encodes an edit of it. */
-  async #toEdit(key: Key, reply: KeyState, deadline: Deadline) {
-    const all = await this.#versions(key, reply, deadline)
-    const versions = versionsOf(reply)
-      .map((raw, at) => [raw, all.versions[at]!.value] as const)
-      .sort(([one], [other]) => +new Date(other.writtenAt!) - +new Date(one.writtenAt!))
-    const encode = this.#coder.editor(key, versions, deadline, this.holdsDocuments)
-    return { read: this.#toRead(key, all), encode }
-  }
-
-  #toRead(key: Key, all: Versions<Value>): Read<Value> {
-    return markedAs(all, this.#merged(key, all))
-  }
-
-  #merged(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
-    const [first, second] = versions
-    if (first === undefined) return { found: false, context }
-    let { value } = first
-    if (second !== undefined) {
-      if (this.#merge === undefined)
-        throw new SiblingsError(this.#coder.nameOf(key), versions, context!, this.siblingsAdvice)
-      value = this.#merge(
-        versions.map((version) => version.value),
-        versions,
-      )
-    }
-    const expiry = lastExpiry(versions)
-    if (etag === undefined) return { found: true, value, context: context!, ...expiry }
-    return { found: true, value, context: context!, etag, ...expiry }
-  }
-
-  async #put(
-    key: Key,
-    value: Uint8Array,
-    how: Fields,
-    deadline: Deadline,
-    sets?: SetValue,
-  ): Promise<Written> {
-    const { contentType } = this.#coder.codec
-    const operation = how.operation ?? this.#caller.operation()
-    const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
-    const reply = await this.#caller.call(fields, true, deadline)
-    if (sets) sets.expiresAt = reply.expiresAt
-    return writtenIn(reply)
-  }
-
-  /** The request of a `set`. */
-  protected writeSet(
-    key: Key,
-    value: Uint8Array,
-    how: Fields,
-    deadline: Deadline,
-    sets?: SetValue,
-  ): Promise<Written> {
-    return this.#put(key, value, { replace: true, ...how }, deadline, sets)
-  }
-
-  /** The write of an `update`. If other clients have taken the key to the sibling cap since the read, merges the siblings and retries. */
-  protected async writeUpdate(
-    key: Key,
-    { value, expiry }: Draft,
-    { context }: Base,
-    w: Quorum | undefined,
-    deadline: Deadline,
-    more?: Fields,
-  ): Promise<Written> {
-    for (let merges = 0; ; merges++) {
-      try {
-        if (merges > 0) await this.#mergeSiblings(key, w, deadline, more)
-        return await this.#put(key, value, { context, w, ...more, ...expiry }, deadline)
-      } catch (error) {
-        if (!isAtSiblingCap(error) || merges === MAX_MERGES) throw error
-      }
-    }
-  }
-
-  async #mergeSiblings(key: Key, w: unknown, deadline: Deadline, more?: Fields): Promise<void> {
-    const reply = await this.#read(key, undefined, deadline)
-    if (versionsOf(reply).length < 2) return
-    const { read, encode } = await this.#toEdit(key, reply, deadline)
-    await this.#put(
-      key,
-      (await encode(read.value)).bytes,
-      { context: read.context, w, ...more, ...sameExpiry(read) },
-      deadline,
-    )
-  }
-
-  /** The schema has not checked its value yet. */
-  #decoded(key: Key, raw: RawVersion): Version<Value> {
-    const { contentType, meta, writtenAt, expiresAt } = raw
-    const version = {
-      value: this.#coder.decoded(key, raw),
-      contentType,
-      meta: meta!,
-      writtenAt: new Date(writtenAt!),
-    }
-    return expiresAt ? { expiresAt: new Date(expiresAt), ...version } : version
   }
 }

@@ -5,7 +5,8 @@
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { type AtomicBucket, AtomicKeys } from './atomic/atomic.js'
 import { type Bucket, type BucketOptions, PlainBucket } from './bucket.js'
-import { Call, CallWindow } from './call.js'
+import { Call } from './call.js'
+import { CallWindow } from './call-window.js'
 import type { Caller } from './caller.js'
 import { Closing } from './closing.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
@@ -47,7 +48,7 @@ export interface ClientOptions {
   /** For calls that name none, in place of their bucket's. Atomic keys take neither. */
   readonly r?: Quorum | undefined
   readonly w?: Quorum | undefined
-  /** The default of `rerun` for this client's documents. */
+  /** `false` is the default of `rerun` for this client's plain keys and documents. */
   readonly rerun?: boolean | undefined
   /** `http`: one `fetch` a call, and nothing kept between calls. Default `websocket`. */
   readonly transport?: 'websocket' | 'http' | undefined
@@ -136,9 +137,7 @@ export class Client implements Caller {
     name: string | Uint8Array,
     options: BucketOptions<Value, Input> = {},
   ): Bucket<Value, Declared<Input>> {
-    const asDocuments = () =>
-      new DocumentBucket(this, name, { schema: options.schema, merge: options.merge } as never)
-    return new PlainBucket(this, name, options, { asDocuments })
+    return new PlainBucket(this, name, options, this.#options)
   }
 
   /** A bucket of JSON objects that are changed in place, without conflicts. */
@@ -151,8 +150,7 @@ export class Client implements Caller {
     options?: DocumentsOptions<Document, Input>,
   ): Documents<Document, Declared<Input>>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
-    const { r, w, rerun } = this.#options
-    return new DocumentBucket(this, name, options, { r, w, rerun: rerun === true })
+    return new DocumentBucket(this, name, options, this.#options)
   }
 
   /** A bucket of atomic keys, with conditional writes. It is separate from the plain bucket of the same name. */

@@ -21,6 +21,8 @@ export class Deadline {
   readonly endMs: number
   /** The call's share of the client's memory budget. Above 0, the call and all its requests are admitted. */
   heldBytes = 0
+  /** The part of that which an update's last draft takes. Its next run replaces it. */
+  draftBytes = 0
   /** The call stores what its read shows, so a difference between the two is no reason to warn. */
   isBackfill = false
   /** The call can do without this request, so FORBIDDEN is no reason to fetch another token. */

@@ -13,8 +13,8 @@ export type {
   AtomicWatchEvent,
   AtomicWriteOptions,
   AtomicWritten,
-  Versioned,
 } from './atomic/atomic.js'
+export type { Versioned } from './atomic/atomic-key.js'
 export type { Lock, LockHolder, LockOptions } from './atomic/lock.js'
 export type { Bucket, BucketOptions, EntriesOptions } from './bucket.js'
 export type { Client, ClientOptions, Database, NarrowTokenOptions } from './client.js'

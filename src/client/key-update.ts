@@ -1,37 +1,22 @@
 /** One `update` of a plain key or a document: its read, its drafts, its write and its result. queue/update-turn.ts runs it. */
 
 import type { Deadline } from './deadline.js'
+import { amended, RotundaError } from './errors.js'
+import type { KeyReader } from './key-reader.js'
+import { type KeyWriter, sameExpiry } from './key-writer.js'
 import type { Quorum } from './options/call-options.js'
 import type { Base, Draft, RunCallback, Update } from './queue/key-work.js'
-import type { Read, Updated } from './results.js'
+import { MERGE_ADVICE } from './queue/update-turn.js'
+import type { Updated } from './results.js'
 import { unmarkElements } from './schemas/elements.js'
 import { overlaid } from './schemas/trees.js'
 import { SKIP, type Skipped, type Updater } from './skip.js'
-import {
-  type CallReply,
-  type Fields,
-  type KeyState,
-  type Marked,
-  markedAs,
-  type Written,
-} from './transport/target.js'
+import { type CallReply, type Fields, type Marked, markedAs, type Written } from './transport/target.js'
 import type { Edited, ValueCoder } from './value-coder.js'
 
 type Key = string | Uint8Array
 export type Encode<Value> = ReturnType<ValueCoder<Value>['editor']>
 export type UpdateResult<Value> = Updated<Value> | (Skipped<Value> & Marked)
-
-/** What an update needs of its bucket. */
-export interface Updatable<Value> {
-  readonly holdsDocuments: boolean
-  readonly ordered: true | undefined
-  readonly coder: ValueCoder<Value>
-  read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<CallReply>
-  toEdit(key: Key, state: KeyState, deadline: Deadline): Promise<{ read: Read<Value>; encode: Encode<Value> }>
-  write(key: Key, draft: Draft, base: Base, w: Quorum | undefined, deadline: Deadline): Promise<Written>
-  /** The same keys as documents. */
-  asDocuments(): Updatable<Value>
-}
 
 export interface UpdateCall<Value> {
   readonly key: Key
@@ -44,36 +29,30 @@ export interface UpdateCall<Value> {
   readonly normalize: readonly string[] | undefined
 }
 
-/** The fields that give a write the expiry of what was read. A new key gets the bucket's default. */
-export function sameExpiry({ found, expiresAt }: Read<unknown>): Fields {
-  if (!found) return {}
-  return expiresAt === undefined ? { ttl: 'none' } : { expiresAt: expiresAt.toISOString() }
-}
-
 export class KeyUpdate<Value> implements Update {
   readonly kind = 'update'
-  protected bucket: Updatable<Value>
+  readonly holds: KeyWriter['holds']
+  protected readonly reader: KeyReader<Value>
+  readonly #writer: KeyWriter
   protected call: UpdateCall<Value>
   /** The result by the last draft. It lacks its context if that is yet to be written. */
   #result!: UpdateResult<Value>
   #isDeclined = false
 
-  constructor(bucket: Updatable<Value>, call: UpdateCall<Value>) {
-    this.bucket = bucket
+  constructor(reader: KeyReader<Value>, writer: KeyWriter, call: UpdateCall<Value>) {
+    this.holds = writer.holds
+    this.reader = reader
+    this.#writer = writer
     this.call = call
   }
 
   get options(): string | undefined {
     const { r, w, reruns } = this.call
-    return `${r} ${w} ${reruns} ${this.bucket.ordered}`
+    return `${r} ${w} ${reruns} ${this.holds} ${this.#writer.ordered}`
   }
 
   get reruns(): boolean {
     return this.call.reruns
-  }
-
-  get holdsDocuments(): boolean {
-    return this.bucket.holdsDocuments
   }
 
   get mayReadMinority(): boolean {
@@ -81,12 +60,12 @@ export class KeyUpdate<Value> implements Update {
   }
 
   read(r = this.call.r): Promise<CallReply> {
-    return this.bucket.read(this.call.key, r, this.call.deadline)
+    return this.reader.read(this.call.key, r, this.call.deadline)
   }
 
   async draft(reply: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined> {
     const { key, change, ttl, deadline } = this.call
-    const { read, encode } = await this.bucket.toEdit(key, before ? { versions: [before] } : reply, deadline)
+    const { read, encode } = await this.reader.toEdit(key, before ? { versions: [before] } : reply, deadline)
     const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
     if (returned === SKIP) {
       unmarkElements(read.value)
@@ -99,7 +78,7 @@ export class KeyUpdate<Value> implements Update {
     this.#result = markedAs(reply, { value } as Updated<Value>)
     return {
       value: bytes,
-      contentType: this.bucket.coder.codec.contentType,
+      contentType: this.reader.coder.codec.contentType,
       expiry: ttl ?? before?.expiry ?? sameExpiry(read),
       namesExpiry: ttl !== undefined || before?.namesExpiry === true,
       defaults: overlaid(defaults, before?.defaults),
@@ -119,9 +98,24 @@ export class KeyUpdate<Value> implements Update {
     return true
   }
 
-  write(draft: Draft, base: Base, shared: Deadline): Promise<Written | undefined> {
+  async write(draft: Draft, base: Base, shared: Deadline): Promise<Written | undefined> {
     const { key, reruns, w } = this.call
-    return this.bucket.write(key, draft, { reruns, ...base }, w, shared)
+    const how = { reruns, ...base }
+    try {
+      return await this.#writer.update(key, draft, how, w, shared)
+    } catch (error) {
+      if (!(how.reruns && error instanceof RotundaError)) throw error
+      // An earlier attempt may be on its way, and another run would then count twice.
+      if (error.code === 'STALE_READ' && error.isIndeterminate)
+        throw amended(error, {
+          code: 'TIMEOUT',
+          message: 'an attempt got no answer, and the key has changed since',
+        })
+      if (error.code !== 'QUORUM_UNMET') throw error
+      throw amended(error, {
+        message: `an exact update needs a majority of the key's owners. ${MERGE_ADVICE}. ${error.message}`,
+      })
+    }
   }
 
   /** What the caller gets once the queue has ended the call. */

@@ -1,4 +1,4 @@
-/** What the end of one attempt means for its call. call.ts acts on it. */
+/** What the end of one attempt means for its call. call-step.ts acts on it. */
 import type { ClientErrorCode, ErrorFacts } from './errors.js'
 import type { ErrorReply, Fields, Lost, Reply } from './transport/target.js'
 

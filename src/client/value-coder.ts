@@ -54,7 +54,7 @@ export interface Edited<Value> extends Encoded<Value> {
   readonly isTidied?: boolean
 }
 
-interface EditOptions {
+export interface EditOptions {
   readonly normalize?: readonly string[] | undefined
   /** Does not normalize a value that `isEdited`. */
   readonly onlyUnedited?: boolean
@@ -126,10 +126,11 @@ export class ValueCoder<Value> {
           reason: 'the function returned undefined; return a value, or SKIP to write nothing',
         })
       const stored = codec === CODECS.json ? read.map(([raw]) => raw.value) : []
-      const finished = ({ bytes, value }: Encoded) => ({
-        bytes: this.#charged(withStoredDigits(stored, bytes), deadline),
-        value: value as Value,
-      })
+      const finished = (encoded: Encoded) => {
+        const bytes = this.#charged(withStoredDigits(stored, encoded.bytes), deadline, deadline.draftBytes)
+        deadline.draftBytes = bytes?.length ?? 0
+        return { bytes, value: encoded.value as Value }
+      }
       if (!schema) {
         if (normalize)
           this.#caller.warnings.warn('update ignores the option normalize in a bucket without a schema')
@@ -256,9 +257,9 @@ export class ValueCoder<Value> {
     return new CodecError(`${this.nameOf(key)} was not written: ${reason}`, undefined, issues, cause)
   }
 
-  #charged(bytes: Uint8Array, deadline: Deadline): Uint8Array {
+  #charged(bytes: Uint8Array, deadline: Deadline, freedBytes = 0): Uint8Array {
     // An aborted call has been released already.
-    if (deadline.heldBytes > 0) this.#caller.charge(deadline, bytes?.length ?? 0)
+    if (deadline.heldBytes > 0) this.#caller.charge(deadline, (bytes?.length ?? 0) - freedBytes)
     return bytes
   }
 

@@ -87,7 +87,7 @@ export const ERRORS = {
     status: 409,
     retry: false,
     mayBeWritten: false,
-    sentence: 'The document no longer has the digest of this update: read it again; nothing was written.',
+    sentence: 'The key has changed since the read of this update: read it again; nothing was written.',
   },
   REPEAT_TOO_LATE: {
     status: 409,

@@ -11,4 +11,5 @@ export const FEATURES: readonly string[] = [
   'document-rerun',
   'indexes',
   'groups',
+  'if-unchanged',
 ]

@@ -248,9 +248,12 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       server.access.authorize(caller, 'read', given.bucket, given.key, 'plain')
     if (given.replaces && given.context !== undefined)
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
+    if (given.replaces && given.ifUnchanged)
+      throw new RotundaError('BAD_PARAM', 'A put with replace takes no condition; nothing was written.')
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
     const { seen } = given
-    if (seen === undefined) return writing(server, request)
+    // The condition already keeps the put from undoing a delete.
+    if (seen === undefined || given.ifUnchanged) return writing(server, request)
     if (given.context === undefined || seen.length > limits.seenChars)
       throw new RotundaError(
         'BAD_PARAM',

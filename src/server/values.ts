@@ -78,6 +78,7 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly expiresAtMs?: number | undefined
   readonly returnObject?: boolean
   readonly isOrdered?: boolean
+  readonly ifUnchanged?: boolean
   readonly ageMs?: number | undefined
   readonly isStrict?: boolean
 }
@@ -108,6 +109,7 @@ export function writeRequest(
     preferred: given.context?.hint ?? '',
     returnObject: given.returnObject ?? kind === 'touch',
     isOrdered: given.isOrdered,
+    ifUnchanged: given.ifUnchanged,
     isRetry: given.ageMs !== undefined,
   }
 }

@@ -13,7 +13,7 @@ export function cartOf(db, user) {
     putIn: (product) => change({ increment: { items: { [product]: 1 } } }),
     // With `increment: -1`, a double click on the last piece would leave -1, which swallows the next add.
     takeOneOut: (product) =>
-      carts.update(user, (cart) => withOneLess(cart, product), { ...ALONE, rerun: true }).catch(readIfGone),
+      carts.update(user, (cart) => withOneLess(cart, product), ALONE).catch(readIfGone),
     takeOut: (product) => change({ set: { items: { [product]: null } } }),
     takeAllOut: () => change({ set: { items: null } }),
   }

@@ -1,6 +1,5 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
 
-import { backoffMs } from '../../common/backoff.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../caller.js'
@@ -8,8 +7,9 @@ import type { Deadline } from '../deadline.js'
 import { checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
 import type { KeyQueue } from '../queue/key-queue.js'
+import type { Update } from '../queue/key-work.js'
 import { isInCheck } from '../queue/running-callbacks.js'
-import type { CallReply, Fields } from '../transport/target.js'
+import type { CallReply, Fields, KeyState, Written } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
 export type AtomicReply = CallReply & { readonly contentType: string }
@@ -17,8 +17,21 @@ export type AtomicReply = CallReply & { readonly contentType: string }
 /** As `limits.atomicValueBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
 
-const FIRST_PAUSE_MS = 4
-const MAX_PAUSE_MS = 100
+export interface Versioned {
+  /** Grows with every write of the key, also across deletion and expiry. It has gaps. */
+  readonly version: number
+  /** Absent if the value never expires. */
+  readonly expiresAt?: Date
+}
+
+export function versionIn({ version, expiresAt }: KeyState): Versioned {
+  return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
+}
+
+/** Sent over WebSocket, a very large value would close the connection with all its other calls. */
+export function checkAtomicSize(value: Uint8Array | undefined): void {
+  checkSize('an atomic value', value?.length ?? 0, MAX_ATOMIC_VALUE_BYTES)
+}
 
 export function isWritten({ status }: CallReply): boolean {
   return status === 'written'
@@ -41,13 +54,19 @@ export class AtomicKey {
 
   /** A conditional write: a replace of `version`, or without one a create. `content` has value, content type and expiry. */
   async write(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
-    const gotBytes = (content.value as Uint8Array | undefined)?.length ?? 0
-    // Sent over WebSocket, a very large one would close the connection with all its other calls.
-    checkSize('an atomic value', gotBytes, MAX_ATOMIC_VALUE_BYTES)
+    checkAtomicSize(content.value as Uint8Array | undefined)
     const fields = { operation: this.caller.operation(), ...content }
     return await (version === undefined
       ? this.ask('atomic.create', fields, deadline)
       : this.ask('atomic.replace', { version, ...fields }, deadline))
+  }
+
+  /** For loops. The refusal of a repeated create does not prove that its first attempt failed, so they must not write again. */
+  async writeOnce(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
+    const reply = await this.write(version, content, deadline)
+    if (version !== undefined || !reply.isRepeat) return reply
+    const message = 'the key is there now, and an unanswered attempt of this call may have created it'
+    throw new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
   }
 
   delete(version: number, deadline: Deadline): Promise<AtomicReply> {
@@ -62,30 +81,9 @@ export class AtomicKey {
     return this.ask(op, { unconditional: true, ...fields }, deadline)
   }
 
-  /**
-   * Calls `attempt` with the key's state until that writes, or returns nothing. Resolves with the write's answer, or else
-   * with the last state. Rivals pause for random times, so that one of them gets through.
-   */
-  async untilWritten(
-    first: AtomicReply,
-    deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply | undefined>,
-  ): Promise<AtomicReply> {
-    let state = first
-    for (let refusals = 1; ; refusals++) {
-      const reply = await attempt(state)
-      if (reply === undefined || isWritten(reply)) return reply ?? state
-      state = reply
-      // Every other retry has no pause, because the state in the refusal is stale after one.
-      if (refusals % 2 === 1) continue
-      const pauseMs = backoffMs(refusals / 2, FIRST_PAUSE_MS, MAX_PAUSE_MS)
-      await deadline.pause(this.caller.platform.random() * pauseMs)
-      if (deadline.leftMs <= 0)
-        throw timedOut(
-          `other writes of this key came first for ${deadline.timeoutMs} ms; nothing was written`,
-        )
-      state = await this.read(deadline)
-    }
+  /** Queues an update behind this client's earlier writes of the key. */
+  update(update: Update, deadline: Deadline): Promise<Written> {
+    return this.#queueOf('write').add(update, deadline)
   }
 
   /**
@@ -99,7 +97,7 @@ export class AtomicKey {
   ): Promise<Result> {
     const queue = this.#queueOf(line)
     return this.#queued(queue, 'alone', deadline, () =>
-      work(() => queue.guard.open()).finally(() => queue.guard.end()),
+      work(() => queue.guard.open()).finally(() => queue.guard.close()),
     )
   }
 

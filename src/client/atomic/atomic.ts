@@ -6,7 +6,7 @@ import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { RotundaError } from '../errors.js'
+import type { RotundaError } from '../errors.js'
 import {
   type ClearOptions,
   checkClear,
@@ -43,26 +43,19 @@ import {
 import type { CallOptions } from '../options/call-options.js'
 import { FOREIGN_SCOPES } from '../options/foreign-options.js'
 import { asCheck } from '../queue/running-callbacks.js'
-import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
-import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
+import type { Skip, Skipped, Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields, KeyState } from '../transport/target.js'
 import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from '../value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
-import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
+import { AtomicKey, type AtomicReply, isWritten, type Versioned, versionIn } from './atomic-key.js'
+import { AtomicUpdate } from './atomic-update.js'
 import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
 
 export interface AtomicWriteOptions extends CallOptions {
   /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: never. */
   readonly ttlMs?: number | undefined
-}
-
-export interface Versioned {
-  /** Grows with every write of the key, also across deletion and expiry. It has gaps. */
-  readonly version: number
-  /** Absent if the value never expires. */
-  readonly expiresAt?: Date
 }
 
 export interface AtomicValue<Value> extends Versioned {
@@ -115,10 +108,6 @@ type Checked = <Result>(check: Promise<Result>) => Promise<Result>
 /** The longest time that a timer accepts. An endless wait is a series of such waits. */
 const LONGEST_WAIT_MS = 2e9
 
-function versionIn({ version, expiresAt }: KeyState): Versioned {
-  return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
-}
-
 function refuseQuorums(options: CallOptions): void {
   const { r, w, context } = options as Fields
   checkOption(
@@ -142,19 +131,6 @@ async function readVersion(key: AtomicKey, deadline: Deadline): Promise<AtomicRe
     if ((error as RotundaError | undefined)?.code !== 'FORBIDDEN') throw error
     return { status: 'value', version: 1, contentType: '' }
   }
-}
-
-/** For loops. The refusal of a repeated create does not prove that its first attempt failed, so they must not write again. */
-async function writeOnce(
-  key: AtomicKey,
-  version: number | undefined,
-  content: Fields,
-  deadline: Deadline,
-): Promise<AtomicReply> {
-  const reply = await key.write(version, content, deadline)
-  if (version !== undefined || !reply.isRepeat) return reply
-  const message = 'the key is there now, and an unanswered attempt of this call may have created it'
-  throw new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
 }
 
 /** Without its private members, as `Bucket`. */
@@ -279,7 +255,7 @@ export class AtomicKeys<Value, Input = never> {
       const written = this.#overwrite(
         it,
         deadline,
-        async ({ version }) => writeOnce(it, version, await content, deadline),
+        async ({ version }) => it.writeOnce(version, await content, deadline),
         async () => it.unconditional('atomic.replace', await content, deadline),
         (checked) => checked(content).then(() => readVersion(it, deadline)),
       )
@@ -291,6 +267,8 @@ export class AtomicKeys<Value, Input = never> {
   /**
    * Writes what `change` makes of the value, unless another write came between. Then `change` runs again, so it must
    * have no other effects. Without `ttlMs` the value keeps its expiry. If `change` returns `SKIP`, nothing is written.
+   *
+   * Updates that wait in one client are written together. All but the last then get the version from before that write.
    */
   update(
     key: Key,
@@ -311,31 +289,9 @@ export class AtomicKeys<Value, Input = never> {
     checkWrite('atomic update', options)
     this.#checkPlace('update', options)
     return await this.#call(key, options, async (it, deadline) => {
-      const ttl = ttlField(options.ttlMs)
-      const normalize = namedFields(options)
-      let value!: Value
-      let skipped: Skipped<Value> | undefined
-      const attempt = async (state: AtomicReply): Promise<AtomicReply | undefined> => {
-        const read = await this.#toRead(key, state, deadline)
-        const stored = { value: state.value!, contentType: state.contentType }
-        const encode = this.#coder.editor(key, read.found ? [[stored, read.value]] : [], deadline)
-        const returned = await deadline.holds(change(read.value))
-        if (returned === SKIP) {
-          unmarkElements(read.value)
-          skipped = { skipped: true, value: read.value }
-          return undefined
-        }
-        const encoded = await encode(returned, { normalize })
-        value = encoded.value
-        const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
-        const { contentType } = this.#coder.codec
-        return writeOnce(it, state.version, { value: encoded.bytes, contentType, ...expiry }, deadline)
-      }
-      const reply = await it.inTurn('write', deadline, async (letPass) => {
-        letPass()
-        return it.untilWritten(await it.read(deadline), deadline, attempt)
-      })
-      return skipped ?? { value, ...versionIn(reply) }
+      const call = { change, deadline, ttl: ttlField(options.ttlMs), normalize: namedFields(options) }
+      const update = new AtomicUpdate(it, this.#coder, call)
+      return update.resultOf(it.update(update, deadline))
     })
   }
 

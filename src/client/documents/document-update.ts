@@ -32,13 +32,15 @@ export function updateText(
   return unrounded(jsonText({ update: { from, to, ...read } }), stored, fromBytes)
 }
 
-/** An update with a digest that replaces all versions. The node refuses a value that is no object. Throws as `updateText`. */
+/** An update with a digest that replaces all versions. Undefined for a value that is no object. Throws as `updateText`. */
 export function wholeUpdateText(
   versions: readonly { readonly value: Uint8Array }[],
   toBytes: Uint8Array,
   read: Fields,
-): string {
-  const text = `{"replaceAll":${decoder.decode(toBytes)},"update":${jsonText({ from: {}, to: {}, ...read })}}`
+): string | undefined {
+  const json = decoder.decode(toBytes)
+  if (!json.startsWith('{')) return undefined
+  const text = `{"replaceAll":${json},"update":${jsonText({ from: {}, to: {}, ...read })}}`
   for (const { value } of versions) unrounded(text, decoder.decode(value), value)
   return text
 }

@@ -1,16 +1,15 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/develop/documents.md. */
 
-import { md5Hex } from '../../common/encoding/md5.js'
 import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { isRemoval } from '../../common/values/removals.js'
-import { type BucketOptions, type OfClient, PlainBucket, queueIdOf, ttlField } from '../bucket.js'
+import { type BucketOptions, type OfClient, PlainBucket, ttlField } from '../bucket.js'
 import type { Caller } from '../caller.js'
-import { concatBytes, jsonText, type Schema } from '../codecs.js'
+import { jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { amended, asIndeterminate, CodecError, checkSize, RotundaError, repeatableAs } from '../errors.js'
+import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
-import type { Quorum, RepeatOptions, RerunOptions, SetOptions } from '../options/call-options.js'
-import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
+import type { Quorum, RepeatOptions, SetOptions } from '../options/call-options.js'
+import type { DocumentChange } from '../queue/key-work.js'
 import type { Present } from '../results.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
@@ -23,11 +22,9 @@ import {
   markedAs,
   type RawVersion,
   versionsOf,
-  type Written,
-  writtenIn,
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
-import { updateText, wholeUpdateText } from './document-update.js'
+import { DocumentWriter } from './document-writer.js'
 import { exactSamples, sampleOf } from './exact-documents.js'
 import {
   addsObjects,
@@ -42,8 +39,7 @@ import {
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
-export type DocumentsOptions<Document, Input = unknown> = Omit<BucketOptions<Document, Input>, 'codec'> &
-  RerunOptions
+export type DocumentsOptions<Document, Input = unknown> = Omit<BucketOptions<Document, Input>, 'codec'>
 
 export interface ChangeOptions extends SetOptions, RepeatOptions {
   /** The document expires after this time, or never with `Infinity`. Default: it keeps its expiry, and a new one gets the bucket's. */
@@ -57,9 +53,6 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
   readonly create?: boolean | undefined
 }
 
-/** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
-export const MAX_CHANGE_BYTES = 1024 * 1024
-
 /** A read that a change can do without may take this share of the time. */
 const READ_SHARE = 0.25
 /** The same for the last try to find an element. Its write most likely waits for the same nodes. */
@@ -72,20 +65,21 @@ export type Changed = Marked & void
 type Key = string | Uint8Array
 
 /**
- * `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. An `update` of a document
+ * `set` and `update` are written as changes here, so they make no siblings with concurrent ones. Only `put` makes siblings. An `update` of a document
  * that was deleted since its read, and a `delete` whose context has missed a change, reject with DOCUMENT_CHANGED.
  */
 export interface Documents<Document extends object, Input = never>
   extends Pick<DocumentBucket<Document, Input>, keyof DocumentBucket<object>> {}
 
-export class DocumentBucket<Document extends object, Input = never> extends PlainBucket<Document, Input> {
-  protected override readonly holdsDocuments = true
-  protected override readonly siblingsAdvice =
-    'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
+export class DocumentBucket<Document extends object, Input = never> extends PlainBucket<
+  Document,
+  Input,
+  DocumentWriter<Document>
+> {
   readonly #caller: Caller
   readonly #name: Key
   readonly #schema: Schema | undefined
-  readonly #ofClient: OfClient | undefined
+  readonly #ofClient: OfClient
   /** The deadline of the last remove whose read was FORBIDDEN. */
   #unreadRemove: Deadline | undefined
   /** Such a remove was then written. Since then no read was allowed, and no write was FORBIDDEN. */
@@ -98,11 +92,12 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     }))
   }
 
-  constructor(caller: Caller, name: Key, options: DocumentsOptions<Document>, ofClient?: OfClient) {
+  constructor(caller: Caller, name: Key, options: DocumentsOptions<Document>, ofClient: OfClient) {
     checkOptions(options)
     const { codec } = options as BucketOptions<Document>
     checkOption('codec', codec, codec === 'json', 'left out: documents are JSON')
-    super(caller, name, options, ofClient)
+    const isOrdered = (options.rerun ?? ofClient.rerun) === true
+    super(caller, name, options, ofClient, (reader) => new DocumentWriter(reader, isOrdered))
     this.#caller = caller
     this.#name = name
     this.#schema = options.schema
@@ -143,7 +138,9 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const work: DocumentChange = {
       kind: 'change',
       options:
-        operation || mayNeedNulls ? undefined : `${w} ${ttlMs} ${how.return} ${create} ${this.ordered}`,
+        operation || mayNeedNulls
+          ? undefined
+          : `${w} ${ttlMs} ${how.return} ${create} ${this.writer.ordered}`,
       text: given,
       schema: this.#schema,
       ifMissing: checksFirst
@@ -160,122 +157,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       },
     }
     await this.changeInTurn(key, work, deadline)
-    return how.return ? await this.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
-  }
-
-  protected override async writeSet(
-    key: Key,
-    value: Uint8Array,
-    how: Fields,
-    deadline: Deadline,
-  ): Promise<Written> {
-    const json = decoder.decode(value)
-    const text = json.startsWith('{') ? `{"replaceAll":${json}}` : undefined
-    return (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeSet(key, value, how, deadline)
-  }
-
-  /** A value that `merge` has made of siblings is written by a put, which replaces them all. */
-  protected override async writeUpdate(
-    key: Key,
-    draft: Draft,
-    base: Base,
-    w: Quorum | undefined,
-    deadline: Deadline,
-  ): Promise<Written> {
-    const [read, sibling] = base.versions
-    // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the node lacks the document.
-    const { expiresAt } = draft.expiry
-    const how = { w, ...(draft.namesExpiry && draft.expiry), ...(base.reruns && { ordered: true }) }
-    const digest = base.reruns ? md5Hex(concatBytes(base.versions.map(({ value }) => value))) : undefined
-    let refused: string | undefined
-    for (const isBrief of sibling ? [] : [false, true]) {
-      // The node would compare what `normalize` has stored with a shortened array.
-      const defaults = isBrief && digest ? undefined : draft.defaults
-      const text = updateText(
-        read?.value,
-        draft.value,
-        { seen: base.seen, expiresAt, defaults, context: base.life, digest },
-        isBrief,
-      )
-      const written = text !== refused && (await this.#tryAsChange(key, text, how, deadline))
-      if (written) return written
-      refused = text
-    }
-    if (digest) {
-      // A put has no condition.
-      const text = wholeUpdateText(base.versions, draft.value, { context: base.life, digest })
-      return writtenIn(await this.#request(key, text, how, deadline))
-    }
-    // With `seen`, a concurrent delete wins over the put.
-    return super.writeUpdate(key, draft, base, w, deadline, read && { seen: base.seen || 'none' })
-  }
-
-  /** Resolves with undefined if the value must be put: it is no object, or it is beyond the limits of a change. */
-  async #tryAsChange(
-    key: Key,
-    text: string | undefined,
-    how: Fields,
-    deadline: Deadline,
-  ): Promise<Written | undefined> {
-    if (text === undefined) return undefined
-    try {
-      return writtenIn(await this.#request(key, text, how, deadline))
-    } catch (error) {
-      if (error instanceof RotundaError && error.code === 'TOO_LARGE' && !error.isIndeterminate)
-        return undefined
-      throw error
-    }
-  }
-
-  /** A change without `operation` is that of an `update`, which the program cannot repeat. */
-  async #request(key: Key, text: string, given: Fields, deadline: Deadline): Promise<CallReply> {
-    const { isCombined, ...how } = given
-    const { unsettled, platform } = this.#caller
-    const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
-    const first = name && !isCombined ? unsettled.find(queueIdOf(this.#name, key), name) : undefined
-    const value = encoder.encode(first?.combined ?? text)
-    // Sent over WebSocket, a larger one might close the connection with all its other calls.
-    checkSize('a change', value.length, MAX_CHANGE_BYTES)
-    const operation = name ?? this.#caller.operation()
-    const age = first && Math.max(0, Math.ceil(nowMs - first.sinceMs))
-    const fields = {
-      op: 'change',
-      bucket: this.#name,
-      key,
-      value,
-      contentType: 'application/json',
-      ordered: this.ordered,
-    }
-    try {
-      return await this.#caller.call(
-        {
-          operation,
-          ...fields,
-          ...how,
-          ...(first && { age }),
-          ...(first?.combined && { create: first.create }),
-        },
-        true,
-        deadline,
-      )
-    } catch (error) {
-      // An abort does not say whether the change was sent.
-      if ((error as RotundaError | undefined)?.isIndeterminate !== false)
-        this.#remember(key, text, given, nowMs)
-      // An earlier attempt may be on its way, and another run would then count twice.
-      if (error instanceof RotundaError && error.code === 'STALE_READ' && error.isIndeterminate)
-        throw amended(error, {
-          code: 'TIMEOUT',
-          message: 'an attempt got no answer, and the document has changed since',
-        })
-      throw error
-    }
-  }
-
-  #remember(key: Key, text: string, { operation, isCombined, create }: Fields, sinceMs: number): void {
-    if (typeof operation !== 'string') return
-    const combined = isCombined ? text : undefined
-    this.#caller.unsettled.add(queueIdOf(this.#name, key), operation, { sinceMs, combined, create })
+    return how.return ? await this.reader.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
   }
 
   /** The node says whether the document is missing. The first of the `parts` that would then create it decides whether it may. */
@@ -329,20 +211,20 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const refusal = await deadline.awaits(
       withRequiredNulls(schema, given).then((change) => refusalOfFirst(schema, change ?? given)),
     )
-    return refusal && this.coder.refused(key, refusal)
+    return refusal && this.reader.coder.refused(key, refusal)
   }
 
   /** Throws CODEC if the change has a part of a read, and would give it another meaning. */
   async #inStoredForm(
     key: Key,
     given: Fields,
-    { w = this.#ofClient?.w, isCombined }: Fields,
+    { w = this.#ofClient.w, isCombined }: Fields,
     deadline: Deadline,
   ): Promise<Fields> {
-    const [schema, name] = [this.#schema!, this.coder.nameOf(key)]
+    const [schema, name] = [this.#schema!, this.reader.coder.nameOf(key)]
     const uses = usesOf(given)
     // What the change writes is noted below, where more may be known of it.
-    const differs = this.coder.noteUses(
+    const differs = this.reader.coder.noteUses(
       OF_CHANGE,
       uses.filter((one) => one.uses !== WRITES),
     )
@@ -366,10 +248,10 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     else
       for (const stored of versions) {
         const found = await deadline.awaits(withStoredMembers(schema, stored, change, !!isCombined))
-        if ('reason' in found) throw this.coder.refused(key, found)
+        if ('reason' in found) throw this.reader.coder.refused(key, found)
         if (stored && needsRead) {
-          this.coder.noteDifferences(found.differing)
-          for (const path of found.missed) this.coder.warnOfChange(path)
+          this.reader.coder.noteDifferences(found.differing)
+          for (const path of found.missed) this.reader.coder.warnOfChange(path)
         }
         change = found.change
       }
@@ -377,10 +259,10 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       earlier && (given.replace ?? given.set ?? given.add)
         ? await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change))
         : undefined
-    if (after && 'reason' in after) throw this.coder.refused(key, after)
+    if (after && 'reason' in after) throw this.reader.coder.refused(key, after)
     // A value that replaces one behind a fallback reads as it is written.
     const differing = after && new Set(after.map((one) => one.path))
-    this.coder.noteUses(
+    this.reader.coder.noteUses(
       OF_CHANGE,
       uses.filter((one) => one.uses === WRITES && differing?.has(one.path) !== false),
     )
@@ -392,7 +274,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
    * at the bucket's quorum. No failed read fails a change that could be written. A missing document is undefined.
    */
   async #storedVersions(key: Key, change: Fields, w: unknown, deadline: Deadline): Promise<unknown[]> {
-    const { r = w === 'local' ? w : this.#ofClient?.r } = this.withQuorums<{ r?: Quorum }>({})
+    const { r = w === 'local' ? w : this.#ofClient.r } = this.withQuorums<{ r?: Quorum }>({})
     const isOne = (quorum: unknown) => quorum === 1 || quorum === 'one'
     const writesToFewer = isOne(w) || r === 'all' || Number(r) > 2
     const quorums = !change.remove || isOne(r) ? [1] : writesToFewer ? [1, r] : [r, 1, r]
@@ -415,7 +297,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         if (!(error as RotundaError)?.isRetryable) throw error
       }
     for (const [path] of leavesOf(change.remove ?? {}))
-      this.coder.warn(
+      this.reader.coder.warn(
         'unread',
         `.${path[0]}`,
         `too few nodes answered a read of ${path.join('.')} in ${this.#name}, so remove takes only elements that are stored as given. Give the bucket r: 1, or repeat the call later`,
@@ -427,11 +309,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     let reply: CallReply | undefined
     const sinceMs = this.#caller.platform.wallMs()
     try {
-      reply = await this.#request(key, text, how, deadline)
+      reply = await this.writer.change(key, text, how, deadline)
       // The program knows this document without a read. The write has succeeded, so it does not wait for the schema.
       if (reply.first && this.#schema)
         void differencesOfFirst(this.#schema, JSON.parse(text)).then((found) =>
-          this.coder.noteDifferences(found),
+          this.reader.coder.noteDifferences(found),
         )
       if (this.#unreadRemove === deadline) this.#isWriteOnly = true
       if (how.return === undefined) return reply
@@ -451,7 +333,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       if (error.code === 'FORBIDDEN') this.#isWriteOnly = false
       // The change was applied, and only the read has failed.
       if (reply !== undefined) {
-        this.#remember(key, text, how, sinceMs)
+        this.writer.remember(key, text, how, sinceMs)
         throw asIndeterminate(error)
       }
       throw error

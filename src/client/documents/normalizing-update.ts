@@ -1,42 +1,36 @@
 /**
- * An `update` with `normalize`. What that stores depends on the read, so it is written as a document with `rerun`. Without
- * that option the function must still run once. So the update takes up to three steps, all in one place of the key's queue:
+ * An `update` with `normalize`. What that stores depends on the read, so it is written on a condition, as in any exact
+ * update. With `rerun: false` the function must still run once, so there may be two steps, in one place of the key's queue:
  *
- *   1. The function runs. In a document, its edits are written by themselves. If it has edited nothing, this step
- *      normalizes, and runs again without the function if it must.
- *   2. The value is normalized as a document. A plain value gets here only if the function has left it alone.
- *   3. A plain value that cannot be a document is normalized by a put.
+ *   1. The function runs. Its edits are written: by themselves in a document, with all else in a plain value. If it has
+ *      edited nothing, this step normalizes on a condition, and runs again without the function if it must.
+ *   2. An edited document is normalized.
  */
-import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, type RotundaError } from '../errors.js'
-import { type Encode, KeyUpdate, type Updatable, type UpdateCall, type UpdateResult } from '../key-update.js'
+import type { KeyReader } from '../key-reader.js'
+import { type Encode, KeyUpdate, type UpdateCall, type UpdateResult } from '../key-update.js'
+import type { KeyWriter } from '../key-writer.js'
 import type { Base, Draft, RunCallback } from '../queue/key-work.js'
 import { SKIP } from '../skip.js'
 import { type CallReply, markedAs, type Written } from '../transport/target.js'
 import type { Edited } from '../value-coder.js'
-
-/** The refusals of a value that is no object or too large. */
-const NO_DOCUMENT: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
 
 function unchanged(value: unknown): unknown {
   return value ?? SKIP
 }
 
 export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
-  readonly #ownBucket = this.bucket
-  /** The result of the first step, once another follows it. */
+  readonly #tidiesDocument = this.holds === 'documents' && this.reader.coder.schema !== undefined
+  /** The result of the function's only run, once the update goes on without it. */
   #first: UpdateResult<Value> | undefined
   #encoded!: Edited<Value>
-  #isLeftToDocuments = false
+  /** The last draft only normalizes a plain value, in an update with `rerun: false`. */
+  #needsCondition = false
 
-  constructor(bucket: Updatable<Value>, call: UpdateCall<Value>) {
-    super(bucket, call)
+  constructor(reader: KeyReader<Value>, writer: KeyWriter, call: UpdateCall<Value>) {
+    super(reader, writer, call)
     call.deadline.isBackfill = true
-  }
-
-  get #tidiesDocument(): boolean {
-    return this.holdsDocuments && this.bucket.coder.schema !== undefined
   }
 
   get #writesEditsFirst(): boolean {
@@ -54,7 +48,7 @@ export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
 
   override async draft(reply: CallReply, before: Draft | undefined, run: RunCallback) {
     const draft = await super.draft(reply, before, run)
-    return draft && { ...draft, endsTurn: this.#isLeftToDocuments }
+    return draft && { ...draft, endsTurn: this.#needsCondition }
   }
 
   protected override async encoded(encode: Encode<Value>, returned: unknown): Promise<Edited<Value>> {
@@ -66,31 +60,23 @@ export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
 
   protected override needsWrite({ isEdited, isTidied }: Edited<Value>, before: Draft | undefined): boolean {
     const onlyNormalizes = isEdited === false && !before && !this.call.ttl
-    // A put has no condition: it would bring a deleted key back, or become the sibling of a concurrent write.
-    const isPut = !this.holdsDocuments
-    this.#isLeftToDocuments =
-      onlyNormalizes && isPut && !!isTidied && !this.#first && this.bucket.coder.codec === CODECS.json
+    const isPut = this.holds === 'values'
+    // Without one, the put would bring a deleted key back, or become the sibling of a concurrent write.
+    this.#needsCondition = onlyNormalizes && isPut && !!isTidied && !this.call.reruns
     return !onlyNormalizes || !!isTidied || !(isPut || this.#first)
   }
 
   override async write(draft: Draft, base: Base, shared: Deadline): Promise<Written | undefined> {
-    if (this.#isLeftToDocuments) return this.#nextStep(this.bucket.asDocuments(), { context: base.context! })
+    if (this.#needsCondition) this.#goOnAfter({ context: base.context! })
     const { isEdited, isTidied } = this.#encoded
-    try {
-      const isExact = this.#tidiesDocument && isTidied
-      const written = await super.write(draft, isExact ? { ...base, reruns: true } : base, shared)
-      return this.#writesEditsFirst && isEdited ? this.#nextStep(this.bucket, written) : written
-    } catch (error) {
-      const { code, isIndeterminate } = Object(error)
-      if (this.bucket === this.#ownBucket || isIndeterminate || !NO_DOCUMENT.includes(code)) throw error
-      return this.#nextStep(this.#ownBucket)
-    }
+    const isExact = this.#tidiesDocument && isTidied
+    const written = await super.write(draft, isExact ? { ...base, reruns: true } : base, shared)
+    return this.#writesEditsFirst && isEdited ? this.#goOnAfter(written!) : written
   }
 
-  #nextStep(bucket: Updatable<Value>, written?: Written): undefined {
-    this.#first ??= this.resultWith(written!)
-    this.bucket = bucket
-    this.call = { ...this.call, change: unchanged, ttl: undefined, reruns: bucket.holdsDocuments }
+  #goOnAfter(written: Written): undefined {
+    this.#first ??= this.resultWith(written)
+    this.call = { ...this.call, change: unchanged, ttl: undefined, reruns: true }
   }
 
   /** If the key was deleted since the first step, that step's result stands. */
@@ -102,7 +88,7 @@ export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
       if (!this.#first) throw error
       if ((error as RotundaError)?.code === 'DOCUMENT_CHANGED') return this.#first
       // The function's edits are written.
-      throw this.#ownBucket.holdsDocuments ? asIndeterminate(error) : error
+      throw this.holds === 'documents' ? asIndeterminate(error) : error
     }
   }
 }

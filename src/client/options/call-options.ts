@@ -32,8 +32,8 @@ export interface RepeatOptions {
 
 export interface RerunOptions {
   /**
-   * For documents: an `update` is written only if the document is still what it has read. Otherwise its function runs again,
-   * so that must have no side effects. Give it to `connect` or `db.documents` in every client that writes the bucket.
+   * With `false` the function of an `update` runs once, and concurrent results merge, so it needs no majority of owners.
+   * Default: `true`, except in a plain bucket with a `merge`.
    */
   readonly rerun?: boolean | undefined
 }

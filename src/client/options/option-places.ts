@@ -33,11 +33,7 @@ const TABLE: readonly (readonly [names: string, takes: readonly Place[], where: 
   ['signal', CALLS, 'each call'],
   ['codec schema', BUCKETS, 'db.bucket, db.documents or db.atomic'],
   ['merge', ['db.bucket', 'db.documents'], 'db.bucket or db.documents'],
-  [
-    'rerun',
-    ['connect', 'db.documents', 'documents.update'],
-    'connect, db.documents, or the update of a document',
-  ],
+  ['rerun', [...QUORUMS, ...plain('update')], 'connect, db.bucket, db.documents, or their update'],
   ['normalize', ofKeys('update'), 'update, in a bucket with a schema'],
   ['grouped', ofKeys('index'), "index(field, { grouped: true }), or end the bucket's name in @grouped"],
   [

@@ -22,6 +22,7 @@ export class CallbackGuard {
   /** The queued jobs that are nested. */
   readonly #nested = new Set<Job>()
   #passesAll = false
+  #isOpen = false
   /** The jobs that were queued while the callback has been pending: it may be waiting for them. */
   #during: Job[] | undefined
   #timer: Timer | undefined
@@ -42,7 +43,7 @@ export class CallbackGuard {
 
   /** True if the new job has passed the callback, and so must not be queued. */
   letsPass(job: Job): boolean {
-    const passes = this.#passesAll || (job.isNested && this.#during !== undefined)
+    const passes = this.#passesAll || (job.isNested && (this.#isOpen || this.#during !== undefined))
     if (passes) this.#pass(job)
     return passes
   }
@@ -72,17 +73,23 @@ export class CallbackGuard {
   }
 
   #whilePending(patienceMs: number): void {
-    this.open()
+    this.#during = []
+    this.#passQueued(this.#nested)
     this.#timer = this.#platform.later(patienceMs, () => {
       this.#passesAll = true
       this.#passQueued(this.#during!)
     })
   }
 
-  /** Lets the nested calls pass until `end`. */
+  /** Lets the nested calls pass until `close`, whether or not a callback is running. */
   open(): void {
-    this.#during = []
+    this.#isOpen = true
     this.#passQueued(this.#nested)
+  }
+
+  close(): void {
+    this.#isOpen = false
+    this.end()
   }
 
   /** May be repeated. */

@@ -2,7 +2,7 @@
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 import type { Timer } from '../platform.js'
-import type { Written } from '../transport/target.js'
+import type { CallReply, Written } from '../transport/target.js'
 import type { Work } from './key-work.js'
 
 export interface Job<Own = Work> {
@@ -19,9 +19,11 @@ export interface Job<Own = Work> {
   maxShared?: number
   /** A get may return its value, so it has perhaps taken effect even if it is never sent. */
   isReadBack?: boolean
-  /** Of an update with `rerun`: how often it has run in vain, and `Base.life` of those runs. */
+  /** Of an update: how often it has run in vain, and `Base.life` of those runs. */
   staleRuns?: number | undefined
   life?: string | undefined
+  /** What its next run builds on, in place of a read. */
+  known?: CallReply | undefined
   /** Its function has skipped or thrown on a draft of another update. That counts once the draft is written. */
   declined?: { readonly thrown?: readonly [error: unknown] } | undefined
 }

@@ -20,14 +20,15 @@
  *
  * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
  *
- * Of an atomic key, `set`, `take`, `update` and a `delete` without a version take several requests, and go alone. Its other
- * calls are one request each, which the node orders. They go as reads do, but pass an update and what is queued behind it.
+ * Of an atomic key, `set`, `take` and a `delete` without a version take several requests, and go alone. Its updates share
+ * a write. Its other calls are one request each, which the node orders. They go as reads do, but pass an update and what is
+ * queued behind it.
  */
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'
-import { amended, RotundaError } from '../errors.js'
+import { RotundaError } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
-import { markedAs, type Written } from '../transport/target.js'
+import type { Written } from '../transport/target.js'
 import { CallbackGuard } from './callback-guard.js'
 import { copyOf, hasLikeTime, type Job } from './job.js'
 import {
@@ -45,7 +46,7 @@ import {
   type Work,
 } from './key-work.js'
 import { isInCallback } from './running-callbacks.js'
-import { bindToCaller, keptChanging, type TurnHost, UpdateTurn } from './update-turn.js'
+import { bindToCaller, explained, type TurnHost, UpdateTurn } from './update-turn.js'
 
 /** The jobs that go together. All have one kind, except for gets between sets. */
 type Turn<Own = Work> = Own extends Work ? { readonly kind: Own['kind']; readonly jobs: Job<Own>[] } : never
@@ -161,10 +162,7 @@ export class KeyQueue implements TurnHost {
 
   reject(job: Job, error: unknown): void {
     this.#remove(job)
-    const isOutOfRuns = job.staleRuns && error instanceof RotundaError && error.code === 'TIMEOUT'
-    if (!isOutOfRuns) return job.reject(error)
-    const cause = keptChanging(job, this.#platform.monotonicMs() - this.readMs)
-    job.reject(amended(error, { message: `${cause}; ${error.message}` }))
+    job.reject(explained(job, error, this.#platform.monotonicMs() - this.readMs))
   }
 
   /** The last of `jobs` that has not declined was written. */
@@ -173,7 +171,7 @@ export class KeyQueue implements TurnHost {
     for (const job of jobs) {
       this.#remove(job)
       if (job.declined?.thrown) job.reject(job.declined.thrown[0])
-      else job.resolve(job === last ? written! : markedAs(written, { context: this.context! }))
+      else job.resolve(job === last ? written! : { ...written, context: this.context! })
     }
     this.context = written?.context ?? this.context
   }

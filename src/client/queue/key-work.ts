@@ -7,7 +7,7 @@
  *   touch       touch                   are sent side by side                                   always
  *   put         put                     are sent side by side                                   there is a backlog
  *   overwrite   set, delete             share a request: the last stands for all (`standsFor`)  their options are equal
- *   update      update                  share a read and a write: each builds on the last       their options are equal
+ *   update      update, atomic too      share a read and a write: each builds on the last       their options are equal
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
  *   alone       other atomic calls      never share
  *
@@ -74,6 +74,7 @@ export interface Draft {
 /** What the first draft of a write was built on: the versions that were read, or the draft that was written since. */
 export interface Base {
   readonly versions: readonly { readonly value: Uint8Array }[]
+  /** Of an atomic key: its version. */
   readonly context: string | undefined
   /** Which changes of a document the read had seen. */
   readonly seen?: unknown
@@ -81,6 +82,8 @@ export interface Base {
   readonly life?: string | undefined
   /** Write only if a read would still return these versions. */
   readonly reruns?: boolean
+  /** An earlier run was in vain. */
+  readonly hasRivals: boolean
 }
 
 /** Calls the program's function of an update, so that the calls which it makes do not wait for it. */
@@ -94,10 +97,11 @@ export interface Update extends Shared {
   readonly mayReadMinority: boolean
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
-  /** Its bucket holds documents, whose updates share no write that would merge worse than two. */
-  readonly holdsDocuments: boolean
+  readonly holds: 'values' | 'documents' | 'atomic'
   /** `write` may reject with STALE_READ. It is then read and drafted again. */
   readonly reruns: boolean
+  /** The key as the refusal of the last write has shown it. */
+  refusal?: CallReply | undefined
   /** Resolves with undefined if the call has a further step. It is then read and drafted again too. */
   write(draft: Draft, base: Base, deadline: Deadline): Promise<Written | undefined>
 }

@@ -3,13 +3,13 @@
  *
  *   update f, update g, update h  →  get, put h(g(f(x)))
  *
- * An update with `rerun` whose read has become stale stays queued, and runs again in a later turn.
+ * An update whose read has become stale stays queued, and runs again in a later turn, unless it has `rerun: false`.
  */
 import { backoffMs } from '../../common/backoff.js'
 import { boundInTurns } from '../async-context.js'
 import type { Deadline } from '../deadline.js'
 import { addUpToRewrite } from '../documents/document-update.js'
-import { RotundaError } from '../errors.js'
+import { amended, RotundaError } from '../errors.js'
 import type { Platform } from '../platform.js'
 import { type CallReply, versionsOf, type Written } from '../transport/target.js'
 import type { CallbackGuard } from './callback-guard.js'
@@ -39,6 +39,9 @@ const MAX_DRAFT_BYTES = 32 * 1024 * 1024
 const GATHER_MS = 50
 /** The longest pause before an update runs again. With a longer one, the client that has just won would keep winning. */
 const MAX_RERUN_PAUSE_MS = 32
+/** A refused write of an atomic key has cost a round of all owners, so its rivals pause for longer. */
+const FIRST_ATOMIC_PAUSE_MS = 4
+const MAX_ATOMIC_PAUSE_MS = 100
 
 /** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
 export function bindToCaller(update: Update, deadline: Deadline): void {
@@ -47,13 +50,28 @@ export function bindToCaller(update: Update, deadline: Deadline): void {
   update.write = (...given) => deadline.inContext(() => write(...given))
 }
 
-/** Why an update with `rerun` has timed out. */
-export function keptChanging({ staleRuns, deadline }: Job, lastRunMs: number): string {
+/** For the errors of an exact update of a plain key or a document. */
+export const MERGE_ADVICE = 'To merge instead, use rerun: false, or change on a document'
+
+/** Adds to the timeout of an update that has run in vain why it has, and what else its caller can do. */
+export function explained({ work, staleRuns, deadline }: Job, error: unknown, lastRunMs: number): unknown {
+  if (work.kind !== 'update' || !staleRuns || !(error instanceof RotundaError) || error.code !== 'TIMEOUT')
+    return error
+  const advice = work.holds === 'atomic' ? '' : `. ${MERGE_ADVICE}`
   const cause =
     lastRunMs > deadline.timeoutMs / 3
       ? `the last run took ${Math.round(lastRunMs)} ms, so a node or the function is slow`
       : 'other writes come too often, or the function writes its own key'
-  return `the document kept changing while this update's function ran (runs: ${staleRuns}): ${cause}`
+  const what = work.holds === 'documents' ? 'document' : 'key'
+  const message = `the ${what} kept changing while this update's function ran (runs: ${staleRuns}): ${cause}; ${error.message}`
+  return amended(error, { message: message.replace(/\.$/, '') + advice })
+}
+
+/** The longest pause before the next run. */
+function pauseMsOf({ work, staleRuns }: Job<Update>): number {
+  return work.holds === 'atomic'
+    ? backoffMs(staleRuns! / 2, FIRST_ATOMIC_PAUSE_MS, MAX_ATOMIC_PAUSE_MS)
+    : backoffMs(staleRuns!, 1, MAX_RERUN_PAUSE_MS)
 }
 
 export class UpdateTurn {
@@ -71,15 +89,24 @@ export class UpdateTurn {
   /** All of `batch` were called before the read, so each sees what was acknowledged before its call. Those not reached stay queued. */
   async run(batch: Job<Update>[]): Promise<void> {
     const first = batch[0]!
+    const { guard } = this.#queue
+    const { known } = first
+    if (first.work.holds === 'atomic') guard.open()
+    // A refusal is no read for the calls that were made after its write was sent.
+    const end = known ? batch.findIndex((job) => job.known !== known) : -1
+    for (const job of batch) job.known = undefined
+    await this.#run(end < 0 ? batch : batch.slice(0, end), known)
+    guard.close()
+  }
+
+  async #run(batch: Job<Update>[], known: CallReply | undefined): Promise<void> {
+    const first = batch[0]!
     let read: CallReply
     try {
       this.#queue.begin(first)
-      if (first.staleRuns)
-        await first.deadline.pause(
-          backoffMs(first.staleRuns, 1, MAX_RERUN_PAUSE_MS) * this.#platform.random(),
-        )
+      if (first.staleRuns && !known) await first.deadline.pause(pauseMsOf(first) * this.#platform.random())
       this.#queue.readMs = this.#platform.monotonicMs()
-      read = await first.work.read()
+      read = known ?? (await first.work.read())
       const isGone = () => first.life && versionsOf(read).length === 0
       // A minority of the owners may only be behind.
       if (isGone() && !read.sloppy && first.work.mayReadMinority) read = await first.work.read('quorum')
@@ -98,7 +125,8 @@ export class UpdateTurn {
     }
     this.#queue.context = read.context
     this.#seen = read.seen
-    this.#life = first.life ?? (versionsOf(read)[0] && this.#queue.context)
+    if (first.work.holds === 'documents')
+      this.#life = first.life ?? (versionsOf(read)[0] && this.#queue.context)
     const { life } = first
     const drafts: Drafted[] = []
     const { leftMs } = first.deadline
@@ -135,7 +163,7 @@ export class UpdateTurn {
       draft &&
       before &&
       !before.versions[1] &&
-      job.work.holdsDocuments &&
+      job.work.holds === 'documents' &&
       addUpToRewrite(before.versions[0]?.value, before.value, draft.value)
     )
       void writeEarlier()
@@ -166,19 +194,27 @@ export class UpdateTurn {
       const jobs = drafts.map(({ job }) => job)
       try {
         const life = last.versions[0] && (this.#life ?? this.#queue.context)
-        const base = { versions: last.versions, context: this.#queue.context, seen: this.#seen, life }
+        const hasRivals = !!jobs[0]!.staleRuns
+        const base = {
+          versions: last.versions,
+          context: this.#queue.context,
+          seen: this.#seen,
+          life,
+          hasRivals,
+        }
         const written = await last.job.work.write(last, base, this.#queue.sharedDeadline(jobs))
         if (written) this.#queue.resolve(jobs, written)
         else last.job.staleRuns = last.job.life = undefined
         return drafts.length === length
       } catch (error) {
-        if ((error as RotundaError)?.code === 'STALE_READ') {
-          for (const job of jobs) this.#rerun(job)
+        const { code } = Object(error)
+        if (code === 'STALE_READ') {
+          for (const job of jobs) this.#rerun(job, last.job.work.refusal)
           break
         }
         this.#fail(last.job, error)
         // The drafts before it may be small enough, or round no number.
-        if (/^(TOO_LARGE|CODEC)$/.test((error as RotundaError)?.code)) continue
+        if (/^(TOO_LARGE|CODEC)$/.test(code)) continue
         for (const job of jobs.slice(0, -1)) this.#fail(job, copyOf(error))
         break
       }
@@ -193,10 +229,12 @@ export class UpdateTurn {
   }
 
   /** Leaves an update queued for another run. One that would end too late fails now, while it has certainly written nothing. */
-  #rerun(job: Job): void {
+  #rerun(job: Job, refusal?: CallReply): void {
     if (!this.#queue.has(job)) return
     job.staleRuns = (job.staleRuns ?? 0) + 1
     job.life = this.#life
+    // Every other run begins with a pause, after which a refusal would be stale.
+    job.known = job.staleRuns % 2 === 1 ? refusal : undefined
     if (job.deadline.leftMs > this.#platform.monotonicMs() - this.#queue.readMs + MAX_RERUN_PAUSE_MS)
       this.#queue.wait(job)
     else

@@ -13,6 +13,7 @@ import { noTokenText } from './token-source.js'
 
 /** The server's greeting. */
 export interface Hello {
+  readonly features?: readonly string[]
   readonly node: string
   readonly name: string
   readonly cluster: string
@@ -198,7 +199,11 @@ export class Connection implements Target {
     const id = this.#ids++
     const request: Pending = {
       id,
-      fields,
+      // A node of 0.10.0 would refuse the field. It takes the put without its condition, as it does over HTTP.
+      fields:
+        fields.ifUnchanged && !this.hello!.features?.includes('if-unchanged')
+          ? { ...fields, ifUnchanged: undefined }
+          : fields,
       done,
       arriving,
       isSent: false,

@@ -89,7 +89,7 @@ function headerOf(text: string): string {
 }
 
 function headersOf(
-  { op, context, version, operation, contentType, lastEventId, meta = {} }: Fields,
+  { op, context, ifUnchanged, version, operation, contentType, lastEventId, meta = {} }: Fields,
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
@@ -97,6 +97,7 @@ function headersOf(
   if (lastEventId !== undefined) headers.set('Last-Event-ID', String(lastEventId))
   if (token !== undefined) headers.set('Authorization', `Bearer ${token}`)
   if (context !== undefined) headers.set('Rotunda-Context', String(context))
+  if (ifUnchanged) headers.set('Rotunda-If-Unchanged', 'true')
   if (op === 'atomic.create') headers.set('If-None-Match', '*')
   if (version !== undefined) headers.set('If-Match', `"${version}"`)
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))

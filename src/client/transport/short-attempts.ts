@@ -10,6 +10,11 @@
 import type { Fields, Target } from './target.js'
 
 export const SHORT_ATTEMPT_MS = 400
+/**
+ * Marks the write of an exact update among the fields of its request, and is not sent. It is false once the update has met
+ * a rival: a retry that finds the key changed cannot tell whether its first attempt was stored, and must fail.
+ */
+export const MAY_BE_SHORT = Symbol()
 /** A quick write takes less. */
 const QUICK_MS = 40
 /** With more kinds of write, all are forgotten. One quick write teaches each again. */
@@ -80,7 +85,8 @@ function kindOf({ bucket, w }: Fields): string {
 /**
  * An ordered write waits for the same owner through any node. A change of a document is not safe to repeat without need:
  * a recent delete or put makes the node refuse the repeat, and a busy document forgets it before the first attempt comes.
+ * An exact update differs in both: any owner may decide it, and its condition stops a late attempt.
  */
-function isPlainWrite({ op, ordered }: Fields): boolean {
-  return !ordered && (op === 'put' || op === 'delete')
+function isPlainWrite(fields: Fields & { readonly [MAY_BE_SHORT]?: boolean }): boolean {
+  return fields[MAY_BE_SHORT] ?? (!fields.ordered && (fields.op === 'put' || fields.op === 'delete'))
 }

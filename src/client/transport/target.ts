@@ -98,8 +98,8 @@ export interface Marked {
    */
   readonly sloppy?: true
   /**
-   * Of a write with `rerun`: the key's first owner did not decide it, as in a failover. It may be merged with a concurrent
-   * write, so two increments may count as one. Absent otherwise.
+   * Of an update whose `w` is `local` or below a majority: the key's first owner did not decide it, as in a failover. It may
+   * be merged with a concurrent write, so two increments may count as one. Absent otherwise.
    */
   readonly unordered?: true
 }

@@ -4,7 +4,7 @@
  */
 
 import { concatBytes } from '../../client/codecs.js'
-import { MAX_CHANGE_BYTES } from '../../client/documents/documents.js'
+import { MAX_CHANGE_BYTES } from '../../client/documents/document-writer.js'
 import { checkSize, RotundaError } from '../../client/errors.js'
 import { md5Hex } from '../../common/encoding/md5.js'
 import { changedFields, rebased } from './draft.js'
@@ -44,6 +44,9 @@ export async function writeDocument(edit: DocumentEdit): Promise<boolean> {
       if (!(error instanceof RotundaError) || error.isIndeterminate) throw error
       if (error.code === 'TOO_LARGE') return false
       if (error.code === 'DOCUMENT_CHANGED') throw new OverlapError(error.message)
+      // Only an exact merge needs a majority of the owners. The user may still overwrite.
+      if (error.code === 'QUORUM_UNMET' && now.versions.length > 1 && !edit.isForced)
+        throw new OverlapError('Too few owners of the key answer to merge its siblings exactly.')
       if (error.code !== 'STALE_READ') throw error
     }
   }
@@ -89,7 +92,7 @@ function ttlLeft({ versions }: Found): Ttl {
   return Number.isNaN(lastMs) ? 'none' : (lastMs - Date.now()) / 1_000
 }
 
-/** As text, so that long numbers keep their digits. Ordered, so that it takes its turn among updates with `rerun`. */
+/** As text, so that long numbers keep their digits. Ordered, so that it takes its turn among exact updates. */
 function change(found: Found, json: string, options: object): Promise<void> {
   const value = new TextEncoder().encode(json)
   checkSize('a change', value.length, MAX_CHANGE_BYTES)

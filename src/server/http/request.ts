@@ -189,6 +189,7 @@ export class HeadFields {
   'if-unmodified-since': string | undefined = undefined
   'rotunda-context': string | undefined = undefined
   'rotunda-operation': string | undefined = undefined
+  'rotunda-if-unchanged': string | undefined = undefined
   'sec-fetch-site': string | undefined = undefined
   'last-event-id': string | undefined = undefined
   origin: string | undefined = undefined
@@ -274,6 +275,8 @@ export class Head {
       fields['transfer-encoding'] = joined(fields['transfer-encoding'], value)
     else if (is(name, 'Rotunda-Operation', 'rotunda-operation'))
       fields['rotunda-operation'] = joined(fields['rotunda-operation'], value)
+    else if (is(name, 'Rotunda-If-Unchanged', 'rotunda-if-unchanged'))
+      fields['rotunda-if-unchanged'] = joined(fields['rotunda-if-unchanged'], value)
     else if (is(name, 'If-None-Match', 'if-none-match'))
       fields['if-none-match'] = joined(fields['if-none-match'], value)
     else if (is(name, 'If-Modified-Since', 'if-modified-since')) fields['if-modified-since'] ??= value

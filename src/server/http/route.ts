@@ -271,7 +271,7 @@ export function warningHeader({ warning }: { readonly warning?: string | undefin
 export const WARNING_HEADER: Json = {
   'Rotunda-Warning': {
     description:
-      'Set if no other member has confirmed the change, which may then be lost with this node; or if it leaves too little disk space, or fewer members than N.',
+      'Set if no other member has confirmed the change, which may then be lost with this node; or if it leaves too little disk space, or fewer members than N; or if it gives a bucket a w with which updates are not exact.',
     schema: TEXT,
   },
 }

@@ -73,7 +73,7 @@ const OF_VALUE = ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'm
 const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   get: ['bucket', 'key', 'values'],
   // Programs copy a version by spreading it into a put, which ignores its `document`.
-  put: [...OF_VALUE, 'context', 'operation', 'return', 'document'],
+  put: [...OF_VALUE, 'context', 'ifUnchanged', 'operation', 'return', 'document'],
   delete: ['bucket', 'key', 'context', 'operation'],
   touch: ['bucket', 'key'],
   change: [
@@ -271,6 +271,7 @@ function put(call: OpContext): void {
     attributes,
     replaces,
     seen: READ.put.seen(fields),
+    ifUnchanged: flagField(fields, 'ifUnchanged', false),
     w: READ.put.w(fields),
     context: contextOf(server, bucket, key, textField(fields, 'context')),
     ttlMs: READ.put.ttl(fields),

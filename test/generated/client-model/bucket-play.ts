@@ -68,7 +68,7 @@ export class BucketPlay {
     const codec = kind === 'documents' ? 'json' : dice.pick(['json', 'json', 'msgpack', 'text', 'bytes'])
     const options = {
       ...dice.options(3, { schema: SCHEMAS }),
-      ...(kind === 'documents' ? dice.options(3, { rerun: [true] }) : { codec }),
+      ...(kind === 'documents' ? dice.options(3, { rerun: [true, false] }) : { codec }),
       ...(kind === 'bucket' && { merge }),
     }
     this.#dice = dice
@@ -196,7 +196,7 @@ export class BucketPlay {
     let between: Promise<Outcome> | undefined
     const options = {
       ttlMs: Number.POSITIVE_INFINITY,
-      ...(kind === 'documents' && { rerun: this.#dice.oneIn(2) }),
+      ...(kind !== 'atomic' && { rerun: this.#dice.oneIn(2) }),
     }
     this.#story.push(['within update', options])
     const { result, error } = await outcomeOf(
@@ -217,7 +217,7 @@ export class BucketPlay {
       kind === 'documents' && found && !entry.found ? 'DOCUMENT_CHANGED' : undefined,
     )
     if (error) return
-    if (kind === 'bucket') entry.write(edit(value), undefined, siblings)
+    if (kind === 'bucket' && !options.rerun) entry.write(edit(value), undefined, siblings)
     else entry.write(edit(entry.value))
     entry.version = result.version
   }

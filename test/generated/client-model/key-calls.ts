@@ -35,7 +35,7 @@ export function optionsFor({ dice, kind, hasNoOptions }: Setting, ...names: stri
     w: quorums,
     ttlMs: [DAY_MS, 40 * DAY_MS, Number.POSITIVE_INFINITY, undefined],
     operation: [kind === 'atomic' ? undefined : `op${dice.below(2 ** 30)}`],
-    rerun: [kind === 'documents' || undefined],
+    rerun: kind === 'atomic' ? [undefined] : [true, false],
     create: [true, false],
     timeoutMs: [90_000, 900_000],
   }

@@ -194,7 +194,7 @@ export class SchemaPlay {
 
   #update(title: unknown, path: Path, edit: (part: Any) => unknown, stored: unknown, sample: Sample): Write {
     this.#story.push(['update', path, title])
-    const options = this.#kind === 'documents' ? this.#dice.options(5, { rerun: [true] }) : {}
+    const options = this.#kind === 'documents' ? this.#dice.options(5, { rerun: [false] }) : {}
     const shown = this.#readOf(sample.stored)
     // A program cannot tell apart the elements that read alike, unless they are objects.
     const hasTwins = [...path, 0].some((_, depth) => {

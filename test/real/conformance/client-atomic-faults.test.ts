@@ -1,7 +1,9 @@
 /** What `db.atomic` does when answers get lost, nodes die or fall silent, and its own process is paused. */
 import test, { type ExecutionContext } from 'ava'
+import { MAX_ATOMIC_VALUE_BYTES } from '../../../src/client/atomic/atomic-key.js'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
+import { SKIP } from '../../../src/client/skip.js'
 import type { Fields, Target } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
@@ -79,10 +81,44 @@ test('update runs again after a refusal, and ends at its timeout', async (t) => 
   t.like(await rejection(outrun), { code: 'TIMEOUT' })
 })
 
-test("one client's updates of a key do not refuse each other", async (t) => {
-  const { keys, sent } = await behind(t, (_, pass) => pass())
-  await Promise.all(Array.from({ length: 50 }, () => keys.update('k', (count = 0) => count + 1)))
-  t.is(sent.length, 100)
+test('a shared write of updates gives each its own result or error', async (t) => {
+  const { keys } = await behind(t, (_, pass) => pass())
+  const { version } = await keys.set('k', 0)
+  const plusOne = (count = 0) => count + 1
+  const results = await Promise.allSettled([
+    keys.update('k', plusOne),
+    keys.update('k', plusOne),
+    keys.update('k', () => SKIP),
+    keys.update('k', () => Promise.reject(new Error('own'))),
+    keys.update('k', () => 'x'.repeat(MAX_ATOMIC_VALUE_BYTES) as never),
+    keys.update('k', plusOne, { ttlMs: 1e15 }),
+    keys.update('k', plusOne),
+    keys.update('k', plusOne, { ttlMs: 60_000 }),
+  ])
+  t.deepEqual(
+    results.map((one) => ('value' in one ? one.value.value : (one.reason.code ?? one.reason.message))),
+    [1, 2, 2, 'own', 'TOO_LARGE', 'BAD_PARAM', 3, 4],
+  )
+  const last = await keys.get('k')
+  t.true(last.value === 4 && last.version! > version && last.expiresAt !== undefined)
+})
+
+test('the version of an update that a shared write has replaced overwrites nothing', async (t) => {
+  const { keys } = await behind(t, (_, pass) => pass())
+  const [, second, third] = await Promise.all([1, 2, 3].map((n) => keys.update('k', () => n)))
+  t.like(await keys.replace('k', 9, { version: second!.version }), { written: false, value: 3 })
+  t.like(await keys.replace('k', 9, { version: third!.version }), { written: true })
+})
+
+test("one client's waiting updates of a key share a write, and each builds on the last", async (t) => {
+  // No time passes, so no write ends its gathering early.
+  const { keys, sent } = await behind(t, (_, pass) => pass(), { monotonicMs: () => 0 })
+  const all = await Promise.all(Array.from({ length: 50 }, () => keys.update('k', (count = 0) => count + 1)))
+  t.deepEqual(
+    all.map(({ value }) => value),
+    Array.from({ length: 50 }, (_, at) => at + 1),
+  )
+  t.is(sent.length, 4)
   t.like(await keys.get('k'), { value: 50 })
 })
 

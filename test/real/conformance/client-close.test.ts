@@ -53,7 +53,7 @@ const plainBucket = {
   setMany: [KEYS.map((key) => [key, { n: 2 }])],
   deleteMany: [KEYS],
   mirror: OWN_TEST,
-  ...none('is protected', 'ordered checkPlace coder withQuorums changeInTurn readOf writeSet writeUpdate'),
+  ...none('is protected', 'checkPlace withQuorums changeInTurn'),
 }
 const sessions = {
   get: ['k1'],

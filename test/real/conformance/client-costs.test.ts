@@ -82,7 +82,7 @@ const COSTS: [
   ['bucket', 'update', (it) => it.update('k', edit), 'get 0/1000, put 1000/0'],
   ['documents', 'set', (it) => it.set('k', VALUE), 'change 1015/0'],
   ['documents', 'setMany', (it) => it.setMany([['k', VALUE]]), 'change 1015/0'],
-  ['documents', 'update', (it) => it.update('k', edit), 'get 0/1000, change 40/0'],
+  ['documents', 'update', (it) => it.update('k', edit), 'get 0/1000, change 84/0'],
   ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0'],
   ['documents', 'change replace', change({ replace: { n: 2 } }), 'change 19/0'],
   ['documents', 'change increment', change({ increment: { n: 2 } }), 'change 21/0'],

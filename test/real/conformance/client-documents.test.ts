@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { Client } from '../../../src/client/client.js'
-import { MAX_CHANGE_BYTES } from '../../../src/client/documents/documents.js'
+import { MAX_CHANGE_BYTES } from '../../../src/client/documents/document-writer.js'
 import { type Change, open, perField, type RotundaError } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
@@ -136,10 +136,14 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     const [carts, other] = await openedTwice()
     for (const [key, versions] of Object.entries({ alone: 1, overtaken: 2 })) {
       await carts.set(key, CART)
-      const { value, context } = await carts.update(key, async (cart) => {
-        if (key === 'overtaken') await other.change(key, MILK)
-        return { ...cart!, note: 'knock' }
-      })
+      const { value, context } = await carts.update(
+        key,
+        async (cart) => {
+          if (key === 'overtaken') await other.change(key, MILK)
+          return { ...cart!, note: 'knock' }
+        },
+        { rerun: false },
+      )
       await carts.put(key, value, { context })
       t.is((await carts.versions(key)).versions.length, versions)
     }
@@ -239,9 +243,11 @@ test.serial('an update sends only the fields that its function has changed, also
   const { documents, sent } = await relayed()
   await documents.set('k', { same: [1], inner: { same: {}, n: 1, gone: 1 } })
   await documents.update('k', (old) => Object.assign(old!, { inner: { same: {}, n: 2, empty: {} } }))
-  const { seen, context, ...fields } = JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()).update
+  const { seen, context, digest, ...fields } = JSON.parse(
+    Buffer.from(sent[1]!.value as Uint8Array).toString(),
+  ).update
   t.deepEqual(fields, { from: { inner: { n: 1, gone: 1 } }, to: { inner: { n: 2, empty: {} } } })
-  t.deepEqual([typeof seen, typeof context], ['string', 'string'])
+  t.deepEqual([typeof seen, typeof context, typeof digest], ['string', 'string', 'string'])
 })
 
 test.serial('updates that share a write all count once, also behind a slow function', async (t) => {
@@ -289,7 +295,7 @@ test.serial('set and update take values that no change can hold', async (t) => {
 test.serial('an update of a long list or text is a change, and merges', async (t) => {
   const name = await newBucket()
   type Long = { list: number[]; text: string; n?: number }
-  const [documents, other] = [db.documents<Long>(name), node.documents<Long>(name)]
+  const [documents, other] = [db.documents<Long>(name, { rerun: false }), node.documents<Long>(name)]
   const list = times(11_000, (n) => n)
   await documents.set('k', { list, text: 'a'.repeat(600_000) })
   const edits = [{ list: [...list, 7, -1] }, { list: [...list.slice(1), 7] }, { text: 'b'.repeat(600_000) }]
@@ -304,7 +310,7 @@ test.serial('an update of a long list or text is a change, and merges', async (t
 
 test.serial('an update that must be a put does not bring back a deleted document', async (t) => {
   const name = await newBucket()
-  const documents = db.documents(name, { merge: perField() })
+  const documents = db.documents(name, { merge: perField(), rerun: false })
   for (const key of ['siblings', 'large']) {
     await documents.set(key, { n: 1 })
     if (key === 'siblings') await documents.put(key, { n: 5 }, { context: null })
@@ -320,7 +326,10 @@ test.serial('an update that must be a put does not bring back a deleted document
 test.serial('an update that must be a put is refused if the document was created again', async (t) => {
   for (const client of [db, byHttp, node]) {
     const name = await newBucket()
-    const [documents, other] = [client.documents(name), (client === db ? node : db).documents(name)]
+    const [documents, other] = [
+      client.documents(name, { rerun: false }),
+      (client === db ? node : db).documents(name),
+    ]
     await documents.set('k', { n: 1 })
     const update = documents.update('k', async (old) => {
       await other.delete('k')
@@ -521,7 +530,7 @@ test.serial('a malformed change is refused before anything is sent', async (t) =
 
 const STALE: Reply = { status: 'error', code: 'STALE_READ', message: 'stale', written: 'no' }
 
-/** Documents whose reads find `{}` at once, and whose changes get these answers. The last one is repeated. */
+/** Buckets whose reads find `{}` at once, and whose writes get these answers. The last one is repeated. */
 function answering(...answers: Reply[]) {
   const read = {
     status: 'value',
@@ -533,38 +542,46 @@ function answering(...answers: Reply[]) {
     const reply = fields.op === 'get' ? read : (answers[sent.push(fields) - 1] ?? answers.at(-1)!)
     queueMicrotask(() => answer(reply))
   })
-  return { sent, documents: new Client(nodePlatform, targets, { timeoutMs: 60_000 }).documents('b') }
+  const client = new Client(nodePlatform, targets, { timeoutMs: 60_000 })
+  return {
+    sent,
+    documents: client.documents('b'),
+    bucket: client.bucket<object>('b'),
+  }
 }
 
-test.serial('an update with rerun that never gets through times out, and names the cause', async (t) => {
-  const error = await rejection(
-    answering(STALE).documents.update('k', () => ({ n: 1 }), { rerun: true, timeoutMs: 3_000 }),
-  )
-  t.is(error.code, 'TIMEOUT')
-  t.regex(error.message, /kept changing.*writes its own key/)
-})
+for (const kind of ['documents', 'bucket'] as 'bucket'[]) {
+  test.serial(`${kind}: an update that never gets through times out, and names the cause`, async (t) => {
+    const error = await rejection(answering(STALE)[kind].update('k', () => ({ n: 1 }), { timeoutMs: 1_000 }))
+    t.is(error.code, 'TIMEOUT')
+    t.regex(error.message, /kept changing.*writes its own key.*rerun: false, or change/)
+  })
 
-test.serial('an update with rerun whose time went to one slow run does not blame other writes', async (t) => {
+  test.serial(`${kind}: an update without a majority names the writes that need none`, async (t) => {
+    const unmet = answering({ ...STALE, code: 'QUORUM_UNMET' })[kind]
+    const error = await rejection(unmet.update('k', () => ({ n: 1 }), { timeoutMs: 300 }))
+    t.like(error, { code: 'QUORUM_UNMET', isIndeterminate: false })
+    t.regex(error.message, /needs a majority.*rerun: false, or change/)
+  })
+
+  test.serial(`${kind}: an update does not run again while an attempt may still be applied`, async (t) => {
+    let runs = 0
+    const error = await rejection(answering(LOST, STALE)[kind].update('k', () => ({ n: ++runs })))
+    t.deepEqual([error.code, error.isIndeterminate, runs], ['TIMEOUT', true, 1])
+  })
+}
+
+test.serial('an update whose time went to one slow run does not blame other writes', async (t) => {
   const slowly = () => sleep(1_600, { n: 1 })
-  const error = await rejection(
-    answering(STALE).documents.update('k', slowly, { rerun: true, timeoutMs: 3_000 }),
-  )
+  const error = await rejection(answering(STALE).documents.update('k', slowly, { timeoutMs: 3_000 }))
   t.regex(error.message, /the last run took \d+ ms, so a node or the function is slow; nothing was written/)
 })
 
-test.serial('an update does not run again while an attempt of it may still be applied', async (t) => {
-  let runs = 0
-  const error = await rejection(
-    answering(LOST, STALE).documents.update('k', () => ({ n: ++runs }), { rerun: true }),
-  )
-  t.deepEqual([error.code, error.isIndeterminate, runs], ['TIMEOUT', true, 1])
-})
-
-test.serial('rerun is refused by a plain bucket', async (t) => {
-  await t.throwsAsync(
-    db.bucket('b').update('k', () => 1, { rerun: true }),
-    { instanceOf: TypeError },
-  )
+test.serial('an update that runs again holds only its last draft', async (t) => {
+  // Together the drafts are more than a client may hold.
+  const { bucket } = answering(...times(9, () => STALE), { status: 'written', context: 'c' })
+  const update = bucket.update('k', () => ({ text: 'x'.repeat(32 * 2 ** 20) }))
+  await t.notThrowsAsync(update)
 })
 
 test.serial('the result of a change is marked as sloppy, and can be passed on as void', async (t) => {

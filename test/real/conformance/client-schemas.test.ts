@@ -298,7 +298,7 @@ for (const kind of KINDS) {
   })
 }
 
-test('normalize runs its function once, and keeps a write between its read and its own', async (t) => {
+test('normalize with rerun: false runs its function once, and keeps a write between its read and its own', async (t) => {
   const schema = z.object({ email: z.string().toLowerCase(), name: z.string().trim(), n: z.number() })
   for (const added of [0, 1]) {
     const { name, typed, stored } = await opened('documents', schema, { email: 'Old@x', name: ' Ann', n: 0 })
@@ -309,7 +309,7 @@ test('normalize runs its function once, and keeps a write between its read and i
       await db.call({ op: 'change', bucket: name, key: 'k', value }, true, db.deadline({}))
       return { ...old!, n: old!.n + added }
     }
-    const result = await typed.update('k', edit, { normalize: true })
+    const result = await typed.update('k', edit, { normalize: true, rerun: false })
     const wanted = { email: 'new@x', name: 'Ann', n: added }
     t.deepEqual([await stored(), result.value, runs], [wanted, wanted, 1])
   }
@@ -603,11 +603,15 @@ test('an update without the schema removes its element after a backfill of rando
   })
   const team = ['ann', 'bob', 'cy'].map((name) => ({ name }))
   const { name, raw, typed } = await opened('documents', schema, { team })
-  await raw.update('k', async () => {
-    await overHttp.documents(name).change('k', { remove: { team: [team[0]] } })
-    await overHttp.documents(name, { schema }).update('k', (old) => old!, { normalize: true })
-    return { team: [team[0], team[2]] }
-  })
+  await raw.update(
+    'k',
+    async () => {
+      await overHttp.documents(name).change('k', { remove: { team: [team[0]] } })
+      await overHttp.documents(name, { schema }).update('k', (old) => old!, { normalize: true })
+      return { team: [team[0], team[2]] }
+    },
+    { rerun: false },
+  )
   t.deepEqual(
     (await typed.get('k')).value!.team.map((one) => one.name),
     ['cy'],
@@ -834,7 +838,7 @@ test('defaults that an update stores or appends to lose no concurrent change', a
   for (const [first, returned, tags] of cases) {
     const { name, typed, stored } = await opened('documents', schema, first)
     const race = () => db.call({ op: 'change', bucket: name, key: 'k', value }, true, db.deadline({}))
-    await typed.update('k', () => race().then(() => returned), { normalize: true })
+    await typed.update('k', () => race().then(() => returned), { normalize: true, rerun: false })
     t.deepEqual(await stored(), { unit: 'F', tags })
   }
 })

@@ -32,6 +32,13 @@ test('a bucket has the defaults until something is set, and again when that is d
   t.is((await server.delete('/v1/buckets/carts')).status, 204)
 })
 
+test('a w below a majority is answered with a warning that updates are not exact', async (t) => {
+  for (const w of [1, 'one', 'local', 2, 'quorum', 'all']) {
+    const { headers } = await server.put('/v1/buckets/warned', JSON.stringify({ w }))
+    t.is(/not exact/.test(`${headers['rotunda-warning']}`), [1, 'one', 'local'].includes(w), `${w}`)
+  }
+})
+
 test('any bucket has properties, and its name is decoded once', async (t) => {
   const put = await server.put('/v1/buckets/a%2Fb%2520%F0%9F%9B%92', '{"r":"one"}')
   t.is(put.json.bucket, 'a/b%20🛒')

@@ -27,8 +27,18 @@ test.serial(
 type Counter = { n: number }
 
 const KINDS = [
-  ['a plain value', 6, (client: Database) => client.bucket<Counter>('values', { merge: newest })],
-  ['a document', 6, (client: Database) => client.documents<Counter>('documents')],
+  ['a plain value', 7, (client: Database) => client.bucket<Counter>('exact')],
+  [
+    'a plain value with a merge',
+    6,
+    (client: Database) => client.bucket<Counter>('values', { merge: newest }),
+  ],
+  ['a document', 7, (client: Database) => client.documents<Counter>('documents')],
+  [
+    'a document with rerun: false',
+    6,
+    (client: Database) => client.documents<Counter>('merged', { rerun: false }),
+  ],
   ['an atomic key', 7, (client: Database) => client.atomic<Counter>('atomic')],
 ] as const
 

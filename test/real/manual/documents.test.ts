@@ -31,18 +31,22 @@ async function afterPartition(key: string, writes: (key: string) => Promise<unkn
   return await carts.get(key, { r: 'all' })
 }
 
-/** An update through n1, whose function is still running while `meanwhile` writes through n3. */
+/** An update that merges, through n1, whose function is still running while `meanwhile` writes through n3. */
 async function updateBeside(
   key: string,
   change: (cart: Cart) => Cart,
   meanwhile: (other: Documents<Cart>) => Promise<unknown>,
 ) {
   let runs = 0
-  await most.update(key, async (cart = {}) => {
-    if (++runs > 1) throw new Error('the function ran twice')
-    await meanwhile(lone)
-    return change(cart)
-  })
+  await most.update(
+    key,
+    async (cart = {}) => {
+      if (++runs > 1) throw new Error('the function ran twice')
+      await meanwhile(lone)
+      return change(cart)
+    },
+    { rerun: false },
+  )
   return await carts.get(key, { r: 'all' })
 }
 

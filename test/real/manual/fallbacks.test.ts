@@ -1,5 +1,10 @@
 /** What docs/reference/guarantees.md promises of answers that rest on fallbacks. Of five nodes, n4 and n5 are left. */
 import test from 'ava'
+import { KeyvRotunda } from '../../../src/adapters/caches/keyv.js'
+import { rotundaDriver } from '../../../src/adapters/caches/unstorage.js'
+import { createCacheHandler } from '../../../src/adapters/next/next.js'
+import { RotundaStore as ExpressSessions } from '../../../src/adapters/sessions/express-session.js'
+import { RotundaStore as FastifySessions } from '../../../src/adapters/sessions/fastify-session.js'
 import { connect } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 
@@ -78,7 +83,7 @@ for (const transport of ['websocket', 'http'] as const)
 
 for (const transport of ['websocket', 'http'] as const)
   test.serial(
-    `over ${transport}, writes with rerun have unordered exactly if the first owner is down`,
+    `over ${transport}, ordered writes below a majority have unordered exactly if the first owner is down`,
     async (t) => {
       for (const node of ['n4', 'n5'] as const) {
         const db = await connect(cluster.node(node).url, {
@@ -86,6 +91,7 @@ for (const transport of ['websocket', 'http'] as const)
           direct: false,
           timeoutMs: 60_000,
           rerun: true,
+          w: 1,
         })
         t.teardown(() => db.close())
         const documents = db.documents<{ n?: number }>('b')
@@ -104,3 +110,30 @@ for (const transport of ['websocket', 'http'] as const)
       }
     },
   )
+
+// Most keys have lost two of their three owners, or all. The stores of atomic keys never wrote without a majority.
+test.serial('the stores for sessions and caches write without a majority of owners', async (t) => {
+  const db = await connect(url, { direct: false, timeoutMs: 60_000 })
+  t.teardown(() => db.close())
+  const errors: unknown[] = []
+  const options = { onError: (error: unknown) => void errors.push(error) }
+  const sessions = [new ExpressSessions(db), new FastifySessions(db)] as ExpressSessions[]
+  const [keyv, driver, pages] = [
+    new KeyvRotunda(db),
+    rotundaDriver(db, options),
+    createCacheHandler(db, options),
+  ]
+  const session = { cookie: { originalMaxAge: null }, user: 'ann' }
+  for (const key of Array.from({ length: 6 }, (_, at) => `k${at}`)) {
+    for (const [at, store] of sessions.entries()) {
+      await store.set(key + at, session)
+      t.like(await store.get(key + at), { user: 'ann' })
+      await store.destroy(key + at)
+    }
+    await keyv.set(key, 'v')
+    await driver.setItem!(key, 'v')
+    await pages.updateTags([key])
+    t.deepEqual([await keyv.get(key), await driver.getItem(key)], ['v', 'v'])
+  }
+  t.deepEqual(errors, [])
+})

@@ -435,8 +435,9 @@ async function afterBackfill(code: string) {
   for (const id of Object.keys(rivals)) await other.set(id, { addressLine: 'Elm 1, Bonn', orders: 0 })
   const raced = {
     entries: () => own.entries(),
+    // It merges, as with a change on the far side of a partition.
     update: (id: string, change: (old: unknown) => never) =>
-      own.update(id, (old) => rivals[id]!().then(() => change(old))),
+      own.update(id, (old) => rivals[id]!().then(() => change(old)), { rerun: false }),
   }
   const { backfill } = load({ atomic: () => ({ index() {} }), documents: () => raced } as never, code)
   const found = [await backfill(), await backfill()]

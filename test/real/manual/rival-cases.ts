@@ -107,7 +107,7 @@ export const CASES: readonly RivalCase[] = [
       update: `await db.documents('orders').change('1001', { set: { cancelled: true } })`,
       check: `assert.notDeepEqual((await db.documents('orders').get('1001')).value, { cancelled: true, shipped: true })`,
       errors: GONE,
-      naive: [', { rerun: true }', '', /shipped/],
+      naive: ["documents('orders')", "documents('orders', { rerun: false })", /shipped/],
     },
     {
       prepare: `await db.documents('visits').set('alice', { pages: 5 })`,

@@ -1,6 +1,7 @@
 /** The client's bounds on hedges, on calls in flight, and on what it keeps for repeats. */
 import test from 'ava'
-import { type Call, CallWindow } from '../../../src/client/call.js'
+import type { Call } from '../../../src/client/call.js'
+import { CallWindow } from '../../../src/client/call-window.js'
 import { UnsettledChanges } from '../../../src/client/documents/unsettled-changes.js'
 import { HedgeBudget } from '../../../src/client/transport/hedge-budget.js'
 import type { Target } from '../../../src/client/transport/target.js'

@@ -29,7 +29,7 @@ const schema = schemaOf((value) => ({ value: { filled: true, ...value } }))
 /** For each option, a value that is not its default. */
 const OPTIONS: Fields = {
   ...{ token: 't', tls: {}, direct: false, zone: 'east', transport: 'http', maxPending: 1, onEvent: spy },
-  ...{ timeoutMs: 4_321, signal: AbortSignal.abort('aborted'), r: 3, w: 3, rerun: true, normalize: true },
+  ...{ timeoutMs: 4_321, signal: AbortSignal.abort('aborted'), r: 3, w: 3, rerun: false, normalize: true },
   ...{ codec: 'msgpack', schema: schemaOf((value) => ({ value: spy(value) })), merge: spy, grouped: true },
   ...{
     ttlMs: 7_000,
@@ -224,14 +224,14 @@ for (const place of Object.keys(PLACES))
     t.deepEqual(faults, [])
   })
 
-test.serial('rerun in connect is the default for documents, and other keys ignore it', async (t) => {
-  const db = newClient({ rerun: true })
+test.serial('rerun in connect is the default for documents, and atomic keys ignore it', async (t) => {
+  const db = newClient({ rerun: false })
   const ordered = async (bucket: Untyped, options = {}) => {
     trace = []
     await bucket.update('k', () => ({ n: 2 }), options)
     return trace.some((fields) => (fields as Fields).ordered)
   }
-  const buckets = [db.documents('b'), db.documents('b', { rerun: false }), db.bucket('b'), db.atomic('b')]
+  const buckets = [db.documents('b', { rerun: true }), db.documents('b'), db.bucket('b'), db.atomic('b')]
   for (const [at, bucket] of buckets.entries()) t.is(await ordered(bucket), at === 0)
 })
 

@@ -61,7 +61,7 @@ test('buckets and calls name an invalid option, and send nothing', async (t) => 
     [(options) => db.documents('d', options), { rerun: [1, 'yes'], codec: ['text'] }],
     [(options) => db.atomic('a', options), { ttlMs: [1] }],
     [(options) => bucket.get('k', options), { signal: [{}, new AbortController()] }],
-    [(options) => bucket.update('k', () => 1, options), { rerun: [true] }],
+    [(options) => bucket.update('k', () => 1, options), { rerun: [1] }],
     [(options) => documents.update('k', () => ({}), options), { rerun: [1] }],
     [(options) => bucket.page(options), { limit: [0, -1, 1.5, '2'], reverse: [1], onError: ['skip'] }],
     [(options) => bucket.getMany(['k'], options), { onError: ['skip'] }],
@@ -79,7 +79,7 @@ test('buckets and calls name an invalid option, and send nothing', async (t) => 
   t.deepEqual(sent, [])
 })
 
-test('every write of a bucket with rerun asks to be ordered, and none of another', async (t) => {
+test('an exact update asks to be ordered, and other writes only with rerun: true', async (t) => {
   for (const rerun of [true, false, undefined]) {
     const { db, sent } = recording(t)
     const documents = db.documents<{ n: number }>('d', rerun === undefined ? {} : { rerun })
@@ -89,7 +89,33 @@ test('every write of a bucket with rerun asks to be ordered, and none of another
     await documents.delete('k')
     t.deepEqual(
       sent.filter(({ op }) => op !== 'get').map(({ ordered }) => ordered),
-      Array(4).fill(rerun || undefined),
+      [rerun, rerun, rerun ?? true, rerun].map((one) => one || undefined),
+    )
+  }
+})
+
+test('the update of a plain key has a condition, unless rerun: false or a merge says otherwise', async (t) => {
+  const merge = () => 0
+  const cases = [
+    [{}, {}, {}, true],
+    [{}, { merge }, {}, undefined],
+    [{ rerun: true }, { merge }, {}, undefined],
+    [{}, { merge, rerun: true }, {}, true],
+    [{}, { merge }, { rerun: true }, true],
+    [{ rerun: false }, {}, {}, undefined],
+    [{ rerun: false }, { rerun: true }, {}, true],
+    [{}, { rerun: false }, {}, undefined],
+    [{}, {}, { rerun: false }, undefined],
+  ] as const
+  for (const [ofClient, ofBucket, ofCall, wanted] of cases) {
+    const { db, sent } = recording(t, ofClient)
+    const bucket = db.bucket<number>('b', ofBucket)
+    await bucket.update('k', () => 1, ofCall)
+    await bucket.set('k', 2)
+    await bucket.delete('k')
+    t.deepEqual(
+      sent.map(({ ifUnchanged, ordered }) => ifUnchanged ?? ordered),
+      [undefined, wanted, undefined, undefined],
     )
   }
 })

@@ -8,6 +8,7 @@ import { quorumSyntax } from '../../../common/quorum-words.js'
 import { clearInterval, setInterval } from '../../../common/real-timers.js'
 import type { BucketSet, BucketView } from '../../../node/1-base/api/administration.js'
 import type { Failure, QuorumChoice } from '../../../node/1-base/api/requests.js'
+import { quorumOf } from '../../../protocol/coordinator/quorum.js'
 import { type ClearStep, clearStep, withCallback } from '../../buckets.js'
 import { authorizeClear } from '../../handlers.js'
 import { quorumSchema, TIMEOUT } from '../../parameter.js'
@@ -88,10 +89,20 @@ const PROPERTIES = {
   ),
 }
 
+const INEXACT = "With this w, the bucket's updates are not exact: in a failover, two may count as one."
+
+function isBelowMajority(w: QuorumChoice, { server }: Exchange): boolean {
+  if (w === 'local') return true
+  const { n } = server.database.cluster()
+  return quorumOf(w, n) < quorumOf('quorum', n)
+}
+
 function sendProperties(exchange: Exchange, bucket: Uint8Array, set?: BucketSet): void {
   const view = exchange.server.database.bucket(bucket)
-  if (view === undefined) exchange.fail('NOT_READY')
-  else sendJson(exchange, viewJson(bucket, view), warningHeader(set ?? {}))
+  if (view === undefined) return exchange.fail('NOT_READY')
+  const isInexact = set !== undefined && isBelowMajority(view.w, exchange)
+  const warning = [set?.warning, isInexact && INEXACT].filter(Boolean).join(' ') || undefined
+  sendJson(exchange, viewJson(bucket, view), warningHeader({ warning }))
 }
 
 const SHOWN = {

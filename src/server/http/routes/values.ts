@@ -24,7 +24,7 @@ import {
 import { isMeta, META_PREFIX } from '../request.js'
 import { canBuffer } from '../response-budget.js'
 import { ofOperation, type Route } from '../route.js'
-import { TEXT } from '../schema.js'
+import { FLAG, TEXT } from '../schema.js'
 import { bucketOf, keyOf } from '../url.js'
 
 type Meta = [name: string, value: string][]
@@ -52,13 +52,16 @@ const MISSPELT_HEADERS: readonly (readonly [name: RegExp, meant: string])[] = [
   [/^(x-rotunda-context|x-riak-vclock)$/i, 'Rotunda-Context'],
   [/^(x-rotunda-operation|rotunda-(operation-id|idempotency-key))$/i, 'Rotunda-Operation'],
   [/^(x-)?rotunda-(if-match|if-version|version)$/i, 'If-Match with an atomic key'],
+  [/^((x-)?(rotunda-)?ifunchanged|(x-rotunda-|x-)?if-unchanged)$/i, 'Rotunda-If-Unchanged'],
   [/^x-(rotunda|riak)-meta-/i, 'Rotunda-Meta-*'],
   [/^(x-)?rotunda-(w|replace|create|prefix)$/i, 'the query parameter of that name'],
 ]
 const ANY_MISSPELT = new RegExp(MISSPELT_HEADERS.map(([name]) => name.source).join('|'), 'i')
 
 /** For writes. Throws BAD_PARAM. */
-export function refuseMisspeltHeaders({ request: { rawHeaders } }: Exchange): void {
+export function refuseMisspeltHeaders({ request: { rawHeaders, fields } }: Exchange, isPut = false): void {
+  if (!isPut && fields['rotunda-if-unchanged'] !== undefined)
+    refuseHeader('Rotunda-If-Unchanged', 'is only taken with a PUT of a plain key. Nothing was written.')
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at]!
     if (!ANY_MISSPELT.test(name)) continue
@@ -87,8 +90,8 @@ export function refuseAllConditions(exchange: Exchange, write: string): void {
  * Throws BAD_PARAM for conditional headers. Writes are ordered by context, not by ETag, and ignoring a condition would
  * do what the client ruled out.
  */
-export function refuseWriteConditions(exchange: Exchange): void {
-  refuseMisspeltHeaders(exchange)
+export function refuseWriteConditions(exchange: Exchange, isPut = false): void {
+  refuseMisspeltHeaders(exchange, isPut)
   const { fields } = exchange.request
   const why =
     'is not taken with this write; use Rotunda-Context, or an atomic key at /v1/atomic for a conditional write. Nothing was written.'
@@ -270,13 +273,24 @@ const WRITTEN = {
   headers: { 'Rotunda-Context': CONTEXT },
 }
 
+const IF_UNCHANGED = {
+  description:
+    "true: write only if the key still holds exactly the values that Rotunda-Context has read, or without it none. Otherwise STALE_READ. It needs a majority of the key's owners. Not together with replace.",
+  schema: FLAG,
+}
+
 export const putValue: Route = {
   ...PUT,
   summary: 'Write a key',
   description:
-    'Conditional headers are a 400: the context says what a write replaces, and conditional writes are at /v1/atomic. The body may be chunked.',
+    'The conditional headers of HTTP are a 400: the context says what a write replaces, and Rotunda-If-Unchanged makes it a condition. The body may be chunked.',
   query: PUT_QUERY,
-  headers: { ...WRITE_HEADERS, 'Content-Encoding': CONTENT_ENCODING, Accept: ACCEPT },
+  headers: {
+    ...WRITE_HEADERS,
+    'Rotunda-If-Unchanged': IF_UNCHANGED,
+    'Content-Encoding': CONTENT_ENCODING,
+    Accept: ACCEPT,
+  },
   body: {
     // OpenAPI cannot declare headers by a prefix.
     description: `The value: any bytes. Content-Type, Content-Encoding and any headers that begin with Rotunda-Meta- are kept with it and given back, up to ${limits.attributesBytes} bytes together.`,
@@ -292,6 +306,7 @@ export const putValue: Route = {
     'STORAGE_FULL',
     'TOO_MANY_SIBLINGS',
     'DOCUMENT_CHANGED',
+    'STALE_READ',
     'FALLBACK_NEEDED',
   ],
   answer: writeValue,
@@ -314,13 +329,17 @@ function writeValue(exchange: Exchange): void {
     age,
     strict,
   } = PUT_QUERY.read(target)
-  refuseWriteConditions(exchange)
+  refuseWriteConditions(exchange, true)
+  const condition = exchange.request.fields['rotunda-if-unchanged'] ?? 'false'
+  if (condition !== 'true' && condition !== 'false')
+    refuseHeader('Rotunda-If-Unchanged', 'takes true or false. Nothing was written.')
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, server.valueBytes, (value) => {
     const given = {
       replaces: replace,
+      ifUnchanged: condition === 'true',
       seen,
       bucket,
       key,

@@ -126,11 +126,15 @@ test.serial('two updates of one counter take only the increments that they have 
       cluster.documents<{ n?: number }>('counters'),
     ]
     await other.change(transport, { increment: { n: 3 } })
-    await slow.update(transport, async () => {
-      await other.update(transport, () => ({}))
-      await other.change(transport, { increment: { n: 3 } })
-      return {}
-    })
+    await slow.update(
+      transport,
+      async () => {
+        await other.update(transport, () => ({}))
+        await other.change(transport, { increment: { n: 3 } })
+        return {}
+      },
+      { rerun: false },
+    )
     t.deepEqual((await other.get(transport)).value, { n: 3 })
   }
 })
@@ -146,7 +150,7 @@ test.serial('across a partition, a clear wins over updates that must be puts', a
   const keys = ['imported', 'large', 'siblings']
   for (const key of keys) {
     const list = Array(key === 'siblings' ? 1 : 30_000).fill(0)
-    await lone.update(key, (old) => ({ ...old, list }), { ...ALONE, r: 1 })
+    await lone.update(key, (old) => ({ ...old, list }), { ...ALONE, r: 1, rerun: false })
   }
   await cluster.heal()
   for (const key of keys) t.false((await most.get(key, { r: 'all' })).found, key)
