@@ -67,7 +67,7 @@ import { traceMethods } from './tracing.js'
 import { type CallReply, type Fields, type Marked, type Written, writtenIn } from './transport/target.js'
 import { type NormalizeOptions, namedFields, type ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
-import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
+import type { Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
 export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input>, RerunOptions {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
@@ -394,6 +394,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
       readOf: (key, reply, deadline) => this.reader.readOf(key, reply, deadline),
       coder: this.reader.coder,
+      watch: (fields, options) => this.#watch<string>(fields, options),
     }
   }
 
@@ -411,6 +412,14 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
     const { key, prefix, initial, cursor, ...rest } = options
     this.checkPlace('watch', options)
+    return this.#watch(fields, rest)
+  }
+
+  #watch<Watched extends Key>(
+    fields: Fields,
+    rest: WatchOptions<Watched>,
+  ): Watch<WatchEvent<Value, Watched>> {
+    const key = fields.key as Watched | undefined
     return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
       const changed = key ?? reply.key
       try {
@@ -430,22 +439,13 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
   }
 
   /**
-   * A live copy of the bucket, of the keys with a prefix, or of one key, as a read-only Map. Resolves when it is complete. Rejects
+   * A live copy of the bucket, of a range or its first keys, or of one key, as a read-only Map. Resolves when it is complete. Rejects
    * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
-    refuseForeign('mirror', options, FOREIGN_TO_WATCHES)
-    checkOptions(options, WATCH_OPTIONS, 'mirror')
-    const { initial, cursor, ...rest } = options as WatchOptions
-    checkOption('initial and cursor', initial ?? cursor, false, 'left out: a mirror takes a key or a prefix')
-    checkOption('key', rest.key, typeof rest.key === 'string', 'a text in a mirror')
     refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
     this.checkPlace('mirror', options)
-    const { timeoutMs } = this.#caller.deadline(rest)
-    return await openMirror(
-      this.watch(only(rest, 'key', 'prefix')) as EndlessWatch<WatchEvent<Value>>,
-      options.wait === false ? undefined : timeoutMs,
-    )
+    return await openMirror(this.#caller, this.#listable(), options)
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */

@@ -649,6 +649,14 @@ export const limits = {
   watchBytes: 512 * MiB,
   /** Callers with few watches may exceed both by this share, so that a leak of another does not lock them out. */
   watchReserve: 1 / 8,
+  /** Live windows that one node serves. Each looks at every change of its prefix. One caller may have half of them. */
+  windows: 20_000,
+  /** Those of one subject of narrow tokens: enough for the lists in a user's tabs. */
+  subjectWindows: 256,
+  /** The keys of one live window. A change moves up to that many in an array. */
+  windowKeys: 100_000,
+  /** The keys of all live windows, and the values that their clients have not taken yet. */
+  windowBytes: 256 * MiB,
   /** The memory of all subscriptions to this node's changes. */
   watchSubscriptionBytes: 256 * MiB,
   /** The keys of a member's recent commits, for watches that were away: some 250,000 short ones. */

@@ -36,6 +36,23 @@ const INDEX_CHANGE = {
   parameters: ['atomic', 'grouped', 'timeout'],
 } as const
 
+/** Which keys a listing or a live window has. */
+const OF_RANGE = [
+  'prefix',
+  'start',
+  'end',
+  'reverse',
+  'limit',
+  'cursor',
+  'index',
+  'grouped',
+  'equals',
+  'oneOf',
+  'from',
+  'below',
+  'startsWith',
+] as const
+
 export const OPERATIONS = {
   get: {
     method: 'GET',
@@ -84,26 +101,7 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'range',
     writes: false,
-    parameters: [
-      'prefix',
-      'start',
-      'end',
-      'reverse',
-      'values',
-      'limit',
-      'cursor',
-      'conflicts',
-      'index',
-      'grouped',
-      'equals',
-      'oneOf',
-      'from',
-      'below',
-      'startsWith',
-      'positions',
-      'r',
-      'timeout',
-    ],
+    parameters: [...OF_RANGE, 'values', 'conflicts', 'positions', 'r', 'timeout'],
   },
   clear: {
     method: 'POST',
@@ -135,7 +133,7 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'range',
     writes: false,
-    parameters: ['prefix', 'cursor', 'initial'],
+    parameters: [...OF_RANGE, 'initial'],
   },
   'index.create': { ...INDEX_CHANGE, method: 'PUT' },
   'index.drop': { ...INDEX_CHANGE, method: 'DELETE' },

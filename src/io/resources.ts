@@ -63,6 +63,7 @@ const HELD_BY_CLIENTS = {
   watchBytesWaiting: 4,
   watchKeptPageBytes: 2,
   watchSubscriptionBytes: 5,
+  windowBytes: 4,
 } satisfies Partial<Record<keyof typeof limits, number>>
 const ROOMY_BYTES = 6 * FULL_BYTES
 

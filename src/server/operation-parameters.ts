@@ -10,6 +10,7 @@ import {
   INCREMENT,
   keyBound,
   number,
+  optional,
   quorum,
   rawText,
   returnsBody,
@@ -44,6 +45,36 @@ const UNCONDITIONAL = flag('true: write whichever version the key has, however b
 /** The field or a condition of a query. */
 function queryText(name: string, description: string): SharedParameter<string | undefined> {
   return text(description, `parameter ${name}`, limits.queryTermBytes)
+}
+
+const OF_KEYS = {
+  prefix: keyBound(
+    'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 or atomic64 path.',
+  ),
+  start: keyBound('The lowest key to list, also in reverse. Encoded like prefix.'),
+  end: keyBound('Only keys below this one, also in reverse. Encoded like prefix. Empty: no bound.'),
+}
+
+const OF_QUERY = {
+  index: queryText(
+    'index',
+    'An indexed field. Lists the keys that have a term in it, by term and then by key.',
+  ),
+  grouped: flag(
+    'With index: the grouped index of that field. prefix is then one group, such as acme/, and goes with every condition.',
+    false,
+  ),
+  equals: queryText(
+    'equals',
+    'With index: only this term, as JSON, such as "paid" or 5. Only this condition and oneOf go with prefix, start and end.',
+  ),
+  oneOf: queryText(
+    'oneOf',
+    `With index: only these terms, as a JSON array of up to ${limits.queryTerms}, such as ["open","paid"].`,
+  ),
+  from: queryText('from', 'With index: the lowest number or text, as JSON.'),
+  below: queryText('below', 'With index: only numbers or texts below this one, as JSON.'),
+  startsWith: queryText('startsWith', 'With index: only texts that begin with this one, as JSON.'),
 }
 
 const OF_INDEX_LIST = {
@@ -115,40 +146,23 @@ export const PARAMETERS = {
     ),
   },
   list: {
-    prefix: keyBound(
-      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 or atomic64 path.',
-    ),
-    start: keyBound('The lowest key to list, also in reverse. Encoded like prefix.'),
-    end: keyBound('Only keys below this one, also in reverse. Encoded like prefix. Empty: no bound.'),
+    ...OF_KEYS,
     reverse: flag('From the highest key to the lowest.', false),
     values: flag(
       'Also the values, as entries. A page then holds about 4 MiB of them at most, or one key.',
       false,
     ),
-    limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
+    limit: number(
+      `How many keys a page has at most. A live window has no default, and takes up to ${limits.windowKeys}.`,
+      1,
+      limits.listPageKeys,
+      limits.listPageKeysDefault,
+    ),
     cursor: rawText(
       'The cursor or the previous of another page; opaque, and bound to bucket, prefix, start, end, reverse and the query. Empty: from the start.',
     ),
     conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.', false),
-    index: queryText(
-      'index',
-      'An indexed field. Lists the keys that have a term in it, by term and then by key.',
-    ),
-    grouped: flag(
-      'With index: the grouped index of that field. prefix is then one group, such as acme/, and goes with every condition.',
-      false,
-    ),
-    equals: queryText(
-      'equals',
-      'With index: only this term, as JSON, such as "paid" or 5. Only this condition and oneOf go with prefix, start and end.',
-    ),
-    oneOf: queryText(
-      'oneOf',
-      `With index: only these terms, as a JSON array of up to ${limits.queryTerms}, such as ["open","paid"].`,
-    ),
-    from: queryText('from', 'With index: the lowest number or text, as JSON.'),
-    below: queryText('below', 'With index: only numbers or texts below this one, as JSON.'),
-    startsWith: queryText('startsWith', 'With index: only texts that begin with this one, as JSON.'),
+    ...OF_QUERY,
     positions: flag('Also a text for each key that sorts as the listing does.', false),
     r: quorum(
       'r',
@@ -175,7 +189,10 @@ export const PARAMETERS = {
   watch: {
     initial: flag('For a watch. false: show only changes, not the existing keys.', true),
     cursor: rawText('For a watch: the id of the event to resume after.'),
-    prefix: keyBound(''),
+    ...OF_KEYS,
+    ...OF_QUERY,
+    reverse: optional(flag('', false)),
+    limit: number('', 1, limits.windowKeys, undefined),
   },
   'index.create': OF_INDEX_CHANGE,
   'index.drop': OF_INDEX_CHANGE,

@@ -100,6 +100,16 @@ export function withHiddenDefault<Value>(shared: SharedParameter<Value>): Shared
   return { ...shared, schema: { ...shared.schema, default: undefined } }
 }
 
+/** Gives undefined in place of the default. */
+export function optional<Value>(shared: SharedParameter<Value>): SharedParameter<Value | undefined> {
+  return {
+    ...withHiddenDefault(shared),
+    read: (raw, ...rest) => (raw === undefined ? undefined : shared.read(raw, ...rest)),
+    readField: (fields, name) =>
+      (fields[name] ?? null) === null ? undefined : shared.readField(fields, name),
+  }
+}
+
 /** A parameter that is not decoded. */
 export function rawText(description: string, schema: Json = TEXT): SharedParameter<string | undefined> {
   return { description, schema, read: (raw) => raw, readField: textField }

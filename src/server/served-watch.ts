@@ -1,7 +1,7 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
 import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
-import type { Watch, WatchEvent } from '../node/1-base/api/requests.js'
+import type { Watch, WatchEvent, WindowRequest } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { atomicValueOf } from '../protocol/atomic/register.js'
 import { keptRange } from '../protocol/watch/ranges.js'
@@ -13,10 +13,13 @@ import type { Keys } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import type { Permit, PermitHolder } from './watch-access.js'
 import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './websocket/answers.js'
+import { takeWindowShare } from './windows.js'
 
 export interface WatchQuery extends KeyRange {
   readonly initial: boolean
   readonly cursor: string | undefined
+  /** Makes it a live window, which ignores the cursor. */
+  readonly live?: WindowRequest['window'] | undefined
 }
 
 export interface WatchHolder extends Holder {
@@ -38,17 +41,20 @@ export class ServedWatch implements PermitHolder {
   readonly #range: KeyRange
   readonly #watch: Watch
   readonly #wake: () => void
+  readonly #isWindow: boolean
   #share: Share | undefined
+  #windowShare: Share | undefined
   #failure: Omit<Failure, 'status'> | undefined
 
   /** The caller must be authorized for the bucket. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
   constructor(server: ServerState, holder: WatchHolder, query: WatchQuery, wake: () => void) {
     const { caller } = holder
-    const { initial } = query
+    const { initial, live } = query
     const range = keptRange(query)
     const kind = isAtomicBucket(range.bucket) ? 'atomic' : 'plain'
     const name = kind === 'atomic' ? keptCopy(atomicBucketName(range.bucket)) : range.bucket
-    this.keys = range.exact ? range.prefix : range
+    const bounds = live && { start: keptCopy(live.start), end: keptCopy(live.end) }
+    this.keys = range.exact ? range.prefix : { ...range, ...bounds }
     if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys, kind)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
     const cursor = query.cursor
@@ -58,8 +64,13 @@ export class ServedWatch implements PermitHolder {
       : undefined
     const ids = idsOf(holder)
     const headroom = server.watchShares.headroom(...ids)
-    const watch = server.database.watch({ ...range, initial, cursor, headroom }, wake)
+    const request = live
+      ? { ...range, window: { ...live, ...bounds }, headroom: server.windowShares.headroom(...ids) }
+      : { ...range, initial, cursor, headroom }
+    this.#windowShare = live && takeWindowShare(server.windowShares, holder)
+    const watch = server.database.watch(request, wake)
     if (watch.status === 'error') {
+      if (this.#windowShare !== undefined) server.windowShares.release(this.#windowShare)
       const share = server.watchShares.flooder(...ids)
       if (watch.code === 'OVERLOADED') server.crowded('watches', true, share && { holder, share })
       throw new RotundaError(watch.code, watch.message, watch.numbers)
@@ -68,6 +79,7 @@ export class ServedWatch implements PermitHolder {
     this.#server = server
     this.#holder = holder
     this.#range = range
+    this.#isWindow = live !== undefined
     this.#watch = watch
     this.#wake = wake
     this.#permit = server.watchAccess.add(this, caller, name, kind)
@@ -101,7 +113,7 @@ export class ServedWatch implements PermitHolder {
         return this.#change(event)
       case 'ready':
       case 'cursor':
-        return { status: event.type, cursor: this.#seal(event.cursor) }
+        return { status: event.type, cursor: this.#isWindow ? START_AGAIN : this.#seal(event.cursor) }
       case 'isolated':
         return { status: 'cursor', isolated: true }
       case 'error':
@@ -118,7 +130,9 @@ export class ServedWatch implements PermitHolder {
 
   close(): void {
     if (this.#share !== undefined) this.#server.watchShares.release(this.#share)
+    if (this.#windowShare !== undefined) this.#server.windowShares.release(this.#windowShare)
     this.#share = undefined
+    this.#windowShare = undefined
     this.#server.watchAccess.delete(this, this.#permit)
     this.#watch.close()
   }
@@ -126,11 +140,12 @@ export class ServedWatch implements PermitHolder {
   #change(event: WatchEvent & { type: 'change' }): Answer {
     const known = shared.get(event)
     if (known !== undefined) return known
-    const { key, object, holders } = event
+    const { key, object, holders, position } = event
     const answer = {
       status: 'change',
       key: textOrBytes(key),
       ...this.#stateOf(key, object),
+      position: position && Buffer.from(position, 'latin1').toString('hex'),
       cursor: event.cursor && this.#seal(event.cursor),
     }
     if (holders > 0) shared.set(event, answer)

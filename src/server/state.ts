@@ -111,6 +111,8 @@ export class ServerState {
   readonly watchAccess: WatchAccess
   /** Counts the open watches by caller. */
   readonly watchShares = new FairShares()
+  /** Counts the live windows among them. */
+  readonly windowShares = new FairShares()
   readonly watchSlices = new WatchSlices()
   readonly measurements = new RequestMetrics()
   /** Counts WebSocket requests; `measurements` counts HTTP. */

@@ -5,12 +5,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
 import { UsageError } from '../../config/errors.js'
-import { type Invocation, type Settings, setting } from '../../config/settings.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
-import { jsonOrUndefined, plainJson } from '../../io/plain-json.js'
+import { plainJson } from '../../io/plain-json.js'
 import { ask, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64, rangeText } from '../remote/keys.js'
 import { warnOfOtherKind } from '../remote/other-kind.js'
+import { queryOf } from '../remote/query.js'
 import { isInteractive, print, printError, printOrExit } from '../terminal.js'
 
 /** A key in a response: text, or base64url if it is binary. */
@@ -37,28 +38,17 @@ interface Listing<Item> {
   readonly whenEmpty: string
 }
 
-/** The settings by their parameters. */
-const CONDITIONS = {
-  equals: 'equals',
-  oneOf: 'oneOf',
-  from: 'fromTerm',
-  below: 'below',
-  startsWith: 'startsWith',
-} as const
-
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
-  const condition = Object.values(CONDITIONS).find((key) => settings[key] !== undefined)
-  if (condition && !settings.index) throw new UsageError(`--${setting(condition).flag} needs --index FIELD`)
-  if (settings.grouped && !settings.index) throw new UsageError('--grouped needs --index FIELD')
+  const query = queryOf(settings)
   if (bucket === undefined) await printAll(bucketListing(settings), bucket, settings)
   else if (settings.values)
-    await printAll(entryListing(keyListing(bucket, settings), settings), bucket, settings)
-  else await printAll(keyListing(bucket, settings), bucket, settings)
+    await printAll(entryListing(keyListing(bucket, query, settings), settings), bucket, settings)
+  else await printAll(keyListing(bucket, query, settings), bucket, settings)
   return 0
 }
 
-function keyListing(bucket: string, settings: Settings): Listing<Key> {
+function keyListing(bucket: string, query: HttpRequest['query'], settings: Settings): Listing<Key> {
   const { json: asJson, key64, reverse, conflicts, atomic, r, index } = settings
   const bound = (name: 'prefix' | 'start' | 'end') => {
     const text = settings[name]
@@ -69,9 +59,8 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     member: 'keys',
     path: bucketPath(bucket, atomic ? 'atomic' : 'kv'),
     query: {
-      index,
+      ...query,
       grouped: settings.grouped ? 'true' : undefined,
-      ...termsOf(settings),
       ...{ prefix: bound('prefix'), start: bound('start'), end: bound('end'), r },
       reverse: reverse ? 'true' : undefined,
       conflicts: conflicts ? 'true' : undefined,
@@ -81,22 +70,6 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     shown: asJson ? inJson : key64 ? bytesOf : lineOf,
     whenEmpty: `no ${index ? 'matching ' : ''}keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${rangeText(settings)}`,
   }
-}
-
-function termsOf(settings: Settings): HttpRequest['query'] {
-  const terms = Object.entries(CONDITIONS).map(([parameter, key]) => {
-    const text = settings[key]
-    if (text === undefined) return [parameter, text]
-    const term = jsonOrUndefined(text)
-    if (key === 'startsWith' ? typeof term === 'string' : term !== undefined) return [parameter, text]
-    if (key === 'oneOf')
-      throw new UsageError(`--one-of takes a JSON array in quotes, such as '["open","paid"]'`)
-    const [{ flag }, quoted] = [setting(key), JSON.stringify(text).replaceAll("'", "'\\''")]
-    throw new UsageError(
-      `--${flag} takes JSON, and a shell removes bare double quotes: for a text, write --${flag} '${quoted}'`,
-    )
-  })
-  return Object.fromEntries(terms)
 }
 
 function entryListing(keys: Listing<Key>, { json: asJson }: Settings): Listing<Entry> {

@@ -10,6 +10,7 @@ import { plainJson } from '../../io/plain-json.js'
 import { untilPipeCloses } from '../closed-pipe.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64 } from '../remote/keys.js'
+import { queryOf } from '../remote/query.js'
 import { onStopSignals } from '../stop-signal.js'
 import { isInteractive, oneLine, printError, printOrExit } from '../terminal.js'
 
@@ -55,13 +56,19 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   return 0
 }
 
-function fieldsOf(
-  [bucket, given]: readonly string[],
-  { exact, key64, noInitial, cursor, atomic }: Settings,
-): Fields {
+function fieldsOf([bucket, given]: readonly string[], settings: Settings): Fields {
+  const { exact, key64, noInitial, cursor, atomic, reverse, grouped, limit } = settings
   if (exact && !given) throw new UsageError('--exact needs a key: rotunda watch BUCKET KEY --exact')
-  const name = key64 && given ? Buffer.from(checked64(given, 'PREFIX'), 'base64url') : given
-  return { bucket, [exact ? 'key' : 'prefix']: name, initial: !noInitial, cursor, ...(atomic && { atomic }) }
+  const bytesOf = (text: string | undefined, name: string) =>
+    key64 && text ? Buffer.from(checked64(text, name), 'base64url') : text
+  const window = {
+    ...queryOf(settings),
+    ...{ start: bytesOf(settings.start, '--start'), end: bytesOf(settings.end, '--end'), limit },
+    ...(reverse && { reverse }),
+    ...(grouped && { grouped }),
+  }
+  const keys = { [exact ? 'key' : 'prefix']: bytesOf(given, 'PREFIX') }
+  return { bucket, ...keys, ...window, initial: !noInitial, cursor, ...(atomic && { atomic }) }
 }
 
 function reconnectReporter(): (event: ClientEvent) => void {
@@ -94,8 +101,8 @@ function changeJson(
   cursor: string | undefined,
   { key64, atomic: isAtomic }: Settings,
 ): unknown {
-  const { found, context, etag } = reply
-  const change = { type: 'change', ...keyOf(reply, key64), found }
+  const { found, context, etag, position } = reply
+  const change = { type: 'change', ...keyOf(reply, key64), found, position }
   if (!isAtomic) return { ...change, context, etag, versions: versionsOf(reply).map(versionJson), cursor }
   const { version, value, contentType, contentEncoding, meta, expiresAt } = reply as Reply & RawVersion
   return {

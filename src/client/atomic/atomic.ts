@@ -48,6 +48,7 @@ import type { Skip, Skipped, Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields, KeyState } from '../transport/target.js'
 import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from '../value-coder.js'
+import { type Mirror, type MirrorOptions, openMirror } from '../watch/mirror.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
 import { AtomicKey, type AtomicReply, isWritten, type Versioned, versionIn } from './atomic-key.js'
 import { AtomicUpdate } from './atomic-update.js'
@@ -447,6 +448,7 @@ export class AtomicKeys<Value, Input = never> {
   #listable(): Listable<Value> {
     return {
       fields: { bucket: this.#name, atomic: true },
+      watch: (fields, options) => this.#watch(fields, options),
       coder: this.#coder,
       readOf: (key, reply, deadline) => this.#toRead(key, reply, deadline),
     }
@@ -459,6 +461,17 @@ export class AtomicKeys<Value, Input = never> {
     const fields = { bucket: this.#name, atomic: true, ...watchFields(options) }
     const { key, prefix, initial, cursor, ...rest } = options
     this.#checkPlace('watch', options)
+    return this.#watch(fields, rest)
+  }
+
+  /** As the mirror of a plain bucket. */
+  async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
+    this.#checkPlace('mirror', options)
+    return await openMirror(this.#caller, this.#listable(), options)
+  }
+
+  #watch<Watched extends Key>(fields: Fields, rest: CallOptions): Watch<AtomicWatchEvent<Value, Watched>> {
+    const key = fields.key as Watched | undefined
     return this.#caller.watch(
       fields,
       rest,

@@ -12,6 +12,7 @@ import type { CallOptions, ReadOptions } from '../options/call-options.js'
 import { FOREIGN_TO_INDEXES, type ForeignOption } from '../options/foreign-options.js'
 import { traced } from '../tracing.js'
 import type { Fields, Reply } from '../transport/target.js'
+import { type Mirror, type MirrorOptions, openMirror } from '../watch/mirror.js'
 import { TimeField } from './date-terms.js'
 import {
   CONDITIONS,
@@ -94,6 +95,8 @@ export interface Index<Value, Of = Term> {
   page(options?: Condition<Of> & PageOptions & ReadOptions): Promise<Page<Value>>
   /** The number of keys that match. It lists them, so it takes as long as `keys`. */
   count(options?: Condition<Of> & CountOptions & ReadOptions): Promise<number>
+  /** A live copy of the keys that match, or of the first `limit`, in the order of the query. It ends if the index is dropped. */
+  mirror(options?: Condition<Of> & Omit<MirrorOptions, 'key'>): Promise<Mirror<Value>>
 }
 
 /** The `this` of a bucket's `index`. Types that came from the bucket's own parameter would make that invariant. */
@@ -141,7 +144,7 @@ export function openIndex<Value>(
       await caller.closing.awaits(done, deadline.timeoutMs)
     })
   const query =
-    <Result>(method: string, run: (listing: Listing<Value>, options: PageOptions) => Result) =>
+    <Result>(method: string, run: (matches: Listable<Value>, options: PageOptions) => Result) =>
     (options: Condition & PageOptions = {}): Result => {
       const terms = termsOf(options)
       caller.warnings.checkPlace(`index.${method}`, options)
@@ -159,18 +162,21 @@ export function openIndex<Value>(
             .termsOf(dates)
             .then((stored) => fieldsOf(terms, stored))))
       // Keys with one term are in their own order. Others need their positions for the cursor of a ListError.
-      const positions = !('equals' in options) && { positions: true }
+      const positions = !('equals' in options) && method !== 'mirror' && { positions: true }
       const all = { ...fields, ...fieldsOf(terms, []), ...positions }
-      return run(new Listing(caller, { ...bucket, fields: all, lateFields }), rest)
+      return run({ ...bucket, fields: all, lateFields }, rest)
     }
   return {
     create: (options = {}) =>
       change('index.create', options, (goOn) => untilBuilt(caller, fields, options, goOn)),
     drop: (options = {}) => change('index.drop', options),
-    keys: query('keys', (listing, options) => listing.keys(options)),
-    entries: query('entries', (listing, options) => listing.entries(options)),
-    page: async (options) => query('page', (listing, rest) => listing.page(rest))(options),
-    count: async (options) => query('count', (listing, rest) => listing.count(rest))(options),
+    keys: query('keys', (matches, rest) => new Listing(caller, matches).keys(rest)),
+    entries: query('entries', (matches, rest) => new Listing(caller, matches).entries(rest)),
+    page: async (options) =>
+      query('page', (matches, rest) => new Listing(caller, matches).page(rest))(options),
+    count: async (options) =>
+      query('count', (matches, rest) => new Listing(caller, matches).count(rest))(options),
+    mirror: async (options) => query('mirror', (matches, rest) => openMirror(caller, matches, rest))(options),
   }
 }
 

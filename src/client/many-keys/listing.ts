@@ -78,6 +78,8 @@ export interface Listable<Value> {
   quorumOf?(options: CallOptions): unknown
   /** What `get` makes of a node's answer. */
   readOf(key: string, reply: CallReply, deadline: Deadline): Read<Value>
+  /** A watch with these fields. */
+  watch(fields: Fields, options: CallOptions): unknown
   /** For the entries that have only a value and its content type. */
   readonly coder: ValueCoder<Value>
 }
@@ -129,7 +131,7 @@ const PAGE_BYTES = 1024 * 1024
 /** Nor is one that has left out this many entries: each may cost a further request. */
 const PAGE_UNREADABLE = 16
 
-function check(call: string, options: Options, known: Set<string>): void {
+export function checkListing(call: string, options: Options, known: Set<string>): void {
   checkOptions(options, known, call)
   for (const name of ['index', 'grouped', ...CONDITIONS])
     if ((options as Fields)[name] !== undefined)
@@ -158,7 +160,7 @@ export class Listing<Value> {
   }
 
   keys(options: Options): AsyncGenerator<string, void, undefined> {
-    check('keys', options, LIST_OPTIONS)
+    checkListing('keys', options, LIST_OPTIONS)
     return this.#keys(ownOptions(options))
   }
 
@@ -175,7 +177,7 @@ export class Listing<Value> {
   }
 
   async *#entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    check('entries', options, PAGE_OPTIONS)
+    checkListing('entries', options, PAGE_OPTIONS)
     const walk = { options, unreadable: 0 }
     for await (const part of this.#parts(walk, true))
       yield* this.#decodedAtOnce(part) ?? this.#entriesOf(part, walk)
@@ -186,7 +188,7 @@ export class Listing<Value> {
   }
 
   async #count(options: Options): Promise<number> {
-    check('count', options, COUNT_OPTIONS)
+    checkListing('count', options, COUNT_OPTIONS)
     let count = 0
     for await (const { keys } of this.#parts({ options: ownOptions(options), unreadable: 0 }, false))
       count += keys.length
@@ -194,7 +196,7 @@ export class Listing<Value> {
   }
 
   async page(given: Options): Promise<Page<Value>> {
-    check('page', given, PAGE_OPTIONS)
+    checkListing('page', given, PAGE_OPTIONS)
     const options = ownOptions(given)
     const deadline = this.#caller.deadline(options)
     // `onError` may be waiting for `close`.

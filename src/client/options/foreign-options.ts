@@ -74,11 +74,7 @@ export const FOREIGN_TO_PLAIN: readonly ForeignOption[] = [
 ]
 
 export const FOREIGN_TO_WATCHES: readonly ForeignOption[] = [
-  [
-    /^(index|equals|below|query)$/,
-    () => true,
-    'follow a prefix and filter its values, or query with index(field).page',
-  ],
+  [/^(index|equals|oneof|below|query)$/, () => true, 'follow a prefix, or use index(field).mirror'],
 ]
 
 /** For an index, and its `create` and `drop`. */

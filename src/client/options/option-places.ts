@@ -14,7 +14,8 @@ const QUORUMS = ['connect', 'db.bucket', 'db.documents']
 const RANGES = listings('keys entries page count')
 const LOCKS = of('atomic', 'lock tryLock')
 const WATCHES = ofKeys('watch')
-const LIVE = [...WATCHES, ...plain('mirror')]
+const MIRRORS = listings('mirror')
+const LIVE = [...WATCHES, ...MIRRORS]
 const CALLS = [
   ...ofKeys('get getMany set update delete clear'),
   ...plain('versions put touch setMany deleteMany'),
@@ -67,14 +68,18 @@ const TABLE: readonly (readonly [names: string, takes: readonly Place[], where: 
   ['create return', ['documents.change'], 'change'],
   ['label', LOCKS, 'lock or tryLock'],
   ['prefix', [...RANGES, ...LIVE, ...ofKeys('clear'), 'db.buckets'], 'a listing, a watch, a mirror or clear'],
-  ['start end reverse limit', RANGES, 'keys, entries, page or count'],
+  ['start end reverse limit', [...RANGES, ...MIRRORS], 'keys, entries, page, count or mirror'],
   ['cursor', [...listings('entries page'), ...WATCHES], 'entries, page or watch'],
   ['onError', [...listings('keys entries page'), ...ofKeys('getMany')], 'keys, entries, page or getMany'],
   ['onProgress', ofKeys('clear'), 'clear'],
-  ['equals oneOf from below startsWith', of('index', 'keys entries page count'), 'a query of index(field)'],
+  [
+    'equals oneOf from below startsWith',
+    of('index', 'keys entries page count mirror'),
+    'a query of index(field)',
+  ],
   ['key', LIVE, 'watch or mirror'],
   ['initial', WATCHES, 'watch'],
-  ['wait', plain('mirror'), 'mirror'],
+  ['wait', MIRRORS, 'mirror'],
   ['atomic', ['db.buckets'], 'db.buckets, or use db.atomic(name)'],
   ['subject allow', ['db.narrowToken'], 'db.narrowToken'],
 ]

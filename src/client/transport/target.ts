@@ -58,6 +58,8 @@ export interface ChangeReply extends Answer, KeyState {
   readonly key: string | Uint8Array
   readonly found: boolean
   readonly cursor?: string
+  /** In a live window: a text that sorts as its listing does. */
+  readonly position?: string
 }
 
 /** How far a watch has got. */

@@ -2,30 +2,34 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * A live copy of a bucket, kept by a watch. It is never partly filled: after a `restart` it keeps what it has, and drops
- * at `ready` the keys that were not shown again. A state that is shown twice changes nothing, so a value stays the same
+ * at `ready` the keys that were not shown again. A live window takes all of that at `ready`, or it would exceed its limit. A state that is shown twice changes nothing, so a value stays the same
  * object until it is written.
  */
 import { isPromise } from '../../common/values/realms.js'
 import { bound } from '../async-context.js'
+import type { Caller } from '../caller.js'
 import { closedError } from '../closing.js'
 import { answerTimer } from '../deadline.js'
 import { RotundaError } from '../errors.js'
-import type { CallOptions } from '../options/call-options.js'
+import { checkListing, type Listable, type RangeOptions } from '../many-keys/listing.js'
+import { checkOption, only, refuseForeign, WATCH_OPTIONS } from '../options/arguments.js'
+import { FOREIGN_TO_WATCHES } from '../options/foreign-options.js'
 import type { Platform, Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
 import { ExpiryQueue } from './expiry-queue.js'
-import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
+import type { EndlessWatch, WatchChange, WatchError, WatchEvent, WatchOptions } from './watch.js'
 
-export interface MirrorOptions extends CallOptions {
-  /** Only keys that begin with this. */
-  readonly prefix?: string | undefined
+/** With `start`, `end`, `reverse` or `limit`, a mirror is a live window: it has the keys of that listing, in its order. */
+export interface MirrorOptions extends RangeOptions {
+  /** Only the first keys, up to 100,000. When one leaves, the next moves up. */
+  readonly limit?: number | undefined
   /** Only this key. A token for it is enough. */
   readonly key?: string
   /** False: resolve at once, also while no node answers. The copy stays empty until `isComplete`, however long that takes. */
   readonly wait?: boolean | undefined
 }
 
-/** Reads need no network. An expired value is missing at once, by the program's own clock. Keys come in no set order. */
+/** Reads need no network. An expired value is missing at once, by the program's own clock. Only a live window has its keys in a set order. */
 export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposable {
   /** False only with `wait: false`, until the first copy is whole. It then shows all its keys at once. */
   readonly isComplete: boolean
@@ -50,14 +54,48 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
 /** Timers stand still while a machine sleeps, and its clock may be set. */
 const LONGEST_EXPIRY_WAIT_MS = 10_000
 
-/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. Without one it resolves at once. */
-export function openMirror<Value>(
-  watch: EndlessWatch<WatchEvent<Value>>,
-  timeoutMs: number | undefined,
+const MIRROR_OPTIONS = new Set([...WATCH_OPTIONS, 'start', 'end', 'reverse', 'limit'])
+
+/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. */
+export async function openMirror<Value>(
+  caller: Caller,
+  source: Listable<Value>,
+  options: MirrorOptions,
 ): Promise<Mirror<Value>> {
+  refuseForeign('mirror', options, FOREIGN_TO_WATCHES)
+  checkListing('mirror', options, MIRROR_OPTIONS)
+  const { initial, cursor, ...rest } = options as MirrorOptions & WatchOptions
+  const { key, prefix, start, end, reverse, limit, wait } = rest
+  const isWindow = (source.fields.index ?? start ?? end ?? reverse ?? limit ?? null) !== null
+  checkOption('initial and cursor', initial ?? cursor, false, 'left out: a mirror takes a key or a prefix')
+  checkOption('key', key, typeof key === 'string', 'a text in a mirror')
+  checkOption('key', key, prefix === undefined && !isWindow, 'left out with a prefix, a range or a query')
+  const deadline = caller.deadline(rest)
+  const fields = {
+    ...source.fields,
+    // A key that is undefined by mistake must not widen the copy to the whole bucket.
+    ...(prefix === undefined && 'key' in rest ? { key } : { prefix }),
+    initial: true,
+    // A node of 0.10.0 refuses `reverse`, so it never takes a window for a whole prefix.
+    ...(isWindow && {
+      start: start ?? undefined,
+      end: end ?? undefined,
+      reverse: !!reverse,
+      limit: Number.isFinite(limit) ? limit : undefined,
+    }),
+    ...(source.lateFields && (await source.lateFields(deadline))),
+  }
+  const watch = source.watch(fields, only(rest)) as EndlessWatch<WatchEvent<Value>>
+  const direction = isWindow ? (reverse ? -1 : 1) : 0
   return new Promise((resolve, reject) => {
-    const copy = new LiveCopy(watch, timeoutMs, resolve, reject)
-    if (timeoutMs === undefined) resolve(copy)
+    const copy = new LiveCopy(
+      watch,
+      direction,
+      wait === false ? undefined : deadline.timeoutMs,
+      resolve,
+      reject,
+    )
+    if (wait === false) resolve(copy)
   })
 }
 
@@ -96,7 +134,13 @@ class LiveCopy<Value> implements Mirror<Value> {
   listenerError: unknown
   isComplete = false
   readonly #watch: EndlessWatch<WatchEvent<Value>>
-  readonly #values = new Map<string, Value>()
+  #values = new Map<string, Value>()
+  /** Of a live window: 1 if its positions ascend, -1 if they descend. Otherwise 0. */
+  readonly #direction: number
+  readonly #positions = new Map<string, string | undefined>()
+  #isSorted = true
+  /** A live window's changes since `restart`, by key, with their positions. */
+  #held: Map<unknown, [WatchChange<Value> | WatchError, string | undefined]> | undefined
   /** For each value, a text that is equal if its versions are. */
   readonly #digests = new Map<string, string>()
   readonly #expiries = new ExpiryQueue()
@@ -120,11 +164,13 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   constructor(
     watch: EndlessWatch<WatchEvent<Value>>,
+    direction: number,
     timeoutMs: number | undefined,
     complete: (mirror: Mirror<Value>) => void,
     fail: (error: unknown) => void,
   ) {
     this.#watch = watch
+    this.#direction = direction
     this.#keyListeners = new Listeners(watch.platform, this.#listenerFailed)
     this.#statusListeners = new Listeners(watch.platform, this.#listenerFailed)
     this.subscribe = this.#keyListeners.add
@@ -157,15 +203,15 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   keys() {
-    return this.#live.keys()
+    return this.#sorted.keys()
   }
 
   values() {
-    return this.#live.values()
+    return this.#sorted.values()
   }
 
   entries() {
-    return this.#live.entries()
+    return this.#sorted.entries()
   }
 
   [Symbol.iterator]() {
@@ -173,7 +219,7 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   forEach(each: (value: Value, key: string, map: ReadonlyMap<string, Value>) => void, self?: unknown): void {
-    for (const [key, value] of this.#live) each.call(self, value, key, this)
+    for (const [key, value] of this.#sorted) each.call(self, value, key, this)
   }
 
   /** Node's `console.log` shows a Map with the entries, the status and any errors. */
@@ -240,10 +286,16 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   #apply(event: WatchEvent<Value>): void {
-    if (event.type === 'change' || event.type === 'error') this.#take(event)
-    else if (event.type === 'restart')
+    const { position } = this.#watch
+    if (event.type === 'change' || event.type === 'error') {
+      if (this.#held) this.#held.set(event.key, [event, position])
+      else this.#take(event, position)
+    } else if (event.type === 'restart') {
       this.#unconfirmed = new Set([...this.#values.keys(), ...this.errors.keys()])
-    else {
+      if (this.#direction) this.#held = new Map()
+    } else {
+      for (const change of this.#held?.values() ?? []) this.#take(...change)
+      this.#held = undefined
       for (const key of this.#unconfirmed ?? []) this.#remove(key)
       this.#unconfirmed = undefined
     }
@@ -256,7 +308,7 @@ class LiveCopy<Value> implements Mirror<Value> {
     this.#tellStatus(isFirstReady)
   }
 
-  #take(event: WatchChange<Value> | WatchError): void {
+  #take(event: WatchChange<Value> | WatchError, position: string | undefined): void {
     const { key } = event
     // A binary key is left out, because the mirror's keys are strings.
     if (typeof key !== 'string') return
@@ -271,17 +323,23 @@ class LiveCopy<Value> implements Mirror<Value> {
     if (!event.found || (expiryMs !== undefined && expiryMs <= this.#watch.platform.wallMs()))
       return this.#remove(key)
     this.#expiries.set(key, expiryMs)
-    // The etag stays when a sibling expires.
-    const digest = `${event.etag ?? event.context} ${event.versions.map(({ writtenAt }) => +writtenAt)}`
+    // The etag stays when a sibling expires. An atomic key has only a version.
+    const { version } = event as { version?: number }
+    const digest = `${version ?? event.etag ?? event.context} ${event.versions?.map(({ writtenAt }) => +writtenAt)}`
     if (this.#digests.get(key) === digest) return
     this.errors.delete(key)
     this.#digests.set(key, digest)
     this.#values.set(key, event.value)
+    if (this.#positions.get(key) !== position) {
+      this.#positions.set(key, position)
+      this.#isSorted = false
+    }
     this.#changed(key)
   }
 
   #remove(key: string): void {
     this.#digests.delete(key)
+    this.#positions.delete(key)
     this.#expiries.set(key, undefined)
     if (this.#values.delete(key) || this.errors.delete(key)) this.#changed(key)
   }
@@ -294,6 +352,18 @@ class LiveCopy<Value> implements Mirror<Value> {
   get #live(): ReadonlyMap<string, Value> {
     this.#dropExpired()
     return this.isComplete ? this.#values : new Map()
+  }
+
+  get #sorted(): ReadonlyMap<string, Value> {
+    const positionOf = ([key]: [string, Value]) => this.#positions.get(key)!
+    if (!this.#isSorted)
+      this.#values = new Map(
+        [...this.#values].sort(
+          (one, other) => (positionOf(one) < positionOf(other) ? -1 : 1) * this.#direction,
+        ),
+      )
+    this.#isSorted = true
+    return this.#live
   }
 
   #dropExpired(): void {

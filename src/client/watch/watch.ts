@@ -116,6 +116,8 @@ export type ChangeOf<Change> = (reply: ChangeReply, cursor: string | undefined) 
  */
 export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   cursor: string | undefined
+  /** That of the last change, in a live window. */
+  position: string | undefined
   isCurrent = false
   /** Called when `isCurrent` has changed. */
   onStatus: (() => void) | undefined
@@ -318,6 +320,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         if (this.#isEnded) break
         // The change of a single key carries the cursor that covers it.
         this.cursor = reply.cursor ?? this.cursor
+        this.position = reply.position
         yield change
       } else {
         const { status, cursor } = reply
@@ -349,15 +352,15 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   }
 
   /** Throws if a retry would get the same error. */
-  #reasonToRetry({ code, message }: ErrorReply, target: Target): string {
+  #reasonToRetry({ code, message, reason }: ErrorReply, target: Target): string {
     const { address } = target
     if (code === 'OVERLOADED' && this.#findsNoRoom(target))
       throw new RotundaError({ code, message, isRetryable: true })
     if (code === 'UNAUTHENTICATED' && this.#host.token && !this.#renewed.includes(address))
       this.#renewed.push(address)
-    // A node without watches refuses with BAD_PARAM. The fields are not at fault if another node has taken them.
-    else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun))
-      throw new RotundaError({ code, message })
+    // A node of 0.10.0 refuses a live window with BAD_PARAM. The fields are not at fault if another node has taken them.
+    else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun && !reason))
+      throw new RotundaError({ code, message, reason })
     return `${code}: ${message}`
   }
 

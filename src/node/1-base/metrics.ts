@@ -176,6 +176,7 @@ export const METRICS = {
   atomic_inquiries_total:
     'Atomic keys: forwarded writes that lost their answer, so the key was asked for their outcome',
   watches: 'Watches that this node serves',
+  windows: 'Live windows that this node serves. Those of one prefix count as one watch',
   watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
   watch_budget_used_ratio: 'The used share of the room for watches, and for subscriptions to this replica',
   watch_refusals_total: 'Watches, and subscriptions to this replica, that there was no room for',

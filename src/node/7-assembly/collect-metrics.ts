@@ -241,10 +241,11 @@ function expiryMeasurements({ expiryBacklog }: NodeParts, out: Map<Series, numbe
 }
 
 function watchMeasurements(
-  { watches, watchReads, atomicKeys, publisher, clientOutcomes }: NodeParts,
+  { watches, windows, watchReads, atomicKeys, publisher, clientOutcomes }: NodeParts,
   out: Map<Series, number>,
 ): void {
   out.set('watches', watches.size)
+  out.set('windows', windows.size)
   out.set('watch_subscriptions', publisher.subscriptions)
   for (const of of ['watches', 'subscriptions'] as const) {
     out.set(`watch_budget_used_ratio{of="${of}"}`, (of === 'watches' ? watches : publisher).fullness)

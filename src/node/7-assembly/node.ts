@@ -157,7 +157,9 @@ export class RotundaNode implements Database {
   readonly watch: Database['watch'] = (request, wake) => {
     const parts = this.#enter()
     if (parts === undefined) return this.supervisor.notReady
-    return refusalAt(GATES.watch, request, this.supervisor.running!) ?? parts.watches.begin(request, wake)
+    const refusal = refusalAt(GATES.watch, request, this.supervisor.running!)
+    if (refusal !== undefined) return refusal
+    return 'window' in request ? parts.windows.begin(request, wake) : parts.watches.begin(request, wake)
   }
 
   readonly explain: Database['explain'] = (request, done) => {

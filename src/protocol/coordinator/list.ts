@@ -119,7 +119,7 @@ export function agreedState(held: Held, needed: number): KeyState | undefined {
   return held.every(agrees) ? first : undefined
 }
 
-const NO_INDEX: Failure = {
+export const NO_INDEX: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
   reason: 'no-index',

@@ -118,20 +118,14 @@ export function keyAt(position: Uint8Array): Uint8Array {
   return position.subarray(last + 1)
 }
 
+export function hasTerm({ low, high, only }: TermRange, term: string): boolean {
+  return only === undefined ? low <= term && term < high : only.has(term)
+}
+
 /** The first of the terms in the range, in the direction of a query. */
-export function firstMatch(
-  terms: Iterable<string>,
-  { low, high, only }: TermRange,
-  reverse: boolean,
-): string | undefined {
+export function firstMatch(terms: Iterable<string>, range: TermRange, reverse: boolean): string | undefined {
   let first: string | undefined
   for (const term of terms)
-    if (
-      low <= term &&
-      term < high &&
-      only?.has(term) !== false &&
-      (first === undefined || term > first === reverse)
-    )
-      first = term
+    if (hasTerm(range, term) && (first === undefined || term > first === reverse)) first = term
   return first
 }

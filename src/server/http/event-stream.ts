@@ -15,6 +15,12 @@ export interface EventSource {
   closed(): void
 }
 
+export interface Refusal {
+  readonly code: ErrorCode
+  readonly message: string
+  readonly reason?: string | undefined
+}
+
 export class EventStream {
   readonly #exchange: Exchange
   readonly #source: EventSource
@@ -58,8 +64,8 @@ export class EventStream {
   }
 
   /** Ends the stream with an `error` event. */
-  fail({ code, message }: { readonly code: ErrorCode; readonly message: string }): void {
-    this.end(errorEventText(code, message))
+  fail({ code, message, reason }: Refusal): void {
+    this.end(errorEventText(code, message, reason))
   }
 
   end(last: string): void {

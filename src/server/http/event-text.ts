@@ -44,6 +44,6 @@ export function eventOfJson(name: string, json: string, id: string | undefined):
 }
 
 /** The last event of a stream. */
-export function errorEventText(code: ErrorCode, message: string): string {
-  return eventText('error', { type: 'error', code, message })
+export function errorEventText(code: ErrorCode, message: string, reason?: string): string {
+  return eventText('error', { type: 'error', code, message, reason })
 }

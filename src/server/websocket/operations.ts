@@ -31,6 +31,7 @@ import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { contextOf, expiresAt } from '../values.js'
+import { windowOf } from '../windows.js'
 import { type Answer, briefEntry, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import { ask, type Link, type OpContext } from './ask.js'
 import { ATOMIC_OPS } from './atomic.js'
@@ -453,9 +454,17 @@ function watch({ caller, fields, link, answer }: OpContext): void {
     initial: READ.watch.initial(fields),
     cursor: READ.watch.cursor(fields),
   }
+  const live = windowOf((name) => READ.watch[name](fields), {
+    ...query,
+    start: READ.watch.start(fields),
+    end: READ.watch.end(fields),
+    reverse: READ.watch.reverse(fields),
+    limit: READ.watch.limit(fields),
+    grouped: READ.watch.grouped(fields),
+  })
   const window = numberField(fields, 'window', 1, Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   if (link.watches === undefined) throw new RotundaError('BAD_PARAM', 'A watch needs a connection.')
-  link.watches.begin(fields.id as number, { caller, from: link.from }, query, window)
+  link.watches.begin(fields.id as number, { caller, from: link.from }, { ...query, live }, window)
   answer(NO_ANSWER)
 }
 

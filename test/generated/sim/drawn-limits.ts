@@ -155,6 +155,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'indexTermBytes',
     'indexTerms',
     'queryTerms',
+    'windowKeys',
     'queryTermBytes',
     'keyBytes',
     'listPageKeys',
@@ -209,6 +210,8 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watches',
     'watchReserve',
     'watchSubscriptionBytes',
+    'windowBytes',
+    'windows',
   ],
   'it bounds only what is reported or charged': [
     'compactionBytes',

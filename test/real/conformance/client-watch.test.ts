@@ -303,6 +303,17 @@ onPosix('rotunda watch --json prints lines with a cursor, from which --cursor go
   t.like(await watchCommand(['lines', '--exact'], ''), { code: 2 })
 })
 
+onPosix('rotunda watch follows a query', async (t) => {
+  const bucket = node.bucket<{ n: number }>('ranked')
+  await bucket.setMany([...'abc'].map((key, n) => [key, { n }]))
+  await bucket.index('n').create()
+  const { stdout } = await watchCommand(
+    'ranked --index n --one-of [0,1] --reverse --limit 1'.split(' '),
+    'ready',
+  )
+  t.is(stdout.toString(), 'restart\nvalue    b  {"n":1}\nready\n')
+})
+
 onPosix('rotunda watch ends when its reader is gone, and at Ctrl-C while its reader stalls', async (t) => {
   await node.bucket<string>('piped').setMany([...'abcd'].map((key) => [key, 'x'.repeat(500_000)]))
   for (const ending of ['closed', 'interrupted']) {

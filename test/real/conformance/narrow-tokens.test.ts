@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { mock } from 'node:test'
 import test, { type ExecutionContext } from 'ava'
 import { z } from 'zod'
-import { connect } from '../../../src/client/node.js'
+import { connect, open } from '../../../src/client/node.js'
 import { limits } from '../../../src/common/limits.js'
 import { startNode } from '../../../src/index.js'
 import { parseScope, type TokenRecord, TokenSet } from '../../../src/protocol/tokens/tokens.js'
@@ -525,4 +525,34 @@ test('a token that may only write is not fetched again for the read before a cha
   // Each connection asks once.
   t.true(token.mock.callCount() < 10, `${token.mock.callCount()}`)
   await t.throwsAsync(carts.get('k'), { code: 'FORBIDDEN' })
+})
+
+test('a narrow token has live windows on what it may query, until it ends', async (t) => {
+  const url = await realNode(t, ['admin'])
+  const shop = await connect(url, { token: tokenOf('shop') })
+  t.teardown(() => shop.close())
+  const carts = shop.bucket<{ n: number }>('carts')
+  await carts.setMany(['alice/1', 'alice/2', 'bob/1'].map((key, n) => [key, { n }]))
+  await Promise.all([false, true].map((grouped) => carts.index('n', { grouped }).create()))
+  const allow = [{ bucket: 'carts', prefix: 'alice/' }]
+  const user = await connect(url, { token: (await shop.narrowToken({ allow })).token })
+  t.teardown(() => user.close())
+  const own = user.bucket<{ n: number }>('carts')
+  const allowed = await Promise.all([
+    own.index('n', { grouped: true }).mirror({ prefix: 'alice/', reverse: true, limit: 1 }),
+    own.index('n').mirror({ prefix: 'alice/', oneOf: [1, 2] }),
+    own.mirror({ start: 'alice/2', end: 'alice0' }),
+  ])
+  for (const mirror of allowed) t.deepEqual([...mirror.keys()], ['alice/2'])
+  for (const opening of [
+    () => own.index('n').mirror({ from: 0 }),
+    () => own.index('n', { grouped: true }).mirror({ prefix: 'bob/' }),
+    () => own.mirror({ start: 'alice/', limit: 1 }),
+  ])
+    await t.throwsAsync(opening, { code: 'FORBIDDEN' })
+  const guest = open(url, { token: (await shop.narrowToken({ allow, ttlMs: 1_000 })).token })
+  t.teardown(() => guest.close())
+  const brief = await guest.bucket('carts').mirror({ prefix: 'alice/', limit: 1, wait: false })
+  await new Promise<void>((resolve) => brief.subscribeToStatus(() => brief.error && resolve()))
+  t.like(brief.error, { code: 'UNAUTHENTICATED' })
 })

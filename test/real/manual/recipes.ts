@@ -1,6 +1,6 @@
 /** The code of the recipes as functions, and clients that a test can stop between any two of their calls. */
 import { compileFunction } from 'node:vm'
-import { type Database, type Page, SKIP } from '../../../src/client/node.js'
+import { type Database, type Mirror, type Page, SKIP } from '../../../src/client/node.js'
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { pagesIn, textOf } from '../ecosystem/samples/samples.js'
 
@@ -61,6 +61,7 @@ export interface Recipes {
   tenantToken(user: { name: string; tenant: string }): Promise<{ token: string }>
   screensOf(tenant: string): {
     newest(): Promise<Page<{ id: string }>>
+    dueNext(): Promise<Mirror<{ id: string }>>
     dueBetween(from: Date, below: Date): Promise<Page<{ id: string }>>
     overdue(now: Date): Promise<Page<{ id: string }>>
     overdueBadge(now: Date): Promise<number>

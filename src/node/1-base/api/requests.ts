@@ -221,6 +221,14 @@ export interface WatchRequest extends KeyRange {
   readonly headroom?: number
 }
 
+/** A watch of the first keys of a listing. It takes no cursor, and always begins with `restart`. Its bytes must not change. */
+export interface WindowRequest extends KeyRange, Pick<WatchRequest, 'headroom'> {
+  readonly window: Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'query'>> & {
+    /** 1 … limits.windowKeys. Without one, it ends with TOO_LARGE when more keys than that match. */
+    readonly limit: number | undefined
+  }
+}
+
 /** See docs/develop/watches.md. A cursor covers the events before it. */
 export type WatchEvent =
   /** It voids all earlier cursors of this watch. */
@@ -233,6 +241,8 @@ export type WatchEvent =
       readonly holders: number
       /** Only in the watch of one key. It covers this change too. */
       readonly cursor: Uint8Array | undefined
+      /** Of a key in a live window: its position in the listing, in latin1. */
+      readonly position?: string
     }
   | { readonly type: 'ready' | 'cursor'; readonly cursor: Uint8Array }
   /** This node reaches no majority of the members, nor of every partition's owners, so another node may know more. */
@@ -282,5 +292,5 @@ export interface DataRequests {
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
   /** Call `next` first. `wake` is called in a later step of the event loop, never from within `watch` or `next`. */
-  watch(request: WatchRequest, wake: () => void): Watch | Failure
+  watch(request: WatchRequest | WindowRequest, wake: () => void): Watch | Failure
 }

@@ -1,5 +1,5 @@
 /**
- * The reads that watches need: one key, a page of a prefix, and a page of the keys that have changed since a cursor.
+ * The reads that watches need: one key, a page of a prefix or of a listing, and one of the keys changed since a cursor.
  * They are strict quorum reads. With a sloppy one, a fallback's "missing" would show a key as deleted, and no replica
  * would ever correct that.
  */
@@ -31,11 +31,13 @@ import {
   type WatchReplayed,
   type WatchRows,
 } from '../../../wire/messages.js'
+import type { Failure, Listed, ListRequest } from '../../1-base/api/requests.js'
 import type { Service } from '../../1-base/service.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
 import type { Peers } from '../../2-local/peers/peers.js'
 import type { Coordinator } from '../../5-requests/coordinator.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
+import type { Listing } from '../listing/listing.js'
 
 export interface QuorumReadsDeps {
   readonly clock: Clock
@@ -43,6 +45,7 @@ export interface QuorumReadsDeps {
   readonly membership: Membership
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
+  readonly listing: Pick<Listing, 'begin'>
   readonly conversations: Conversations
   readonly watchPageBytes: number
   /** True for this node too. */
@@ -118,6 +121,18 @@ export class QuorumReads implements Service {
     const wasRead = ({ object, isQuorum }: KeyRead) =>
       done(isQuorum ? { status: 'ok', items: [{ rowKey, object }] } : FAILED)
     this.#keyJobs.add(begins, (finish) => this.#readKey(rowKey, finish(wasRead), r))
+  }
+
+  /** A page for live windows. `begins` is as for `key`. */
+  list(
+    request: Omit<ListRequest, 'deadlineMs'>,
+    begins: () => boolean,
+    done: (page: Listed | Failure) => void,
+  ): void {
+    const { listing, clock } = this.#deps
+    this.#pageJobs.add(begins, (finish) =>
+      listing.begin({ deadlineMs: this.#deadlineMs, ...request }, clock.monotonicMs(), finish(done)),
+    )
   }
 
   /** The present states of keys that these members have changed after these positions. */

@@ -196,6 +196,13 @@ export class Topic {
     this.#keys.showAgain()
   }
 
+  /** Sets the timer that a value needs which was read by a listing. */
+  expectExpiry(key: Uint8Array, object: Uint8Array): void {
+    if (earliestExpiryMs(object) === 0) return
+    const rowKey = rowKeyIn(this.#deps.membership, this.range.bucket, key)
+    this.#changeOf(nameOfRow(rowKey), rowKey, object, false)
+  }
+
   /** True if some key waits for a tick. */
   get isBusy(): boolean {
     return this.#keys.size > 0 && !this.#keys.hasShown(Number.MAX_SAFE_INTEGER)

@@ -10,7 +10,7 @@ import { hasMajorities } from '../../../protocol/membership/majorities.js'
 import type { GapReport } from '../../../protocol/watch/gaps.js'
 import { keptRange, nameOfRange, RangeIndex } from '../../../protocol/watch/ranges.js'
 import type { KeyRange, WatchChanges } from '../../../wire/messages.js'
-import type { Failure, Watch, WatchRequest } from '../../1-base/api/requests.js'
+import type { Failure, WatchRequest } from '../../1-base/api/requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../../1-base/service.js'
 import type { Peers } from '../../2-local/peers/peers.js'
 import { Feeds, type FeedsDeps } from './feeds.js'
@@ -129,7 +129,7 @@ export class Watches implements Service, WatcherHost {
     return this.memory.bytes < limits.watchBytesWaiting / 2
   }
 
-  begin(request: WatchRequest, wake: () => void): Watch | Failure {
+  begin(request: WatchRequest, wake: () => void): Watcher | Failure {
     const factor = 1 + ((request.headroom ?? 1) - 1) * limits.watchReserve
     if (this.#watchers.size >= limits.watches * factor) return TOO_MANY
     if (this.#bytes >= limits.watchBytes * factor) return tooLarge()

@@ -65,6 +65,13 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const conditions = (column: 'damage' | 'symptom'): string[] => textsOf(column, parts)
   const settling = wireSettling(base, health, { ...handoff, ...repair }, conditions)
   const gc = wireGc(base, identity, atomic, handoff, later)
+  const backups = wireBackups(
+    base,
+    cluster,
+    { ...atomic, ...settings },
+    { ...repair, ...handoff, ...health },
+    gc,
+  )
   const parts = {
     ...base,
     ...cluster,
@@ -77,8 +84,8 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...repair,
     ...settling,
     ...gc,
-    ...wireBackups(base, cluster, { ...atomic, ...settings }, { ...repair, ...handoff, ...health }, gc),
-    ...wireWatches(base, atomic, repair),
+    ...backups,
+    ...wireWatches(base, atomic, repair, { ...listing, ...backups }),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
   return { ...parts, services, trends: new Trends(parts) }
@@ -152,7 +159,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.compaction,
     parts.publisher,
     parts.watchReads,
-    parts.watches,
+    ...[parts.watches, parts.windows],
     // After the watches, which must know the placement of the writes that it lets go.
     parts.groups,
     parts.largeGroups,

@@ -1,14 +1,27 @@
-/** The three services of watches: a replica's side, the reads, and the watches that the node serves. */
+/** The services of watches: a replica's side, the reads, and the watches and live windows that the node serves. */
 
 import { limits } from '../../../common/limits.js'
+import type { ClusterIndexes } from '../../6-features/indexes/cluster-indexes.js'
+import type { Listing } from '../../6-features/listing/listing.js'
 import { Publisher } from '../../6-features/watch/publisher.js'
 import { QuorumReads } from '../../6-features/watch/quorum-reads.js'
 import { Watches } from '../../6-features/watch/watches.js'
+import { Windows } from '../../6-features/watch/windows.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
 import type { Repair } from './repair.js'
 
-export function wireWatches(base: Base, { atomicKeys }: Atomic, { antiEntropy }: Repair) {
+interface Queries {
+  readonly listing: Listing
+  readonly indexes: ClusterIndexes
+}
+
+export function wireWatches(
+  base: Base,
+  { atomicKeys }: Atomic,
+  { antiEntropy }: Repair,
+  { listing, indexes }: Queries,
+) {
   const { guard, started, membership, peers } = base
   const { clock, scheduler } = base.ports
   const { conversations, coordinator, replica, outbox, perform, reply } = base.requests
@@ -39,7 +52,13 @@ export function wireWatches(base: Base, { atomicKeys }: Atomic, { antiEntropy }:
   const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)
   replica.onCommitted = (commits) => publisher.committed(commits)
   publisher.onRefused = () => base.clientOutcomes.crowded('subscriptions', true)
-  const reads: QuorumReads = new QuorumReads({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
+  const reads: QuorumReads = new QuorumReads({
+    ...deps,
+    listing,
+    watchPageBytes,
+    hasRoom: () => watches.hasRoom,
+  })
   const watches = new Watches({ ...deps, reads, watchQueueKeys })
-  return { publisher, watchReads: reads, watches }
+  const windows = new Windows({ watches, reads, indexes: () => indexes.definitions })
+  return { publisher, watchReads: reads, watches, windows }
 }

@@ -2,15 +2,16 @@
 
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../../common/encoding/bytes.js'
-import { type ErrorCode, RotundaError } from '../../../common/errors.js'
+import { RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'
 import { PARAMETERS } from '../../operation-parameters.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import type { Answer } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
+import { windowOf } from '../../windows.js'
 import { refuseBody } from '../body-reader.js'
-import { EventStream } from '../event-stream.js'
+import { EventStream, type Refusal } from '../event-stream.js'
 import { eventOfJson, oneLineJson } from '../event-text.js'
 import type { Exchange } from '../exchange.js'
 import { Query } from '../query.js'
@@ -26,15 +27,13 @@ const OF_PREFIX = new Query(PARAMETERS.watch)
 const EVENTS =
   'With Accept: text/event-stream, it is a watch: the events restart, change, ready, cursor and error, each with JSON as its data. A refusal that may pass, such as NOT_READY, is then an error event with the status 200.'
 
+const WINDOWS =
+  ' With index, start, end, reverse or limit, the watch is a live window: it follows the first keys of that listing, and each change that is found has its position.'
+
 /** Text written at a time. The event loop turns between two writes. */
 const WRITE_CHARS = 256 * 1024
 /** Larger cursors, of many members, are not repeated with every change. */
 const REPEATED_CURSOR_CHARS = 256
-
-interface Refusal {
-  readonly code: ErrorCode
-  readonly message: string
-}
 
 const CUT_OFF: Refusal = {
   code: 'QUORUM_UNMET',
@@ -50,7 +49,7 @@ export function withWatch(route: Route, exact: boolean): Route {
     // For the OpenAPI document. Each kind of request refuses the parameters of the other.
     query: new Query({ ...OF_KEY.parameters, ...query?.parameters }),
     headers: { ...headers, 'Last-Event-ID': lastId },
-    description: `${description}\n\n${EVENTS}`.trim(),
+    description: `${description}\n\n${EVENTS}${exact ? '' : WINDOWS}`.trim(),
     answerWithEvents: (exchange) => watch(exchange, exact),
   }
 }
@@ -58,12 +57,12 @@ export function withWatch(route: Route, exact: boolean): Route {
 function watch(exchange: Exchange, exact: boolean): void {
   const { request, target } = exchange
   const bucket = storedBucketOf(target)
-  const { initial, cursor, prefix } = exact
-    ? { ...OF_KEY.read(target), prefix: keyOf(target) }
-    : OF_PREFIX.read(target)
+  const ofPrefix = exact ? undefined : OF_PREFIX.read(target)
+  const { initial, cursor, prefix } = ofPrefix ?? { ...OF_KEY.read(target), prefix: keyOf(target) }
+  const live = ofPrefix && windowOf((name) => ofPrefix[name], { ...ofPrefix, exact })
   refuseBody(exchange)
   const lastId = request.fields['last-event-id']
-  new StreamedWatch(exchange, { bucket, prefix, exact, initial, cursor: lastId || cursor })
+  new StreamedWatch(exchange, { bucket, prefix, exact, initial, cursor: lastId || cursor, live })
 }
 
 class StreamedWatch {

@@ -170,7 +170,7 @@ for (const file of [module.exports.cacheHandler, ...Object.values(module.exports
   },
   {
     page: 'docs/develop/mirrors.md',
-    text: "from 'react'",
+    text: 'useFlag',
     around: (code) => `${REACT}
 ${code}
 const view = create(createElement(() => JSON.stringify([useFlag('shop/a'), useIsCurrent(), useAllFlags()])))
@@ -187,6 +187,20 @@ const view = create(createElement(() => JSON.stringify([useCart()])))
 await until(() => view.toJSON() !== null)
 await db.documents('carts').set(user, { tea: 1 })
 await until(() => view.toJSON() === '[{"tea":1}]')`,
+  },
+  {
+    page: 'docs/develop/mirrors.md',
+    text: 'useNewestMessages',
+    around: (code) => `${REACT}
+${code}
+const Room = ({ room }) => JSON.stringify(useNewestMessages(room).entries.map(([key]) => key))
+await db.documents('messages').setMany(['a/1', 'b/1'].map((key) => [key, { text: key }]))
+const view = create(createElement(Room, { room: 'a' }))
+await until(() => view.toJSON() === '["a/1"]')
+await db.documents('messages').set('a/2', { text: 'hello' })
+await until(() => view.toJSON() === '["a/2","a/1"]')
+view.update(createElement(Room, { room: 'b' }))
+await until(() => view.toJSON() === '["b/1"]')`,
   },
   {
     // The proxy closes the first connection, and answers the second with 502.
