@@ -56,6 +56,8 @@ export const limits = {
   repeatClockMarginMs: 250,
   /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
   documentCuts: 32,
+  /** Exact updates that a joined document remembers, at 14 bytes each. The next one leaves only itself. */
+  documentUpdates: 8,
   /** Removed puts that a document remembers, at 9 to 14 bytes each, to take their fields out of concurrent versions. */
   documentPuts: 8,
   /** Creators that the put of an update takes over. They fill half of `seenChars`. */

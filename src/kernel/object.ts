@@ -422,9 +422,30 @@ export function withTombstones(
   })
 }
 
+/**
+ * What to merge into the object, so that the latest sibling of `actor` has `dot` in place of its own. The merge also drops
+ * the siblings with lower dots of that actor.
+ */
+export function withDotOf(object: Uint8Array, actor: Uint8Array, dot: Dot): Uint8Array {
+  const reader = skipHead(new Reader(object, 'bad-object'))
+  let latest: { flags: Uint8Array; counter: number; rest: Uint8Array } | undefined
+  for (let left = countOf(reader); left > 0; left--) {
+    const sibling = reader.within(reader.varint())
+    const [flags, own, counter] = [sibling.take(1), sibling.take(ACTOR_BYTES), sibling.varint()]
+    if (Buffer.compare(own, actor) === 0) latest = { flags, counter, rest: sibling.take(sibling.left) }
+  }
+  const { flags, counter, rest } = latest ?? reader.fail('The actor has no sibling')
+  const clock = clockOf([{ actor, counter }], [{ actor: dot.actor, contiguous: dot.counter, beyond: [] }])
+  const number = encodeVarint(dot.counter)
+  const length = encodeVarint(1 + ACTOR_BYTES + number.length + rest.length)
+  return Buffer.concat([OBJECT_HEAD, clock, encodeVarint(1), length, flags, dot.actor, number, rest])
+}
+
+const OBJECT_HEAD = Uint8Array.of(OBJECT_VERSION, 0)
+
 /** The object with this clock and no siblings. */
 export function emptyObject(clock: Uint8Array): Uint8Array {
-  return Buffer.concat([Uint8Array.of(OBJECT_VERSION, 0), clock, encodeVarint(0)])
+  return Buffer.concat([OBJECT_HEAD, clock, encodeVarint(0)])
 }
 
 const NO_EXTENSIONS: ReadonlyMap<number, Uint8Array> = new Map()

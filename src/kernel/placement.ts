@@ -78,7 +78,7 @@ const KINDS: readonly ChangeKind[] = [
   'cores',
 ]
 const MAX_PARTITIONS = 65_536
-const MAX_COPIES = 16
+export const MAX_COPIES = 16
 const MAX_AFTER = 1024
 const MAX_CORES = 127
 export const MIN_WEIGHT = 1e-6

@@ -3,7 +3,7 @@
  * time, and appends effects. The node performs them and feeds the results back as inputs. State machines do no I/O.
  */
 import type { Failure } from '../common/errors.js'
-import type { Write } from '../kernel/index.js'
+import type { Dot, Write } from '../kernel/index.js'
 import type { Digest64, Message } from '../wire/messages.js'
 import type { Zones } from './membership/zones.js'
 
@@ -39,6 +39,8 @@ export interface WriteFields extends Write {
 export interface DerivedWrite {
   readonly write: WriteFields
   readonly context: Uint8Array
+  /** Of an exact update: its version has this dot, and covers all lower ones of that actor. */
+  readonly dot?: Dot
 }
 
 export interface Deriver {

@@ -26,6 +26,8 @@ export const ReplicaStatus = {
   buffered: 9,
   /** Read: the object differs from the digest sent. `object` is its metadata, which shows whether to fetch it. */
   metadata: 10,
+  /** The replica has promised a higher ballot, which `object` or `state` carries. It has stored a write all the same. */
+  outbid: 11,
 } as const
 export type ReplicaStatus = (typeof ReplicaStatus)[keyof typeof ReplicaStatus]
 
@@ -38,7 +40,7 @@ export interface RemoteFailure {
   readonly numbers: readonly (readonly [string, number])[]
 }
 
-const LAST_STATUS = ReplicaStatus.metadata
+const LAST_STATUS = ReplicaStatus.outbid
 const NAME_BYTES = 64
 const SENTENCE_BYTES = 1024
 

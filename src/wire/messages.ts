@@ -214,6 +214,8 @@ export interface ReplicaWrite {
   readonly onward?: number
   /** It was passed on, and this coordinator gets the answer. Neither comes with `durable` or `spare`. */
   readonly origin?: string
+  /** Of an exact update. */
+  readonly ballot?: number
 }
 /** The sender waits for the answers to its `spare` writes after all. It gets no answer of its own. */
 export interface ReplicaHurry {
@@ -224,7 +226,7 @@ export interface ReplicaWritten {
   readonly type: 'replicaWritten'
   readonly id: number
   readonly status: ReplicaStatus
-  /** Only with `stale`. */
+  /** Only with `stale` and `outbid`. */
   readonly state: Uint8Array
 }
 export interface ReplicaRead {
@@ -235,6 +237,8 @@ export interface ReplicaRead {
   readonly rowKey: Uint8Array
   /** 16 bytes: digest of the asker's own object; all zero = it has none; empty = send the object in any case. */
   readonly digest: Uint8Array
+  /** Of an exact update: the replica promises it first. */
+  readonly ballot?: number
 }
 export interface ReplicaRow {
   readonly type: 'replicaRow'
@@ -290,7 +294,7 @@ export interface ForwardWrite {
   readonly kind: WriteKind
   /** It has no context. */
   readonly blind: boolean
-  /** Of a delete or a change: it takes its turn at the first owner. */
+  /** Of a delete, a change, or a put if unchanged: it takes its turn at the first owner. */
   readonly isOrdered?: boolean | undefined
   /** Of an ordered write: the receiver may only pass it on, to an owner before the sender. */
   readonly isRelayed?: boolean | undefined
@@ -478,22 +482,30 @@ function decodeRequest(type: RequestMessage['type'], id: number, body: ByteReade
   }
 }
 
+const BALLOT_BYTES = 8
+
 function decodeReplicaRead(id: number, body: ByteReader): ReplicaRead {
   const type = 'replicaRead'
   const leftMs = body.u32()
   const ring = readDigest64(body)
   const rowKey = readRowKey(body, body.u16())
+  const ballot = body.left % 16 === BALLOT_BYTES ? body.u53() : undefined
   if (body.left !== 0 && body.left !== 16) throw new WireError('a digest has 16 bytes')
-  return { type, id, leftMs, ring, rowKey, digest: readRest(body) }
+  const read = { type, id, leftMs, ring, rowKey, digest: readRest(body) } as const
+  return ballot === undefined ? read : { ...read, ballot }
 }
 
 /** The first byte of a `replicaWrite`, beside 0 and 1 for `durable`. */
 const SPARE = 2
 const ONWARD = 3
 const PASSED_ON = 4
+/** A ballot follows, and then that first byte. */
+const WITH_BALLOT = 5
 
 function decodeReplicaWrite(id: number, body: ByteReader): ReplicaWrite {
-  const mode = body.u8()
+  const first = body.u8()
+  const ballot = first === WITH_BALLOT ? body.u53() : undefined
+  const mode = first === WITH_BALLOT ? body.u8() : first
   const relayed =
     mode === ONWARD ? { onward: body.u16() } : mode === PASSED_ON ? { origin: body.text(64) } : undefined
   const write: ReplicaWrite = {
@@ -506,10 +518,15 @@ function decodeReplicaWrite(id: number, body: ByteReader): ReplicaWrite {
     rowKey: readRowKey(body, body.u16()),
     object: readRest(body),
   }
+  if (ballot !== undefined) return { ...write, ...relayed, ballot }
   return relayed === undefined ? write : { ...write, ...relayed }
 }
 
 function encodeReplicaWrite(writer: ByteWriter, message: ReplicaWrite): void {
+  if (message.ballot !== undefined) {
+    writer.u8(WITH_BALLOT)
+    writer.u53(message.ballot)
+  }
   if (message.onward !== undefined) {
     writer.u8(ONWARD)
     writer.u16(message.onward)
@@ -550,6 +567,7 @@ function encodeReplicaRead(writer: ByteWriter, message: ReplicaRead): void {
   writer.u32(message.leftMs)
   writeDigest64(writer, message.ring)
   writeShortBytes(writer, message.rowKey)
+  if (message.ballot !== undefined) writer.u53(message.ballot)
   writer.raw(message.digest)
 }
 
@@ -612,7 +630,7 @@ const KIND_FLAGS: Readonly<Record<WriteKind, number>> = {
   change: 128,
 }
 
-/** Only a put can replace, so deletes and changes use that bit for this. */
+/** Only a blind put can replace, so other writes use that bit for this. */
 const ORDERED = KIND_FLAGS.replace
 /** No touch is ordered, so ordered writes use that bit for this. */
 const RELAYED = KIND_FLAGS.touch
@@ -672,7 +690,7 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
     value: bounded(readRest(body), limits.valueBytesCeiling),
   }
   const timed = expiryMs === 0 ? write : { ...write, expiryMs }
-  if (!(flags & ORDERED) || (kind !== 'delete' && kind !== 'change')) return timed
+  if (!(flags & ORDERED) || kind === 'replace') return timed
   return flags & RELAYED ? { ...timed, isOrdered: true, isRelayed: true } : { ...timed, isOrdered: true }
 }
 

@@ -19,6 +19,8 @@ export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 20 }, storage: 
 export const WIRE_NEEDED = {
   /** An entry of a narrow token covers either atomic keys or the others. */
   narrowKinds: 20,
+  /** Reads and writes carry the ballots of exact updates, and a forwarded put may be ordered. */
+  ballots: 20,
   /** A query of an index names several terms. */
   oneOf: 20,
 } as const

@@ -15,10 +15,12 @@ import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
+import { WIRE_NEEDED } from '../../wire/versions.js'
 import { isOutOfRange, OVERLOADED, outOfRange } from '../1-base/api/refusals.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../1-base/api/requests.js'
 import type { Counts } from '../1-base/metrics.js'
 import { Waits } from '../1-base/waits.js'
+import type { VersionNegotiation } from '../2-local/peers/version-negotiation.js'
 import type { Replica } from '../2-local/replica/replica.js'
 import type { StartupMembers } from '../3-cluster/joining/startup-members.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
@@ -26,7 +28,7 @@ import { putUpdate } from './documents/update-put.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
 import { ReadReplicaSelector } from './read-replica-selector.js'
 import type { SpareOwners } from './spare-owners.js'
-import { type RoutingFacts, routeOf } from './write-route.js'
+import { isExactUpdate, type RoutingFacts, routeOf } from './write-route.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
@@ -38,7 +40,10 @@ export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
   /** Services that are created after the coordinator. */
   readonly node: WriteRunnerDeps['node'] & {
     readonly startupMembers: StartupMembers
-    readonly membershipService: { readonly holdsWrites: boolean }
+    readonly membershipService: {
+      readonly holdsWrites: boolean
+      readonly versions: Pick<VersionNegotiation, 'inUse'>
+    }
   }
 }
 
@@ -88,6 +93,7 @@ export class Coordinator {
       holdsWrites: () => this.#holdsWrites,
       isUp: (node) => node === membership.self || peers.isUp(node),
       cannotStore: ({ tombstone }) => (replica.wouldRefuse(tombstone) ?? 'overloaded') !== 'overloaded',
+      mayVote: () => deps.promises.mayVote,
       isPassedOver: (write, placement) => this.forwarder.isPassedOver(write, placement),
     }
   }
@@ -119,37 +125,43 @@ export class Coordinator {
     const set = propertiesOf(membership, request.bucket)
     const newest = set?.newest === true
     const isPut = request.kind === 'put' || request.kind === 'replace'
-    const mayReplace = request.context === undefined && (newest || request.kind === 'replace')
+    // A member that knows no ballots would take an ordered put for a replacing one.
+    const ifUnchanged = request.ifUnchanged === true && this.#hasBallots
+    const context = ifUnchanged ? (request.context ?? NOTHING) : request.context
+    const mayReplace = context === undefined && (newest || request.kind === 'replace')
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     const isRetry = request.isRetry && request.context === undefined && kind !== 'put'
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
+    const write: CoordinatedWrite = {
+      rowKey: rowKeyIn(membership, request.bucket, request.key),
+      kind,
+      tombstone: kind === 'delete',
+      incomplete: false,
+      wallMs,
+      expiryMs,
+      operation,
+      operationIsClients: operation.length > 0,
+      attributes: request.attributes,
+      value: request.value,
+      prunable: undefined,
+      context,
+      w,
+      zone: this.zoneFor(w),
+      sloppy: request.sloppy ?? set?.sloppy ?? true,
+      returnObject: request.returnObject,
+      preferred: request.preferred,
+      deadlineMs: request.deadlineMs,
+      forwarded: false,
+      isOrdered: request.isOrdered,
+      isRetry,
+    }
     this.route(
-      {
-        rowKey: rowKeyIn(membership, request.bucket, request.key),
-        kind,
-        tombstone: kind === 'delete',
-        incomplete: false,
-        wallMs,
-        expiryMs,
-        operation,
-        operationIsClients: operation.length > 0,
-        attributes: request.attributes,
-        value: request.value,
-        prunable: undefined,
-        context: request.context,
-        w,
-        zone: this.zoneFor(w),
-        sloppy: request.sloppy ?? set?.sloppy ?? true,
-        returnObject: request.returnObject,
-        preferred: request.preferred,
-        deadlineMs: request.deadlineMs,
-        forwarded: false,
-        isOrdered: request.isOrdered,
-        isRetry,
-      },
+      ifUnchanged
+        ? { ...write, isOrdered: true, ifUnchanged, isRepeat: request.isRetry, preferred: '' }
+        : write,
       request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )
   }
@@ -197,6 +209,7 @@ export class Coordinator {
         deadlineMs: request.deadlineMs,
         forwarded: false,
         isOrdered: request.isOrdered || change.update?.digest !== undefined,
+        isRepeat: ageMs !== undefined,
         order,
       },
       (outcome) => done(asVisible(outcome, wallMs, set?.newest === true)),
@@ -283,6 +296,10 @@ export class Coordinator {
     return membershipService.holdsWrites || startupMembers.isTooSmall
   }
 
+  get #hasBallots(): boolean {
+    return this.#deps.node.membershipService.versions.inUse.wire >= WIRE_NEEDED.ballots
+  }
+
   get #isFull(): boolean {
     return (
       this.#deps.conversations.unanswered + this.waits.all.length + this.#writes.changes.waiting >=
@@ -291,16 +308,19 @@ export class Coordinator {
   }
 
   /** Takes a write whose defaults are filled in. */
-  route(write: CoordinatedWrite, answer: WriteDone): void {
-    const placement = this.placement(write.rowKey)
+  route(given: CoordinatedWrite, answer: WriteDone): void {
+    const placement = this.placement(given.rowKey)
+    const isExact = given.isOrdered && isExactUpdate(given, placement) && this.#hasBallots
+    const write = isExact ? { ...given, isExact, sloppy: false } : given
     const route = routeOf(write, placement, this.#routingFacts)
     if (typeof route !== 'string') return answer(route)
-    const done = write.isOrdered && !write.forwarded ? markingUnordered(placement, answer) : answer
+    const done =
+      write.isOrdered && !isExact && !write.forwarded ? markingUnordered(placement, answer) : answer
     switch (route) {
       case 'run':
         return this.#run(write, placement, done)
       case 'hold':
-        return void this.waits.add({ write, deadlineMs: write.deadlineMs, done: answer })
+        return void this.waits.add({ write: given, deadlineMs: write.deadlineMs, done: answer })
       case 'relay':
         return this.forwarder.relay(write, placement, done)
       case 'forward':

@@ -168,7 +168,9 @@ export class ForwardHandler {
       isOrdered: message.isOrdered,
       isRetry: message.blind && message.context.length > 0,
     }
-    const sent = message.isOrdered ? { ...write, sender: from, isRelayed: message.isRelayed } : write
+    const sent = message.isOrdered
+      ? { ...write, sender: from, isRelayed: message.isRelayed, ifUnchanged: message.kind === 'put' }
+      : write
     this.#deps.coordinator.route(order === undefined ? sent : { ...sent, order }, (outcome) => {
       forward.ended()
       const remote =

@@ -70,7 +70,7 @@ export class Forwarder {
   toEarlierOwner(write: CoordinatedWrite, placement: Placement, done: WriteDone, runHere: () => void): void {
     const { membership, peers } = this.#deps
     const { owners } = withinZone(placement, write.zone)
-    const orderers = this.#orderers(owners)
+    const orderers = this.#orderers(owners, write.isExact)
     const place = orderers.indexOf(membership.self)
     const isOther = (owner: string) => owner !== membership.self && owner !== write.sender
     const earlier = (place < 0 ? orderers : orderers.slice(0, place)).filter(isOther)
@@ -85,7 +85,7 @@ export class Forwarder {
   /** Passes an ordered write on to an owner that comes before its sender. Without one it is refused, and not begun. */
   relay(write: CoordinatedWrite, placement: Placement, done: WriteDone): void {
     const { owners } = withinZone(placement, write.zone)
-    const orderers = this.#orderers(owners)
+    const orderers = this.#orderers(owners, write.isExact)
     const earlier = before(write.sender!, owners).filter((owner) => orderers.includes(owner))
     this.#forwardOrdered(write, earlier, done, undefined)
   }
@@ -128,17 +128,21 @@ export class Forwarder {
   }
 
   /** In the order of the preference list. An owner that stops could close its connection on a write, and leave it in doubt. */
-  #orderers(owners: readonly string[]): readonly string[] {
+  #orderers(owners: readonly string[], isExact = false): readonly string[] {
     const { peers, membership } = this.#deps
     const isThere = (owner: string) =>
       !peers.isStopping(owner) && (owner === membership.self || peers.isUp(owner))
-    return peers.health.orderers(owners.filter(isThere))
+    const orderers = peers.health.orderers(owners.filter(isThere))
+    // An exact update does not need all nodes to agree on its coordinator.
+    return isExact
+      ? unless((owner) => owner !== membership.self && peers.health.isSick(owner), orderers)
+      : orderers
   }
 
   #forward<Body extends ForwardBody>(
     body: Body,
     placement: Pick<Placement, 'owners'>,
-    { preferred = '', deadlineMs }: Partial<CoordinatedWrite> & { deadlineMs: number },
+    { preferred = '', deadlineMs, isExact }: Partial<CoordinatedWrite> & { deadlineMs: number },
     done: (outcome: ForwardAnswer<Body>) => void,
     fallback: Fallback,
   ): void {
@@ -154,7 +158,7 @@ export class Forwarder {
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : random.below(near.length || 1)
     const first = near.includes(preferred) ? preferred : near[turn]
     const order = first === undefined ? [] : [...new Set([first, ...near, ...willing, ...up])]
-    const chosen = isOrdered(body) ? this.#orderers(up) : order
+    const chosen = isOrdered(body) ? this.#orderers(up, isExact) : order
     // Without a fallback, failing owners are the only chance.
     const owners = chosen.length > 0 || fallback ? chosen : up.filter((owner) => !peers.isStopping(owner))
     const targets = owners.map((owner) => ({
@@ -200,6 +204,7 @@ function forwardBody(write: CoordinatedWrite): ForwardedWrite {
     w: forwardedChoice(write.w),
     blind,
     isOrdered: write.isOrdered,
+    isExact: write.isExact,
     returnObject,
     strict: !write.sloppy,
     context: context ?? (write.isRetry ? RETRY : NOTHING),

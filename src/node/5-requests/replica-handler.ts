@@ -3,10 +3,13 @@
 import { limits } from '../../common/limits.js'
 import { liveCount, metadataOf, objectDigest } from '../../kernel/index.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import { encodePromised } from '../../protocol/coordinator/outbid.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import { gone } from '../../protocol/membership/state.js'
+import type { KeyMerge } from '../../protocol/replica/key-operation.js'
+import type { Promises } from '../../protocol/updates/promises.js'
 import {
   type Digest64,
   type HintedWrite,
@@ -29,6 +32,7 @@ const ABSENT = new Uint8Array(16)
 
 export interface ReplicaHandlerDeps extends DeferredRequestsDeps {
   readonly replica: Replica
+  readonly promises: Pick<Promises, 'mayVote' | 'promise'>
   readonly admission: Admission
   readonly governor: Governor
   /** Rows that were read and not yet sent. */
@@ -95,7 +99,8 @@ export class ReplicaHandler {
     }
     // Durable writes are mostly background work, so they are no sample of client latency.
     if (!durable) this.#latency.began(from, id)
-    const merge = { kind: 'merge', conversation: 0, peer: from, messageId: id, object, durable } as const
+    const bid = message.ballot === undefined ? undefined : { rowKey, ballot: message.ballot }
+    const merge = { kind: 'merge', conversation: 0, peer: from, messageId: id, object, durable, bid } as const
     this.#deps.replica.submit(rowKey, merge)
     if (message.onward !== undefined) this.#passOn(from, message, placement.owners)
   }
@@ -139,9 +144,17 @@ export class ReplicaHandler {
   }
 
   /** Replies when the operation that `write` or `hint` submitted has finished. */
-  stored(to: string, id: number, fault: LocalFault | 'refused' | undefined, buffered: boolean): void {
+  stored(
+    to: string,
+    id: number,
+    fault: LocalFault | 'refused' | undefined,
+    buffered: boolean,
+    bid?: KeyMerge['bid'],
+  ): void {
     if (id === 0) return
     this.#latency.ended(to, id)
+    const refusal = bid && fault === undefined ? this.#refusalOfBallot(bid.rowKey, bid.ballot) : undefined
+    if (refusal !== undefined) return this.#replyWritten(to, id, ...refusal)
     const held = buffered ? ReplicaStatus.buffered : ReplicaStatus.ok
     this.#replyWritten(to, id, fault === undefined ? held : statusOf(fault), NOTHING)
   }
@@ -164,6 +177,8 @@ export class ReplicaHandler {
       this.#refuseRead(from, id, statusOf(flood), NOTHING)
       return
     }
+    const refusal = message.ballot === undefined ? undefined : this.#refusalOfBallot(rowKey, message.ballot)
+    if (refusal !== undefined) return this.#refuseRead(from, id, ...refusal)
     const { clock, outbox } = this.#deps
     this.#latency.began(from, id)
     const untilMs = clock.monotonicMs() + leftMs
@@ -223,12 +238,21 @@ export class ReplicaHandler {
     return gone(this.#deps.membership.state).has(sender) ? 'unavailable' : this.#overload()
   }
 
+  /** Promises the ballot, or gives the status and the bytes of its refusal. */
+  #refusalOfBallot(rowKey: Uint8Array, ballot: number): [ReplicaStatus, Uint8Array] | undefined {
+    const { promises } = this.#deps
+    if (!promises.mayVote) return [ReplicaStatus.refused, NOTHING]
+    const promised = promises.promise(rowKey, ballot)
+    return promised === undefined ? undefined : [ReplicaStatus.outbid, encodePromised(promised)]
+  }
+
   #overload(): LocalFault | undefined {
     return this.#deps.admission.isFlooded() ? 'overloaded' : undefined
   }
 
-  #refuseRead(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    this.#deps.reply(to, { type: 'replicaRow', id, status, incomplete: false, object: NOTHING, state })
+  #refuseRead(to: string, id: number, status: ReplicaStatus, bytes: Uint8Array): void {
+    const [object, state] = status === ReplicaStatus.stale ? [NOTHING, bytes] : [bytes, NOTHING]
+    this.#deps.reply(to, { type: 'replicaRow', id, status, incomplete: false, object, state })
   }
 
   #isCurrent(ring: Digest64, rowKey: Uint8Array): boolean {

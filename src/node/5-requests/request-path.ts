@@ -21,6 +21,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
+import { Promises } from '../../protocol/updates/promises.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
 import { InFlightTracker } from '../1-base/in-flight-tracker.js'
 import type { Counts } from '../1-base/metrics.js'
@@ -106,6 +107,7 @@ export class RequestPath {
   readonly reads = new InFlightTracker()
   readonly throttle: StreamThrottle
   readonly startingCores: StartingCores
+  readonly promises: Promises
   readonly #ports: NodePorts
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
@@ -149,10 +151,9 @@ export class RequestPath {
       this.replica.gcWatchList.touched(rowKey, onlyReads)
       this.#checkLateSoon()
     }
-    const bug = (error: unknown) => this.#reportBug(error)
     const firstId = (random.below(0xffff_fff0) % FIRST_IDS) + 1
     const ids = { taken: () => node.services.idsInUse(), candidate: options.idCandidate }
-    this.conversations = new Conversations(firstId, perform, bug, begun, ids)
+    this.conversations = new Conversations(firstId, perform, (bug) => this.#reportBug(bug), begun, ids)
     const { outbox, replica, conversations } = this
     this.#hintEffects = this.#newHintEffects()
     this.startingCores = new StartingCores({
@@ -166,9 +167,11 @@ export class RequestPath {
       },
     })
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
-    const { admission, reads } = this
+    this.promises = new Promises(membership, (state) => node.membershipService.offer(state))
+    const { admission, reads, promises } = this
     const { inlineObjectBytes = limits.inlineObjectBytes, steadyMs = limits.steadyMs } = options
     this.#replicaHandler = new ReplicaHandler({
+      promises,
       clock,
       scheduler,
       membership,
@@ -181,6 +184,7 @@ export class RequestPath {
       inlineObjectBytes,
     })
     this.coordinator = new Coordinator({
+      promises,
       clock,
       scheduler,
       random,
@@ -329,6 +333,7 @@ export class RequestPath {
         conversations.stepAll(input, clock.monotonicMs())
       },
       adopted: () => {
+        this.promises.follow()
         this.startingCores.adopted()
         conversations.place(membership.ring, clock.monotonicMs())
         this.#adopted()
@@ -575,7 +580,7 @@ export class RequestPath {
           this.#node.tombstoneGc.dropFinished(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.vote !== undefined) operation.vote.done(fault)
         else if (operation.kind === 'merge' && operation.peer !== '')
-          this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered)
+          this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered, operation.bid)
         else this.#route(operation.conversation, committed(fault, buffered))
         return
       }

@@ -1,11 +1,13 @@
 /** Decides where a write runs. It changes nothing: the coordinator acts on the result. */
 
-import { isHalf, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
+import { isHalf, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
+import { isRerunUpdate } from '../../protocol/documents/change.js'
 import type { Placement } from '../../protocol/effects.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import {
   isOutOfRange,
+  NO_VOTE,
   noSecondZone,
   ONE_COPY,
   OVERLOADED,
@@ -40,6 +42,8 @@ export interface RoutingFacts {
   isUp(node: string): boolean
   /** This node's disk refuses the write, but another's might not. Overload does not count, so that it does not spread. */
   cannotStore(write: CoordinatedWrite): boolean
+  /** This node can promise ballots. */
+  mayVote(): boolean
   /** This node has asked the others to order no writes here, and another owner can. */
   isPassedOver(write: CoordinatedWrite, placement: Placement): boolean
 }
@@ -49,6 +53,12 @@ const PASSED_OVER: Failure = {
   code: 'NOT_READY',
   message: 'The owner is too slow to order writes; nothing was written.',
   begun: false,
+}
+
+/** True for an update that runs again, unless its W is `local` or below a majority. */
+export function isExactUpdate({ ifUnchanged, order, w }: CoordinatedWrite, { owners }: Placement): boolean {
+  const isUpdate = order === undefined ? ifUnchanged === true : isRerunUpdate(order.change)
+  return isUpdate && w !== 'local' && quorumOf(w, owners.length) >= quorum(owners.length)
 }
 
 export function routeOf(write: CoordinatedWrite, placement: Placement, facts: RoutingFacts): WriteRoute {
@@ -68,6 +78,9 @@ export function routeOf(write: CoordinatedWrite, placement: Placement, facts: Ro
   if (unmet !== undefined) return unmet
   if (!write.forwarded && facts.cannotStore(write)) return 'forward-or-run'
   if (!write.isOrdered) return 'run'
+  // The first owner only saves collisions, and may be the one that left the earlier attempt unanswered.
+  if (write.isExact && write.isRepeat && facts.mayVote()) return 'run'
+  if (write.isExact && !facts.mayVote()) return write.forwarded ? NO_VOTE : 'forward-or-run'
   // The next owner would take `local` for this node's zone.
   return write.w === 'local' && write.zone !== ring.zones.of(self) ? 'run' : 'earlier-owner-or-run'
 }

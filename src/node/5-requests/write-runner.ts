@@ -19,6 +19,7 @@ import type { CoordinatedWrite, WritePlan } from '../../protocol/coordinator/wri
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import { resolvesNewest } from '../../protocol/membership/membership.js'
+import { UnchangedPut } from '../../protocol/updates/unchanged-put.js'
 import type { Message } from '../../wire/messages.js'
 import { OVERLOADED } from '../1-base/api/refusals.js'
 import type { Failure, Written } from '../1-base/api/requests.js'
@@ -27,11 +28,12 @@ import type { Durability, StorageGuard } from '../1-base/storage/index.js'
 import type { Peers } from '../2-local/peers/peers.js'
 import type { WriteDone } from './coordinated.js'
 import { ChangeWriter, type ChangeWriterDeps } from './documents/change-writer.js'
+import { type Coordination, ExactUpdates, type ExactUpdatesDeps, failureOfUpdate } from './exact-updates.js'
 import { LargeWriteQueue } from './large-write-queue.js'
 import type { ReadReplicaSelector } from './read-replica-selector.js'
 import { type Spared, SpareOwners } from './spare-owners.js'
 
-export interface WriteRunnerDeps extends ChangeWriterDeps {
+export interface WriteRunnerDeps extends ChangeWriterDeps, ExactUpdatesDeps {
   readonly scheduler: Scheduler
   readonly peers: Peers
   readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
@@ -50,6 +52,7 @@ export class WriteRunner {
   readonly changes: ChangeWriter
   readonly spareOwners: SpareOwners
   readonly #deps: WriteRunnerDeps
+  readonly #exact: ExactUpdates
   readonly #replicaSelector: ReadReplicaSelector
   /** Of the writes that wait for another node's disk. */
   readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
@@ -61,13 +64,15 @@ export class WriteRunner {
     this.#disks = { lateAfterMs: this.#usual.lateAfterMs, isLate: deps.peers.health.isAvoided }
     this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
-    this.changes = new ChangeWriter(deps, {
+    const coordination: Coordination = {
       replicaSelector,
       canRelay: this.#canRelay,
       durableBy: () => this.#durableBy,
       disks: this.#disks,
       onAnswer: (done) => this.#onAnswer(done),
-    })
+    }
+    this.#exact = new ExactUpdates(deps, coordination)
+    this.changes = new ChangeWriter(deps, coordination, this.#exact)
   }
 
   /** Refuses queued writes that can no longer finish in time. */
@@ -77,12 +82,19 @@ export class WriteRunner {
   }
 
   run(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
-    const { value, deadlineMs, order } = write
+    const { value, order } = write
     if (order !== undefined) return this.changes.take({ write, order, done })
-    if (write.isOrdered)
-      return this.changes.take({ write, done, begin: (ended) => this.#beginLate(write, ended) })
-    const bytes = value.length
-    if (bytes <= limits.largeValueBytes) return this.#begin(write, needed, placement, done)
+    const isLarge = value.length > limits.largeValueBytes
+    if (write.isOrdered || write.ifUnchanged) {
+      const begin = (ended: WriteDone) =>
+        isLarge ? this.#queueLarge(write, ended) : this.#beginLate(write, ended)
+      this.changes.take({ write, done, begin })
+    } else if (isLarge) this.#queueLarge(write, done)
+    else this.#begin(write, needed, placement, done)
+  }
+
+  #queueLarge(write: CoordinatedWrite, done: WriteDone): void {
+    const [bytes, { deadlineMs }] = [write.value.length, write]
     this.largeWrites.take({
       bytes,
       deadlineMs,
@@ -98,8 +110,30 @@ export class WriteRunner {
 
   /** After a wait, the key may have other owners. */
   #beginLate(write: CoordinatedWrite, done: WriteDone): void {
+    if (write.ifUnchanged) return this.#putIfUnchanged(write, done)
+    this.#beginNow(write, done)
+  }
+
+  #beginNow(write: CoordinatedWrite, done: WriteDone, attempt = 0): void {
     const now = this.#deps.membership.ring.placementOf(write.rowKey)
-    this.#begin(write, quorumOf(write.w, now.owners.length), now, done)
+    this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt)
+  }
+
+  /** Unless it is exact, only this node's row is compared with its context. */
+  #putIfUnchanged(write: CoordinatedWrite, done: WriteDone): void {
+    write.prunable = this.#deps.node.prunable.at(write.wallMs)
+    if (!write.isExact) {
+      const deriver = new UnchangedPut(write)
+      return this.#beginNow({ ...write, deriver }, (outcome) => done(deriver.refusal ?? outcome))
+    }
+    this.#exact.run<UnchangedPut>(
+      write,
+      (_, earlier) => new UnchangedPut(write, earlier?.dot),
+      ({ outcome, judged, applied }) =>
+        done(
+          outcome.status === 'ok' ? outcome : failureOfUpdate(judged?.refusal ?? outcome, applied.length > 0),
+        ),
+    )
   }
 
   /** `attempt` counts the refusals for expired siblings so far. */
@@ -125,8 +159,7 @@ export class WriteRunner {
     conversations.begin(machine, nowMs, (outcome) => {
       spared?.answered()
       if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS) return answer(outcome)
-      const now = membership.ring.placementOf(write.rowKey)
-      this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
+      this.#beginNow(write, done, attempt + 1)
     })
   }
 

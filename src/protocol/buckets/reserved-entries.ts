@@ -5,6 +5,8 @@
  *
  *     name             stamp                            author                  properties
  *     floor            the floor of atomic keys         the member              dropped
+ *     ballots          blocks below the ceiling         zeros                   dropped
+ *     ballot era       a counter                        zeros                   dropped
  *     groups           the stage, plus the kept marks   zeros                   dropped
  *     before groups    1                                zeros                   dropped
  *     ungrouped NAME   1 if found, 2 if kept            zeros                   dropped
@@ -27,6 +29,8 @@ type Registers = readonly BucketRegister[]
 /** No client can name a bucket that has this prefix and is longer. */
 const RESERVED = latin1(ATOMIC_PREFIX)
 const FLOOR = `${RESERVED}floor`
+const BALLOTS = `${RESERVED}ballots`
+const BALLOT_ERA = `${RESERVED}ballot era`
 const GROUPS = `${RESERVED}groups`
 const BEFORE_GROUPS = `${RESERVED}before groups`
 const UNGROUPED = `${RESERVED}ungrouped `
@@ -34,6 +38,9 @@ const BACKUP = `${RESERVED}backup`
 const RESTORED = `${RESERVED}restored`
 const HORIZON = `${RESERVED}horizon`
 const SITES = `${RESERVED}sites `
+
+/** The same on every member, so that equal entries are equal bytes. */
+const NO_AUTHOR = '0'.repeat(32)
 
 /** True for a register that holds properties of a bucket: its own, or the entry with its site quorums. */
 export function isSetting({ bucket }: BucketRegister): boolean {
@@ -69,6 +76,24 @@ export function floorEntry(floor: number, author: string): BucketRegister {
   return entry(FLOOR, floor, author)
 }
 
+// The ballots of exact updates (updates/ballots.ts)
+
+export function ballotBlocksIn(registers: Registers): number {
+  return stampOf(registers, BALLOTS)
+}
+
+export function ballotBlocksEntry(blocks: number): BucketRegister {
+  return entry(BALLOTS, blocks, NO_AUTHOR)
+}
+
+export function ballotEraIn(registers: Registers): number {
+  return stampOf(registers, BALLOT_ERA)
+}
+
+export function ballotEraEntry(era: number): BucketRegister {
+  return entry(BALLOT_ERA, era, NO_AUTHOR)
+}
+
 // Placement by group (groups/layout.ts)
 
 export const Stage = { UNUSED: 0, CLOSED: 1, SEALED: 2, IN_USE: 3 } as const
@@ -81,8 +106,6 @@ export interface Mark {
 }
 
 const [FOUND, KEPT] = [1, 2]
-/** The same on every member, so that equal entries are equal bytes. */
-const NO_AUTHOR = '0'.repeat(32)
 const MARKED_BYTES = 236
 
 /** `keptMarks` is 0 before IN_USE. */

@@ -16,6 +16,7 @@
  * is late.
  *
  * An *ordered* write stays with an owner that is only slow or busy: a second coordinator would merge with the first.
+ * The offer of an exact update moves on like any other.
  *
  * If no owner can be reached or can start the request, the outcome is `unreached`. This node may then coordinate as a
  * fallback.
@@ -34,7 +35,10 @@ import { markedIf, type QuorumChoice } from './quorum.js'
 import type { Found } from './read.js'
 import type { Written } from './write-plan.js'
 
-export type ForwardedWrite = Omit<ForwardWrite, 'id' | 'leftMs'>
+export type ForwardedWrite = Omit<ForwardWrite, 'id' | 'leftMs'> & {
+  /** It is not sent: the receiver decides that for itself. */
+  readonly isExact?: boolean | undefined
+}
 type ForwardedAtomic = Omit<ForwardAtomic, 'id' | 'leftMs'>
 export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | ForwardedWrite | ForwardedAtomic
 
@@ -151,7 +155,8 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   get #mayHedge(): boolean {
-    return this.#targets.length > 0 && !this.#isWriteSent && !isOrdered(this.#body)
+    const staysWithOwner = isOrdered(this.#body) && !(this.#body as ForwardedWrite).isExact
+    return this.#targets.length > 0 && !this.#isWriteSent && !staysWithOwner
   }
 
   /** An owner has the write and may apply it. */

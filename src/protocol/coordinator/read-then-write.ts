@@ -74,6 +74,10 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     return this.#reading?.ownersRead ?? 0
   }
 
+  protected get isReadAgreed(): boolean {
+    return this.#reading?.isAgreed === true
+  }
+
   get lateMs(): number {
     const ofRead = (this.#readOpen ? this.#reading?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
     return Math.min(ofRead, this.#writing?.lateMs ?? ofRead)
@@ -93,7 +97,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
 
   start(nowMs: number, out: Effects): void {
     const { r: needed, readChoice: choice, zone, skipped = [], lateAfterMs = 0 } = this.firstRead
-    const { id, self } = this.#plan
+    const { id, self, ballot } = this.#plan
     const { rowKey, sloppy, deadlineMs } = this.write
     this.#reading = new ReadMachine({
       id,
@@ -107,6 +111,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
       deadlineMs,
       skipped,
       lateAfterMs,
+      ballot,
     })
     this.#relay(nowMs, out, (own) => this.#reading?.start(nowMs, own))
   }
@@ -140,7 +145,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     if (task === undefined && outcome.object === undefined && this.ownersRead === 0)
       return this.#end(noOwnerRead(this.#placement.owners.length), out)
     if (task !== undefined && 'status' in task) return this.#end(task, out)
-    const { id, self, needed, durableBy, disks, canRelay } = this.#plan
+    const { id, self, needed, durableBy, disks, canRelay, ballot } = this.#plan
     if (task === undefined) {
       const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: self } as const
       return this.#end(markedIf(outcome.sloppy, nothing), out)
@@ -148,7 +153,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     const [placement, hasReadSloppily] = [this.#placement, outcome.sloppy]
     this.#writing = new WriteMachine(
       this.write,
-      { id, self, placement, needed, durableBy, disks, canRelay, hasReadSloppily },
+      { id, self, placement, needed, durableBy, disks, canRelay, hasReadSloppily, ballot },
       task,
     )
     this.#writing.start(nowMs, out)

@@ -34,6 +34,8 @@ import {
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 import { sameDigest } from '../membership/ring.js'
+import type { Ballot } from '../updates/ballots.js'
+import { OUTBID, promisedIn } from './outbid.js'
 import { isHalf, markedIf, type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
 
 export interface Found {
@@ -62,6 +64,8 @@ export interface ReadRequest {
   readonly skipped?: readonly string[]
   /** How long to wait before asking the skipped owners. */
   readonly lateAfterMs?: number
+  /** Of an exact update. The other owners count only if they promise it. */
+  readonly ballot?: Ballot | undefined
 }
 
 interface Answer {
@@ -104,6 +108,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   #lateMs = Number.POSITIVE_INFINITY
   #skipped: readonly string[]
   readonly #lateAfterMs: number
+  readonly #ballot: Ballot | undefined
   /** The nodes that have another ring. While this node's stays, only they are asked again. */
   #stale: readonly string[] = NO_NODES
 
@@ -120,6 +125,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     this.#choice = request.choice ?? request.needed
     this.#skipped = request.skipped ?? NO_NODES
     this.#lateAfterMs = request.lateAfterMs ?? 0
+    this.#ballot = request.ballot
     this.#tally = new QuorumTally(placement.owners, request.needed, request.sloppy)
     if (!placement.owners.includes(self)) this.#tally.useSelfAsFallback(self, placement)
   }
@@ -131,6 +137,16 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   /** The owners whose answers count so far. */
   get ownersRead(): number {
     return this.#tally.got
+  }
+
+  /** True if R owners hold exactly what it has read, and no other list of owners may lack that. */
+  get isAgreed(): boolean {
+    if (this.#placement.others?.length) return false
+    const holds = ({ from, object }: Answer) =>
+      this.#tally.hasCounted(from) && Buffer.compare(object ?? NOTHING, this.#merged ?? NOTHING) === 0
+    return (
+      this.#agreed || new Set(this.#answers.filter(holds).map(({ from }) => from)).size >= this.#tally.needed
+    )
   }
 
   get heldBytes(): number {
@@ -264,7 +280,14 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       rowKey: this.rowKey,
       digest,
     } as const
-    out.push({ kind: 'send', conversation: this.id, to: owner, message })
+    const ballot = this.#ballot?.dot.counter
+    const isBid = ballot !== undefined && this.#placement.owners.includes(owner)
+    out.push({
+      kind: 'send',
+      conversation: this.id,
+      to: owner,
+      message: isBid ? { ...message, ballot } : message,
+    })
   }
 
   /** Gives up on an owner or fallback, and asks the next fallback. */
@@ -307,6 +330,12 @@ export class ReadMachine implements StateMachine<Found | Failure> {
         if (!this.#stale.includes(from)) this.#stale = [...this.#stale, from]
         out.push({ kind: 'learn', conversation: this.id, from, state: row.state })
         return
+      case ReplicaStatus.outbid: {
+        const promised = promisedIn(row.object)
+        this.#ballot?.outbidBy(promised)
+        if (promised > 0 && !this.#replied) this.#reply(out, OUTBID)
+        return this.#unavailable(from, nowMs, out)
+      }
       case ReplicaStatus.unknown:
         this.#agreed = false
         this.#take(from, undefined, false)

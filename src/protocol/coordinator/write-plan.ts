@@ -2,6 +2,7 @@
 import type { WriteKind } from '../../wire/messages.js'
 import type { ChangeOrder } from '../documents/order.js'
 import type { DurableBy, Placement, WriteFields } from '../effects.js'
+import type { Ballot } from '../updates/ballots.js'
 import type { QuorumChoice } from './quorum.js'
 
 export interface Written {
@@ -53,6 +54,12 @@ export interface CoordinatedWrite extends WriteFields {
   readonly isRelayed?: boolean | undefined
   /** The first reachable owner coordinates it, even if that one is busy or slow. */
   readonly isOrdered?: boolean | undefined
+  /** Of a put: see updates/unchanged-put.ts. */
+  readonly ifUnchanged?: boolean | undefined
+  /** It is an update that counts only by a majority of the owners (updates/round.ts). */
+  readonly isExact?: boolean | undefined
+  /** Of an update: its client has given up on an earlier attempt. */
+  readonly isRepeat?: boolean | undefined
   /** Of a blind write: an earlier attempt may still be on its way (retry-marks.ts). */
   readonly isRetry?: boolean | undefined
   /** Set when the write begins, since it may wait in a queue first. */
@@ -75,6 +82,8 @@ export interface WritePlan {
   readonly spared?: { readonly owners: readonly string[] } | undefined
   /** With `local`: true if this owner of another zone can pass the write on now, or get it that way. */
   readonly canRelay?: ((owner: string) => boolean) | undefined
+  /** Of an exact update. */
+  readonly ballot?: Ballot | undefined
   /** A fallback counted for the read before this write. */
   readonly hasReadSloppily?: true | undefined
 }

@@ -45,7 +45,10 @@ export class WriteSender {
       object: this.object!,
     }
     const onward = this.#relays?.onwardOf(to) ?? 0
-    out.push({ kind: 'send', conversation: id, to, message: onward === 0 ? message : { ...message, onward } })
+    const ballot = this.#plan.ballot?.dot.counter
+    const sent =
+      ballot !== undefined ? { ...message, ballot } : onward === 0 ? message : { ...message, onward }
+    out.push({ kind: 'send', conversation: id, to, message: sent })
   }
 
   /** Asks `to` to keep a hint for the owner `target`. */

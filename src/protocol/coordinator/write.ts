@@ -25,6 +25,7 @@ import { type Effect, holdersOf, type Input, type Placement, type StateMachine }
 import { sameDigest } from '../membership/ring.js'
 import { DurableCopy } from './durable-copy.js'
 import { LocalCopy } from './local-copy.js'
+import { OUTBID, promisedIn } from './outbid.js'
 import { markedIf, QuorumTally, quorumOf } from './quorum.js'
 import { repairOf, timedOut } from './read.js'
 import { withRetryMark } from './retry-marks.js'
@@ -219,8 +220,19 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#giveUpOn(this.#self, nowMs, out)
     } else if (isStored) {
       if (buffered !== true && (this.#local.isInOwnRow || this.#write.sloppy)) this.#durable.found()
-      this.#count(this.#self)
+      this.#countOwn(out)
     }
+  }
+
+  #countOwn(out: Effects): void {
+    if (this.#plan.ballot?.isHeld() === false) this.#outbid(this.#self, true, out)
+    else this.#count(this.#self)
+  }
+
+  /** The node has stored the object, and does not count. A round that `isLost` does not wait for slower owners. */
+  #outbid(node: string, isLost: boolean, out: Effects): void {
+    this.#tally.fail(node)
+    if (isLost && this.#phase === 'writing') this.#reply(OUTBID, out)
   }
 
   #replicaAnswered(from: string, written: ReplicaWritten, nowMs: number, out: Effects): void {
@@ -237,6 +249,11 @@ export class WriteMachine implements StateMachine<Written | Failure> {
         this.#sender.noteStale(from)
         out.push({ kind: 'learn', conversation: this.id, from, state: written.state })
         return
+      case ReplicaStatus.outbid: {
+        const promised = promisedIn(written.state)
+        this.#plan.ballot?.outbidBy(promised)
+        return this.#outbid(from, promised > 0, out)
+      }
       case ReplicaStatus.full:
         this.#hasMetFullDisk = true
         this.#giveUpOn(from, nowMs, out)
@@ -378,7 +395,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.#setQuorumRules(placement)
     this.#durable.place()
     this.#moveToOwnRow(out)
-    if (this.#local.isStored) this.#count(this.#self)
+    if (this.#local.isStored) this.#countOwn(out)
     if (this.#object !== undefined) this.#replicate(nowMs, out)
   }
 

@@ -44,6 +44,7 @@ import { isMadeBy, lostReplaces, withoutLost } from './replaces.js'
 import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
 import { cutsOf, isCount } from './totals.js'
 import { asBackfilled, withoutBackfill } from './updates/backfills.js'
+import { STAMP_OF_NEW, STAMP_OF_REPLACED } from './updates/failed-updates.js'
 import { type ArrayChanges, addedSince, arrayChanges, isPartlyRewritten, Seen } from './updates/update.js'
 
 export interface Attempt {
@@ -51,6 +52,8 @@ export interface Attempt {
   /** From `nameOf`, if the client named the change. */
   readonly name: Uint8Array | undefined
   readonly wallMs: number
+  /** Of an exact update. */
+  readonly ballot?: number | undefined
 }
 
 /**
@@ -58,7 +61,7 @@ export interface Attempt {
  * fit what is shown in a field. The given document stays as it is.
  */
 export function applyChange(document: Document, term: number, attempt: Attempt): Document {
-  const { change, name, wallMs } = attempt
+  const { change, name, wallMs, ballot } = attempt
   const { writer } = termOf(document, term)!
   const dot = { term, number: latestOf(document, writer) + 1 }
   const edit = new Edit(document, dot, attempt)
@@ -81,6 +84,7 @@ export function applyChange(document: Document, term: number, attempt: Attempt):
     unswept: document.unswept + 1,
     terms: updated(document.terms, term, { seen: dot.number }),
     cuts: [...document.cuts, ...edit.cuts].slice(-limits.documentCuts),
+    updates: ballot === undefined ? document.updates : [{ term, number: dot.number, ballot }],
     root,
   }
   return name === undefined ? changed : withName(changed, dot, name, wallMs)
@@ -96,17 +100,19 @@ class Edit {
   readonly #seen: Seen | undefined
   /** The update has a digest, so the document is what it has read. */
   readonly #isAsRead: boolean
+  readonly #isExact: boolean
   /** The names that lead to the field at hand, for errors. */
   readonly #names: string[] = []
   /** The replaces that have lost above the field at hand. */
   #lost: readonly ChangeDot[] = []
 
-  constructor(document: Document, dot: ChangeDot, { change, wallMs }: Attempt) {
+  constructor(document: Document, dot: ChangeDot, { change, wallMs, ballot }: Attempt) {
     this.#document = document
     this.#dot = dot
     this.#wallMs = Math.floor(wallMs)
     this.#seen = change.update?.seen === undefined ? undefined : new Seen(document, change.update.seen)
     this.#isAsRead = change.update?.digest !== undefined
+    this.#isExact = ballot !== undefined
   }
 
   /** RFC 7396, section 2. */
@@ -334,6 +340,10 @@ class Edit {
 
   /** A node with a slow clock must not stamp a cell as older than those that it replaces. */
   #stampAbove({ cells }: Field, renewed?: Cell['kind']): number {
+    if (this.#isExact) {
+      const lowest = cells.every((cell) => isMadeBy(cell, [this.#dot])) ? STAMP_OF_NEW : STAMP_OF_REPLACED
+      return cells.reduce((stamp, cell) => (isCount(cell) ? stamp : Math.max(stamp, cell.amount)), lowest)
+    }
     const above = (stamp: number, cell: Cell) =>
       isCount(cell) ? stamp : Math.max(stamp, cell.amount + Number(cell.kind !== renewed))
     return Math.min(cells.reduce(above, this.#wallMs), NEVER_MS)

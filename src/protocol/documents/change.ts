@@ -57,6 +57,11 @@ export function hasReadDocument({ update }: Change): boolean {
   return Boolean(update.seen) || Object.keys(update.from).length > 0 || update.expiresAt !== undefined
 }
 
+/** True for the write of a client's `update` that runs again. Other operators beside a digest stay as writable as without. */
+export function isRerunUpdate({ update, replace, set, increment, remove, add }: Change): boolean {
+  return update?.digest !== undefined && (replace ?? set ?? increment ?? remove ?? add) === undefined
+}
+
 /** True if the change names a field or an element to remove, whatever else it does. */
 export function removesAnything({ update, set = {}, remove = {} }: Change): boolean {
   const hasLeaf = (json: Json, matches: (leaf: Json) => boolean): boolean =>

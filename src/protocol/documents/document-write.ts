@@ -9,14 +9,15 @@ import { limits } from '../../common/limits.js'
 import {
   CODES,
   clockOf,
+  type Dot,
   decodeObject,
   highestCounter,
   KernelError,
   type Prunable,
   type Sibling,
-  siblingCount,
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
+import { isSameDot } from '../updates/ballots.js'
 import { applyChange } from './apply.js'
 import { type Change, hasReadDocument, parseExpiry, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes/deletes.js'
@@ -56,6 +57,10 @@ export interface DocumentRules {
   /** How many names the document remembers. */
   readonly keptNames: number
   readonly prunable: Prunable | undefined
+  /** Of a round of exact updates (updates/round.ts). It applies at most one. */
+  readonly ballot?: number | undefined
+  /** The updates that an earlier round has written, and the dot of that version. */
+  readonly earlier?: { readonly orders: readonly ChangeOrder[]; readonly dot: Dot } | undefined
   /** Refuses a change for what it makes of the document. */
   readonly refusalOf?: ((changed: Document, before: Document) => Failure | undefined) | undefined
 }
@@ -80,6 +85,8 @@ interface Base {
 export class DocumentWrite implements Deriver {
   /** The orders that were refused. The others share the outcome of the write. */
   readonly refusals = new Map<ChangeOrder, Failure>()
+  /** The orders that this write applies, or writes again under its ballot. */
+  written: readonly ChangeOrder[] = []
   /** The document's expiry after the write; 0: never. */
   expiryMs = 0
   /** The order whose client knows the whole document as it was written. */
@@ -117,7 +124,7 @@ export class DocumentWrite implements Deriver {
   }
 
   #derive(orders: readonly ChangeOrder[], object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
-    const { node, nowMs, newest, prunable } = this.#rules
+    const { node, nowMs, newest, prunable, earlier } = this.#rules
     // A touch that this node has just written is not yet applied to the version of a change that overtook it.
     const { clock, siblings } =
       object.length === 0
@@ -152,18 +159,21 @@ export class DocumentWrite implements Deriver {
       hasReadMajority,
       unread: this.unread,
       keptNames: this.#rules.keptNames,
+      isExact: this.#rules.ballot !== undefined,
+      applied: earlier && siblings.some(({ dot }) => isSameDot(dot, earlier.dot)) ? earlier.orders : [],
       nowMs,
     }
-    let { applied, encoded } = this.#apply(orders, grounds, begun, false)
+    let { applied, repeated, encoded } = this.#apply(orders, grounds, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
-      ({ applied, encoded } = this.#apply(orders, grounds, begun, true))
+      ({ applied, repeated, encoded } = this.#apply(orders, grounds, begun, true))
+    this.written = [...applied, ...repeated]
     const keepsExpiry = !base.isNew || applied.length === 0 || (exists && !applied.some(resetsExpiry))
     this.expiryMs = this.#expiryAfter(applied, keepsExpiry ? base.versions : [])
-    if (applied.length === 0) {
+    if (this.written.length === 0) {
       this.staysUnknown = object.length === 0 && orders.length > 0
       return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
     }
-    if (knowsResult(applied, base)) this.fullyKnownTo = applied.at(-1)
+    if (applied.length > 0 && knowsResult(applied, base)) this.fullyKnownTo = applied.at(-1)
     const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
     // Another document beside this one still needs the remains.
     if (beside.some(isDocument)) beside.push(...tombstones.filter(hasRemains))
@@ -194,8 +204,10 @@ export class DocumentWrite implements Deriver {
     grounds: Grounds,
     begun: Begun,
     isNearLimit: boolean,
-  ): { applied: ChangeOrder[]; encoded: Encoded } {
+  ): { applied: ChangeOrder[]; repeated: ChangeOrder[]; encoded: Encoded } {
+    const { ballot } = this.#rules
     const applied: ChangeOrder[] = []
+    const repeated: ChangeOrder[] = []
     let draft = this.#draft(grounds, begun.document, false)
     let encoded: Encoded | undefined
     let conditionalTerm: number | undefined
@@ -203,6 +215,7 @@ export class DocumentWrite implements Deriver {
     for (const order of orders) {
       const verdict = verdictOf(order, grounds, draft)
       if (typeof verdict !== 'string') this.refusals.set(order, verdict)
+      if (verdict === 'rewrite') repeated.push(order)
       if (verdict !== 'apply') continue
       try {
         const { document } = draft
@@ -216,13 +229,14 @@ export class DocumentWrite implements Deriver {
         this.refusals.set(order, failureOf(error))
       }
     }
-    return { applied, encoded: encoded ?? this.#encode(draft.document, SHARED_BUFFER) }
+    const document = applied.length === 0 ? underBallot(draft.document, ballot) : draft.document
+    return { applied, repeated, encoded: encoded ?? this.#encode(document, SHARED_BUFFER) }
   }
 
   /** Throws RotundaError if the change does not fit the document, or its result breaks a rule. */
   #changed({ change, operation, wallMs, purges }: ChangeOrder, before: Document, begun: Begun): Document {
     const name = operation.length === 0 ? undefined : nameOf(operation)
-    const attempt = { change: asReadNow(change, before), name, wallMs }
+    const attempt = { change: asReadNow(change, before), name, wallMs, ballot: this.#rules.ballot }
     const changed = applyChange(purges ? purged(begun.document) : begun.document, begun.term, attempt)
     const refusal = this.#rules.refusalOf?.(changed, before)
     if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
@@ -231,7 +245,10 @@ export class DocumentWrite implements Deriver {
 
   #draft(grounds: Grounds, document: Document, isChanged: boolean): Draft {
     let digestNow: string | undefined
-    const isAsRead: Draft['isAsRead'] = ({ digest }) => {
+    const isAsRead: Draft['isAsRead'] = ({ digest, seen }) => {
+      if (isChanged && this.#rules.ballot !== undefined) return false
+      // The same changes give the same JSON, which is much work to show.
+      if (seen && !isChanged && isAlone(grounds) && seen === seenText(grounds.document)) return true
       digestNow ??= md5Hex(this.#shown(grounds, document, isChanged))
       return digest === digestNow
     }
@@ -239,10 +256,9 @@ export class DocumentWrite implements Deriver {
   }
 
   /** What a read would return, if the changes that have led to `document` were written. */
-  #shown({ object, versions, isNew }: Grounds, document: Document, isChanged: boolean): Uint8Array {
-    const isAlone = !isNew && siblingCount(object) === 1 && isDocument(versions[0]!)
+  #shown(grounds: Grounds, document: Document, isChanged: boolean): Uint8Array {
     const { nowMs, newest } = this.#rules
-    return isChanged || isAlone ? showDocument(document) : shownBytes(object, nowMs, newest)
+    return isChanged || isAlone(grounds) ? showDocument(document) : shownBytes(grounds.object, nowMs, newest)
   }
 
   #encode(changed: Document, buffer?: Buffer): Encoded {
@@ -280,6 +296,19 @@ export class DocumentWrite implements Deriver {
     const lastMs = Math.max(0, ...wanted)
     return lastMs === NEVER_MS ? 0 : lastMs
   }
+}
+
+/** True if the object has nothing but one version of a document. */
+function isAlone({ siblings, versions, isNew }: Grounds): boolean {
+  return !isNew && siblings.length === 1 && isDocument(versions[0]!)
+}
+
+/** The document with this ballot for its latest exact update. */
+function underBallot(document: Document, ballot: number | undefined): Document {
+  const latest = document.updates.at(-1)
+  return latest === undefined || ballot === undefined
+    ? document
+    : { ...document, updates: [{ ...latest, ballot }] }
 }
 
 /** The document and the term for a change, if it is conditional. `term` is that of an earlier one in this write. */

@@ -93,6 +93,11 @@ export interface Creator {
   readonly deleted: number
 }
 
+/** An exact update (updates/failed-updates.ts). */
+export interface ExactUpdate extends ChangeDot {
+  readonly ballot: number
+}
+
 /** Later than every time, and the greatest that 48 bits hold. */
 export const NEVER_MS = 2 ** 48 - 1
 
@@ -114,6 +119,8 @@ export interface Document {
   readonly names: readonly NameBlock[]
   /** Oldest first. */
   readonly cuts: readonly Cut[]
+  /** The latest one, and those that were joined with it. By rising ballot. */
+  readonly updates: readonly ExactUpdate[]
   readonly root: Field
 }
 
@@ -128,6 +135,7 @@ export const EMPTY_DOCUMENT: Document = {
   terms: [],
   names: [],
   cuts: [],
+  updates: [],
   root: EMPTY_FIELD,
 }
 

@@ -28,6 +28,7 @@ import {
   type Sibling,
   type Write,
 } from '../../kernel/index.js'
+import { isBallotActor } from '../updates/ballots.js'
 import { NEVER_MS } from './document.js'
 import { beginsLikeJsonObject, hasRemains, isDocument } from './origins.js'
 import { newestOf } from './versions.js'
@@ -57,9 +58,18 @@ export function storedLife(clock: Uint8Array, context: Uint8Array): StoredLife {
   const [stored, read] = [clockIn(clock), clockIn(context)]
   const order = lifeIn(stored) - lifeIn(read)
   if (order > 0) return 'later'
-  if (!read.some((entry) => isOfWriter(entry) && stored.some(({ actor }) => isSame(actor, entry.actor))))
-    return 'unrelated'
+  if (!areRelated(stored, read)) return 'unrelated'
   return order < 0 ? 'earlier' : 'same'
+}
+
+/** Every life has the actor of ballots. It tells something only by its counter, or where pruning has left no other. */
+function areRelated(stored: readonly ClockEntry[], read: readonly ClockEntry[]): boolean {
+  const writers = read.filter(isOfWriter)
+  const hasNode = writers.some(({ actor }) => !isBallotActor(actor))
+  return writers.some(({ actor, contiguous }) => {
+    const entry = stored.find((other) => isSame(other.actor, actor))
+    return entry !== undefined && (!isBallotActor(actor) || !hasNode || entry.contiguous === contiguous)
+  })
 }
 
 /**

@@ -16,6 +16,7 @@ import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './doc
 import { decodeCarried, decodeDocument, originOf } from './encoding/format.js'
 import { joinDocuments } from './join.js'
 import { withoutRepeats } from './names.js'
+import { afterFailedUpdates } from './updates/failed-updates.js'
 
 /** The content type under which versions are stored. */
 export const DOCUMENT_TYPE = 'application/vnd.rotunda.document'
@@ -156,7 +157,7 @@ function idIfRemoved({ id, isRemoved }: Put): number[] {
 /** Throws KernelError for malformed bytes. */
 export function joinAll(documents: readonly Document[]): Document {
   if (documents.length <= 1) return documents[0] ?? EMPTY_DOCUMENT
-  return withoutRepeats(afterDeletes(documents).reduce(joinDocuments))
+  return withoutRepeats(afterFailedUpdates(afterDeletes(documents)).reduce(joinDocuments))
 }
 
 /** Without the fields that were put. Malformed bytes stay as they are, and fail where they are used. */

@@ -11,7 +11,7 @@
  * a repeated replace and win against the other, and nothing would be left of either.
  */
 import type { ChangeDot } from './document.js'
-import { CELL, type Cell, type Field, NO_FIELDS } from './fields.js'
+import { CELL, type Field, NO_FIELDS } from './fields.js'
 
 /** The replaces that have lost in this field, and the `outer` ones that have lost above it. */
 export function lostReplaces({ cells }: Field, outer: readonly ChangeDot[] = []): readonly ChangeDot[] {
@@ -21,7 +21,7 @@ export function lostReplaces({ cells }: Field, outer: readonly ChangeDot[] = [])
   return [...outer, ...rivals.sort((a, b) => a.amount - b.amount).slice(0, -1)]
 }
 
-export function isMadeBy(cell: Cell, changes: readonly ChangeDot[]): boolean {
+export function isMadeBy(cell: ChangeDot, changes: readonly ChangeDot[]): boolean {
   return changes.some(({ term, number }) => cell.term === term && cell.number === number)
 }
 

@@ -14,8 +14,16 @@ import { hasRemains } from './origins.js'
 import { GONE_SINCE_READ, refusalForLife, STALE_READ, type Stored } from './updates/stale-reads.js'
 import { isGoneSinceRead, losesNothing } from './updates/without-context.js'
 
-/** A `Failure` refuses the change. A `repeat` is part of the document already. A change with `no-effect` succeeds unwritten. */
-export type Verdict = Failure | 'repeat' | 'no-effect' | 'apply'
+/** A `Failure` refuses the change. */
+export type Verdict =
+  | Failure
+  /** It is part of the document already. */
+  | 'repeat'
+  /** The same for an exact update. A ballot may have passed over it since, so the document is written under this one. */
+  | 'rewrite'
+  /** It succeeds unwritten. */
+  | 'no-effect'
+  | 'apply'
 
 /** What the changes of one write are judged by. */
 export interface Grounds extends Stored {
@@ -28,6 +36,9 @@ export interface Grounds extends Stored {
   readonly unread: Failure | undefined
   /** How many names the document remembers. */
   readonly keptNames: number
+  readonly isExact: boolean
+  /** The orders that one of the siblings is known to have applied, with a name or without. */
+  readonly applied: readonly ChangeOrder[]
 }
 
 /** The write, as far as its earlier changes have made it. */
@@ -40,8 +51,9 @@ export interface Draft {
 
 export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): Verdict {
   const { change, operation, readContext } = order
+  if (grounds.applied.includes(order)) return ofRepeat(grounds)
   if (isTooLate(order, grounds)) return REPEAT_TOO_LATE
-  if (operation.length > 0 && knowsName(draft.document, nameOf(operation))) return 'repeat'
+  if (operation.length > 0 && knowsName(draft.document, nameOf(operation))) return ofRepeat(grounds)
   if (order.mustExist && !grounds.exists && !draft.isChanged)
     return grounds.unread ?? (grounds.isInformed ? NO_DOCUMENT : MAYBE_ELSEWHERE)
   if (order.purges && versionsToPurge([...grounds.versions, ...grounds.tombstones]).length === 0)
@@ -54,6 +66,12 @@ export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): V
   const mayExtend = order.expiryMs !== undefined && !grounds.hasReadMajority
   const isMissing = grounds.isNew && !draft.isChanged
   return isMissing && isRemoval(change) && !mayExtend ? 'no-effect' : 'apply'
+}
+
+/** The write of a whole document would also replace the values beside it. */
+function ofRepeat({ isExact, exists, isNew, siblings }: Grounds): Verdict {
+  if (!isExact) return 'repeat'
+  return exists && (!isNew || siblings.length === 1) ? 'rewrite' : STALE_READ
 }
 
 function unmetCondition(

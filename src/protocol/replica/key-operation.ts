@@ -26,6 +26,8 @@ export interface KeyMerge {
   readonly isOfJob?: boolean
   /** Takes the result in place of a conversation or peer. */
   readonly done?: (fault: LocalFault | 'refused' | undefined) => void
+  /** Of a peer's exact update. The answer counts only if no higher ballot is promised once it is stored. */
+  readonly bid?: { readonly rowKey: Uint8Array; readonly ballot: number } | undefined
   /** For an atomic key. It takes the result in place of a conversation or peer. */
   readonly vote?: PendingVote
 }

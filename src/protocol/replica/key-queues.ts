@@ -8,6 +8,7 @@ import {
   applyWrite,
   applyWriteBound,
   CODES,
+  type Dot,
   mergeBound,
   mergeRow,
   objectDigest,
@@ -18,6 +19,7 @@ import {
   rowFlags,
   rowObject,
   setIncomplete,
+  withDotOf,
   withoutExpired,
 } from '../../kernel/index.js'
 import { rowForPut } from '../documents/lives.js'
@@ -68,6 +70,11 @@ export type KeyEffect =
 /** The envelope's flag of a row written over an unreadable one. */
 const INCOMPLETE = 2
 const NOTHING = new Uint8Array(0)
+/** For a row that is never stored. */
+const SCRATCH: RowMemory = {
+  take: (_, bytes) => Buffer.allocUnsafe(bytes),
+  fit: (_, buffer, bytes) => buffer.subarray(0, bytes),
+}
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
 export class KeyQueue extends QueueOfKey<KeyOperation> {
@@ -229,20 +236,29 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   #write(queue: KeyQueue, operation: KeyWrite, out: KeyEffect[]): void {
     const planned = writeFor(operation, queue.row ?? NOTHING, this.#actors.next)
     if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
-    const { write, context } = planned
+    const { write, context, dot } = planned
     const row = rowForPut(queue.row ?? NOTHING, write)
-    const buffer = this.#memory.take(queue.rowKey, applyWriteBound(row, context, write))
+    const memory = dot === undefined ? this.#memory : SCRATCH
+    const buffer = memory.take(queue.rowKey, applyWriteBound(row, context, write))
     const fields = queue.unreadable ? { ...write, incomplete: true } : write
     const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, buffer)
-    const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code))
+    const minted = memory.fit(queue.rowKey, buffer, Math.max(0, code))
     if (code > 0) {
-      const actor = rowActor(made)
+      const actor = rowActor(minted)
       this.#actors.used(actor)
+      const made = dot === undefined ? minted : this.#withDot(queue.rowKey, minted, dot)
       this.#replaceRow(queue, made, operation, out)
-      out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
+      out.push({ kind: 'applied', operation, code, object: rowObject(made), actor: dot?.actor ?? actor })
       return
     }
     this.#notWritten(queue, operation, code, out)
+  }
+
+  /** The clock keeps the dot that this node has minted, by which a document tells its unbroken terms. */
+  #withDot(rowKey: Uint8Array, minted: Uint8Array, dot: Dot): Uint8Array {
+    const renamed = withDotOf(rowObject(minted), rowActor(minted)!, dot)
+    const buffer = this.#memory.take(rowKey, mergeBound(minted, renamed))
+    return this.#memory.fit(rowKey, buffer, mergeRow(minted, renamed, false, buffer))
   }
 
   #notWritten(queue: KeyQueue, operation: KeyWrite, code: number, out: KeyEffect[]): void {

@@ -154,6 +154,7 @@ test('all records of a document survive its encoding', (t) => {
       fc.record({ path: large, writer, first: number, last: fc.constantFrom(3, 300), amount: fc.integer() }),
     ),
     puts: few(fc.tuple(put, state).map(([one, flags]) => ({ ...one, ...flags }))),
+    updates: few(fc.record({ term: large, number: large, ballot: large })),
     creators: few(fc.record({ id: large, written: large, deleted: large })),
   })
   const property = fc.property(records, (given) => {

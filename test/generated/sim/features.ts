@@ -122,6 +122,11 @@ const OF_CLIENTS = {
       documentOperations: prng.pick([2, 8, limits.documentOperations, limits.documentOperations]),
     }),
   },
+  updates: {
+    effect: ['exact updates resolved'],
+    needs: ['anti-entropy'],
+    draw: (prng) => ({ updateClients: prng.whole(2, 5), updateRequests: prng.pick([40, 80]) }),
+  },
 } satisfies Record<string, Feature>
 
 const OF_NODES = {

@@ -371,7 +371,12 @@ export class FinalPhase {
     // Chains, and seeds with atomic keys or documents, skip the quiet time, to stay cheap. Expired rows must have left before it.
     const { sessions, sharesKeys, atomicClients, documentClients, asShipped, backups, chain } = world.config
     if (chain !== undefined) return true
-    if (!world.hosts.every(hasNoDamage) || sharesKeys || atomicClients + documentClients > 0) return true
+    if (
+      !world.hosts.every(hasNoDamage) ||
+      sharesKeys ||
+      atomicClients + documentClients + world.config.updateClients > 0
+    )
+      return true
     if (sessions && (asShipped || backups > 0)) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())

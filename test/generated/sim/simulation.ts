@@ -54,6 +54,7 @@ import { RingSplitScenario } from './scenarios/ring-split.js'
 import { SharedKeyScenario } from './scenarios/shared-keys.js'
 import { SiteScenario } from './scenarios/sites.js'
 import { TenantScenario } from './scenarios/tenants.js'
+import { UpdateScenario } from './scenarios/updates.js'
 import { WatchScenario } from './scenarios/watches.js'
 import { type Config, losesData } from './swarm.js'
 import { Timeline } from './timeline.js'
@@ -96,6 +97,7 @@ export class Simulation {
   readonly #clones: CloneScenario | undefined
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
+  readonly #updates: UpdateScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
   readonly #indexes: IndexScenario | undefined
   readonly #tenants: TenantScenario
@@ -140,6 +142,8 @@ export class Simulation {
       config.clones === 'none' ? undefined : new CloneScenario(this.#deps, this.#prng.split('clones'), make)
     this.#documents =
       config.documentClients > 0 ? new DocumentScenario(this.#deps, this.#prng.split('documents')) : undefined
+    this.#updates =
+      config.updateClients > 0 ? new UpdateScenario(this.#deps, this.#prng.split('updates')) : undefined
     this.#atomic =
       config.atomicClients > 0 ? new AtomicScenario(this.#deps, this.#prng.split('atomic')) : undefined
     this.#shared = config.sharesKeys
@@ -195,6 +199,7 @@ export class Simulation {
         this.#runUntil(untilMs, done),
       ).run(this.#sessions, this.#watches, this.#atomic, this.#documents, this.#shared)
     this.#atomic?.judge()
+    if (!this.#violations.any) this.#updates?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any) this.#tenants.judge((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any)
       new RepairCheck(this.#deps, (untilMs, done) => this.#runUntil(untilMs, done)).judge(this.#diskLosses)
@@ -271,6 +276,7 @@ export class Simulation {
       this.#watches,
       this.#atomic,
       this.#documents,
+      this.#updates,
       this.#shared,
       this.#indexes,
       this.#sites,
@@ -307,7 +313,14 @@ export class Simulation {
 
   #chain(plan: Plan): boolean {
     const runUntil = (untilMs: number, done: () => boolean) => this.#runUntil(untilMs, done)
-    const scenarios = [this.#sessions, this.#watches, this.#atomic, this.#documents, this.#indexes]
+    const scenarios = [
+      this.#sessions,
+      this.#watches,
+      this.#atomic,
+      this.#documents,
+      this.#updates,
+      this.#indexes,
+    ]
     const lasting = [...scenarios, this.#backupScenario].filter((scenario) => scenario !== undefined)
     this.#timeline.trace.act(this.#timeline.nowMs, describePlan(plan))
     const clones = this.#clones

@@ -24,6 +24,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'documents updated': 'an update wrote what it had made of its read',
   'updates refused': 'an update found its document deleted or expired',
   'updates of an earlier life refused': 'an update found its document deleted, and another one put',
+  'exact updates resolved by a repeat': 'the repeat of an exact update without an answer has resolved',
   'stale updates refused': 'an update with rerun found its document changed',
   'missing documents not created': 'a change with create: false found no document',
   'document deletes refused': 'the context of a delete had missed a change',

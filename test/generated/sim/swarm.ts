@@ -180,6 +180,9 @@ export interface Config {
   readonly indexes: boolean
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
   readonly documentClients: number
+  /** Clients of exact updates, and the calls of all of them. */
+  readonly updateClients: number
+  readonly updateRequests: number
   readonly documentRequests: number
   /** The names that a document keeps. With few, increments go into totals as they do after hundreds of changes. */
   readonly documentOperations: number
@@ -272,6 +275,8 @@ const NO_FEATURES = {
   sitesApartMs: 0,
   siteOutages: 0,
   documentClients: 0,
+  updateClients: 0,
+  updateRequests: 0,
   documentRequests: 0,
   documentOperations: limits.documentOperations,
 } satisfies Partial<Config>

@@ -12,6 +12,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'src/node/6-features/listing/spare-members.ts': 'picks whom to ask',
   'src/node/4-upkeep/rebalance/rebalancer.ts': 'records transfers, whose exchanges were judged when they ran',
   'src/protocol/joining/sponsor.ts': 'admits nodes',
+  'src/protocol/updates/promises.ts': 'counts no ballot during a refill, and raises its floor after one',
   'src/protocol/watch/log-history.ts': 'forgets history when the membership changes',
   'src/node/7-assembly/collect-metrics.ts': 'shows it',
   'src/node/4-upkeep/health/': 'shows it',

@@ -48,6 +48,12 @@ export function noSecondZone(needed: number, got: number, n: number): Failure {
   return { ...unreachable(needed, got, n), message }
 }
 
+export const NO_VOTE: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'This node cannot coordinate an update of the key now; nothing was written.',
+}
+
 export const ONE_COPY: Failure = {
   status: 'error',
   code: 'BAD_PARAM',

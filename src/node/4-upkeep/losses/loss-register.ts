@@ -63,7 +63,7 @@ interface LossRegisterDeps {
   readonly membership: Pick<Membership, 'self' | 'state' | 'ring'>
   readonly peers: { readonly ids: readonly string[] }
   send(to: string, message: Message): void
-  /** Makes new versions of atomic keys higher than any that may be lost. */
+  /** Makes new versions of atomic keys higher than any that may be lost, and keeps new updates from covering lost ones. */
   outrunLostVersions(): void
 }
 
@@ -242,7 +242,9 @@ export class LossRegister implements Service {
   }
 
   #publish(losses: readonly Loss[]): void {
-    if (this.#learn(losses)) this.#tell(this.#deps.peers.ids)
+    if (!this.#learn(losses)) return
+    this.#deps.outrunLostVersions()
+    this.#tell(this.#deps.peers.ids)
   }
 
   /** True if anything was new. A record whose removal is not known yet is dropped: it comes again. */

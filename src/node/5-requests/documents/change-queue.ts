@@ -16,13 +16,13 @@ export interface QueuedChange {
   done: ((outcome: Written | Failure) => void) | undefined
 }
 
-/** An ordered delete has a turn of its own, so that no change comes between its read and its tombstone. */
-interface QueuedDelete extends Omit<QueuedChange, 'order'> {
+/** An ordered delete or put has a turn of its own, so that no change comes between its read and its write. */
+interface QueuedAlone extends Omit<QueuedChange, 'order'> {
   readonly order?: undefined
   begin(ended: (outcome: Written | Failure) => void): void
 }
 
-type Queued = QueuedChange | QueuedDelete
+type Queued = QueuedChange | QueuedAlone
 
 /** Called when a write ends, with a function that gives the outcome of each of its changes. */
 export type Ended = (outcomeOf: (change: QueuedChange) => Written | Failure) => void
@@ -115,13 +115,14 @@ export abstract class ChangeQueue {
 
 /**
  * How many of the first changes can share a write: they ask for the same quorum, are no larger than one may be, and all
- * or none of them replace the whole document.
+ * or none of them replace the whole document. The same goes for exact updates, whose write a higher ballot may drop.
  */
 function shareable(waiting: readonly Queued[]): number {
   let bytes = 0
   const end = waiting.findIndex(({ write, order }, at) => {
     const { write: first, order: firstOrder } = waiting[0]!
     if (order === undefined || firstOrder === undefined) return at > 0
+    if (write.isExact !== first.isExact) return true
     if (!order.change.replaceAll !== !firstOrder.change.replaceAll) return true
     bytes += write.value.length
     const fits = at < limits.changesInWrite && bytes <= limits.changeBytes

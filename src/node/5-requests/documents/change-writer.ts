@@ -3,24 +3,23 @@
 import { decodeObject, readContext, splitRowKey } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { markedIf, quorum, quorumOf, withinZone } from '../../../protocol/coordinator/quorum.js'
-import type { WritePlan, Written } from '../../../protocol/coordinator/write-plan.js'
+import type { CoordinatedWrite, Written } from '../../../protocol/coordinator/write-plan.js'
 import { ChangeMachine } from '../../../protocol/documents/change-machine.js'
 import { hashOf } from '../../../protocol/documents/document.js'
-import { DocumentWrite } from '../../../protocol/documents/document-write.js'
+import { type DocumentRules, DocumentWrite } from '../../../protocol/documents/document-write.js'
 import { isDocument } from '../../../protocol/documents/origins.js'
 import { MAYBE_ELSEWHERE } from '../../../protocol/documents/verdict.js'
 import { showsConflict } from '../../../protocol/documents/versions.js'
-import { type DurableBy, type Failure, holdersOf, type Placement } from '../../../protocol/effects.js'
+import { type Failure, holdersOf, type Placement } from '../../../protocol/effects.js'
 import { excessOfTerms, termsOfDocument } from '../../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../../protocol/membership/membership.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
 import type { PrunableFingerprints } from '../../2-local/replica/prunable-fingerprints.js'
 import type { Replica } from '../../2-local/replica/replica.js'
+import { type Coordination, type ExactUpdates, failureOfUpdate } from '../exact-updates.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 
 const NOTHING = new Uint8Array(0)
-
-type WriteDone = (outcome: Written | Failure) => void
 
 export interface ChangeWriterDeps {
   readonly clock: Clock
@@ -33,26 +32,16 @@ export interface ChangeWriterDeps {
   readonly node: { readonly prunable: PrunableFingerprints }
 }
 
-/** What changes share with the coordinator's other requests. */
-interface Coordination {
-  readonly replicaSelector: {
-    readonly lateAfterMs: number
-    of(placement: Placement, needed: number, nowMs: number): readonly string[]
-  }
-  canRelay(owner: string): boolean
-  durableBy(): DurableBy
-  readonly disks: WritePlan['disks']
-  onAnswer(done: WriteDone): WriteDone
-}
-
 export class ChangeWriter extends ChangeQueue {
   readonly #deps: ChangeWriterDeps
   readonly #coordination: Coordination
+  readonly #exact: ExactUpdates
 
-  constructor(deps: ChangeWriterDeps, coordination: Coordination) {
+  constructor(deps: ChangeWriterDeps, coordination: Coordination, exact: ExactUpdates) {
     super(deps.clock)
     this.#deps = deps
     this.#coordination = coordination
+    this.#exact = exact
   }
 
   /**
@@ -68,6 +57,7 @@ export class ChangeWriter extends ChangeQueue {
     const { replicaSelector, durableBy, disks, onAnswer } = this.#coordination
     const deadlineMs = Math.max(...changes.map(({ write }) => write.deadlineMs))
     const write = { ...changes[0]!.write, deadlineMs, returnObject: true }
+    if (write.isExact) return this.#beginExact(write, changes, ended)
     const placement = membership.ring.placementOf(write.rowKey)
     const needed = quorumOf(write.w, placement.owners.length)
     const near = write.zone ?? (needed === 1 ? zoneAmongSeveral(membership.self, placement) : undefined)
@@ -94,7 +84,7 @@ export class ChangeWriter extends ChangeQueue {
       const isUnsure = changes.every(({ order }) => document.refusals.get(order) === MAYBE_ELSEWHERE)
       if (isUnsure && reads === 'near' && zone !== undefined) return this.begin(changes, ended, 'all zones')
       if (document.staysUnknown) {
-        const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: plan.self } as const
+        const nothing = nothingWritten(plan.self)
         return ended(
           ({ order }) =>
             document.refusals.get(order) ?? document.unread ?? markedIf(machine.hasReadSloppily, nothing),
@@ -109,7 +99,35 @@ export class ChangeWriter extends ChangeQueue {
     conversations.begin(machine, nowMs, answer)
   }
 
-  #documentWrite(rowKey: Uint8Array, placement: Placement, changes: readonly QueuedChange[]): DocumentWrite {
+  #beginExact(write: CoordinatedWrite, changes: readonly QueuedChange[], ended: Ended): void {
+    const { rowKey } = write
+    this.#exact.run<DocumentWrite>(
+      write,
+      (ballot, before) => {
+        const earlier = before && { dot: before.dot, orders: before.update.written }
+        const placement = this.#deps.membership.ring.placementOf(rowKey)
+        const document = this.#documentWrite(rowKey, placement, changes, { ballot, earlier })
+        document.isInformed = true
+        return document
+      },
+      ({ outcome, judged, applied }) => {
+        const shared = outcome.status === 'ok' ? writtenFor(outcome, judged!) : undefined
+        const unwritten = judged?.staysUnknown ? nothingWritten(this.#deps.membership.self) : outcome
+        ended((change) => {
+          const own = shared?.(change) ?? judged?.refusals.get(change.order) ?? unwritten
+          const wasApplied = applied.some(({ update }) => update.written.includes(change.order))
+          return own.status === 'ok' ? own : failureOfUpdate(own, wasApplied)
+        })
+      },
+    )
+  }
+
+  #documentWrite(
+    rowKey: Uint8Array,
+    placement: Placement,
+    changes: readonly QueuedChange[],
+    { ballot, earlier }: Pick<DocumentRules, 'ballot' | 'earlier'> = {},
+  ): DocumentWrite {
     const { membership, clock, node, documentOperations } = this.#deps
     const { bucket: name, key } = splitRowKey(rowKey)
     const [bucket, paths] = [
@@ -124,6 +142,8 @@ export class ChangeWriter extends ChangeQueue {
       newest: bucket?.newest === true,
       ttlMs: bucket?.ttlMs,
       keptNames: documentOperations,
+      ballot,
+      earlier,
       prunable: node.prunable.at(nowMs),
       refusalOf: (changed, before) =>
         excessOfTerms(
@@ -145,6 +165,10 @@ function authorOf(self: string, placement: Placement): number {
 
 function zoneAmongSeveral(self: string, { owners, zones }: Placement): string | undefined {
   return zones?.span(owners) ? zones.of(self) : undefined
+}
+
+function nothingWritten(self: string): Written {
+  return { status: 'ok', context: NOTHING, object: undefined, fastest: self }
 }
 
 const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'

@@ -2,6 +2,7 @@
 
 import { isSlowBeside } from '../../../common/health-judge.js'
 import { floorAfterLoss, floorOf } from '../../../protocol/atomic/floor.js'
+import { withNextEra } from '../../../protocol/updates/ballots.js'
 import type { HintReplay } from '../../2-local/hints/hint-replay.js'
 import { DiskStallMonitor } from '../../2-local/replica/disk-stall-monitor.js'
 import { SecondCopy } from '../../3-cluster/identity/second-copy.js'
@@ -56,8 +57,11 @@ export function wireHealth(base: Base, { membershipService }: Cluster, { tokens 
     ...asking,
   })
   const atomicAvailability = new AtomicAvailability({ membership, peers, durability, send })
-  const outrunLostVersions = () =>
+  const outrunLostVersions = () => {
     membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
+    const next = withNextEra(membership.latest)
+    if (next !== membership.latest) membershipService.offer(next)
+  }
   const losses = new LossRegister({
     clock,
     log,

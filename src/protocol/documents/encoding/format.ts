@@ -5,6 +5,7 @@ import {
   type Creator,
   type Cut,
   type Document,
+  type ExactUpdate,
   HASH_BYTES,
   type NameBlock,
   NEVER_MS,
@@ -74,10 +75,10 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
   return { value: out.written, fieldBytes: out.length - fieldsAt }
 }
 
-function writeBeginning(out: Output, { begunMs, puts, writers, creators }: Document): void {
+function writeBeginning(out: Output, { begunMs, puts, writers, creators, updates }: Document): void {
   const conditional = writers.filter(({ isConditional }) => isConditional)
   const conditionalPuts = puts.filter(({ isConditional }) => isConditional)
-  const hasDeleteRecord = conditional.length + creators.length + conditionalPuts.length > 0
+  const hasDeleteRecord = conditional.length + creators.length + conditionalPuts.length + updates.length > 0
   if (begunMs === 0 && puts.length === 0 && !hasDeleteRecord) return
   writeExtension(out, NO_FIELDS, () => {
     out.u48(begunMs)
@@ -97,9 +98,16 @@ function writeBeginning(out: Output, { begunMs, puts, writers, creators }: Docum
       out.varint(written)
       out.varint(deleted)
     }
-    if (conditionalPuts.length === 0) return
+    if (conditionalPuts.length + updates.length === 0) return
     out.varint(conditionalPuts.length)
     for (const put of conditionalPuts) out.varint(puts.indexOf(put))
+    if (updates.length === 0) return
+    out.varint(updates.length)
+    for (const { term, number, ballot } of updates) {
+      out.u48(term)
+      out.varint(number)
+      out.varint(ballot)
+    }
   })
 }
 
@@ -151,6 +159,7 @@ export function decodeDocument(value: Uint8Array): Document {
     origin,
     puts,
     creators: readDeleteRecord(extension, writers, puts),
+    updates: readUpdates(extension),
     begunMs,
     time,
     unswept,
@@ -196,6 +205,17 @@ function readDeleteRecord(reader: Reader | undefined, writers: Writer[], puts: P
     puts[at] = { ...(puts[at] ?? reader.fail('A conditional put is not listed')), isConditional: true }
   }
   return creators
+}
+
+/** Documents that no exact update has written lack this part. */
+function readUpdates(reader: Reader | undefined): ExactUpdate[] {
+  const updates: ExactUpdate[] = []
+  if (reader === undefined || reader.left === 0) return updates
+  for (let left = reader.varint(); left > 0; left--) {
+    if (updates.length === limits.documentEntries) reader.fail('Too many updates')
+    updates.push({ term: reader.u48(), number: reader.varint(), ballot: reader.varint() })
+  }
+  return updates
 }
 
 /** The attributes of a document's tombstone (tombstone.ts). */

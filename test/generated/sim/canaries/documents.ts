@@ -71,8 +71,8 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     REPEATS,
     {
       file: at('origins'),
-      find: 'withoutRepeats(afterDeletes(documents).reduce(joinDocuments))',
-      replace: 'afterDeletes(documents).reduce(joinDocuments)',
+      find: 'return withoutRepeats(',
+      replace: 'return (',
     },
   ),
   canary(

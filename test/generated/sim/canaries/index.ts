@@ -30,6 +30,7 @@ import { STORAGE_CANARIES } from './storage.js'
 import { TENANT_CANARIES } from './tenants.js'
 import { TIME_CANARIES } from './time.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
+import { UPDATE_CANARIES } from './updates.js'
 import { WATCH_CANARIES } from './watch.js'
 import { WHOLENESS_CANARIES } from './wholeness.js'
 
@@ -56,6 +57,7 @@ export const CANARIES: readonly Canary[] = [
   ...WHOLENESS_CANARIES,
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
+  ...UPDATE_CANARIES,
   ...LISTING_CANARIES,
   ...GROUP_CANARIES,
   ...INDEX_CANARIES,

@@ -96,11 +96,15 @@ export function drawPlan(seed: number): Plan {
     // A staging cluster calls all through the chain. A joiner is the member that it can mislead most easily.
     ['clones', role === 'joiner' ? 0.2 : 0.03],
   ]
+  const updates: Name[] = new Prng(`updates of chain ${seed}`).chance(0.3) ? ['updates'] : []
   return {
     nodes,
     n,
     victim: { founder: 0, member: prng.whole(1, 2), joiner: nodes, leaver: prng.below(3) }[role],
-    features: [...new Set(chances.flatMap(([name, chance]) => (prng.chance(chance) ? name : [])))],
+    features: [
+      ...new Set(chances.flatMap(([name, chance]) => (prng.chance(chance) ? name : []))),
+      ...updates,
+    ],
     reads: prng.pick([0, 2, 4]),
     staysDown: prng.chance(0.3),
     steps,
@@ -172,6 +176,7 @@ export function clusterOf(seed: number, plan: Plan): ConfigOverrides {
     ...has('tombstone-gc', { gcEveryMs: prng.pick([400, 1_500]) }),
     ...has('atomic', { atomicClients: 2, atomicRequests: 50, atomicThinkMs: 200 }),
     ...has('atomic', { roundFaults: 0, troubledPhases: 0 }),
+    ...has('updates', { updateClients: 3, updateRequests: 40 }),
     ...has('documents', { documentClients: 2, documentRequests: 30 }),
     ...has('watches', { watchers: 2 }),
     ...has('clones', { clones: 'staging' }),

@@ -23,6 +23,7 @@ export const INVARIANTS = {
   identity: 'a member gave way to its clone, a clone went on, or a second cluster went unreported',
   atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
   time: "the cluster's time has followed one wrong clock, or a lease began too early",
+  updates: 'an update that has resolved is lost, counts twice, or has not seen another',
   documents: 'a document does not show exactly the changes that it holds, or has lost one',
   repairs: 'with all members up, a repair did not end or a row that exists did not become readable',
   losses: 'lost keys were not reported, or a loss was reported that was none',

@@ -156,9 +156,7 @@ export class LifeStories {
       this.#wrong(`counts as deleted after [${since}]`)
     if (coordinators.length > 0 && (isDeleted || (reruns && since.length > 0)))
       this.#wrong(`took an update${reruns ? ' with rerun' : ''} that had read before [${since}]`)
-    // In a failover each coordinator may take one.
-    if (new Set(coordinators).size < coordinators.length)
-      this.#wrong('took two updates with rerun of one read')
+    if (coordinators.length > 1) this.#wrong('took two updates with rerun of one read')
     if (since.length === 0 && codes.every((code) => code === 'STALE_READ'))
       this.#wrong('counts as changed, and nobody has changed it')
   }

@@ -1,0 +1,150 @@
+/** Runs the rounds of an exact update (protocol/updates/round.ts) until one counts, it is refused, or its time is up. */
+
+import { backoffMs } from '../../common/backoff.js'
+import type { Dot } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Random } from '../../ports/random.js'
+import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import type { CoordinatedWrite, WritePlan, Written } from '../../protocol/coordinator/write-plan.js'
+import type { DurableBy, Placement } from '../../protocol/effects.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import type { Promises } from '../../protocol/updates/promises.js'
+import { Pause, type Update, UpdateRound } from '../../protocol/updates/round.js'
+import { isBegun, NO_VOTE } from '../1-base/api/refusals.js'
+import type { Failure } from '../1-base/api/requests.js'
+import type { Conversations } from '../2-local/peers/conversations.js'
+
+export interface ExactUpdatesDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly membership: Membership
+  readonly conversations: Conversations
+  readonly promises: Promises
+}
+
+type Done = (outcome: Written | Failure) => void
+
+/** What the writes that read first share with the coordinator's other requests. */
+export interface Coordination {
+  readonly replicaSelector: {
+    readonly lateAfterMs: number
+    of(placement: Placement, needed: number, nowMs: number): readonly string[]
+  }
+  canRelay(owner: string): boolean
+  durableBy(): DurableBy
+  readonly disks: WritePlan['disks']
+  onAnswer(done: Done): Done
+}
+
+/** A round that has applied the update. It may be stored, whatever came of that round. */
+export interface Applied<Made> {
+  readonly dot: Dot
+  readonly update: Made
+}
+
+export interface Ending<Made> {
+  readonly outcome: Written | Failure
+  /** That of the last round, if it has seen the row. Its refusals go before the outcome. */
+  readonly judged: Made | undefined
+  readonly applied: readonly Applied<Made>[]
+}
+
+interface Run<Made> {
+  readonly write: CoordinatedWrite
+  make(ballot: number, earlier: Applied<Made> | undefined): Made
+  ended(ending: Ending<Made>): void
+  readonly applied: Applied<Made>[]
+  settled: Uint8Array | undefined
+  outbids: number
+}
+
+/** One refusal tells the ballot to beat, so the next round follows at once. Further ones mean a rival, or a disk to wait for. */
+const FIRST_PAUSE_MS = 10
+const LONGEST_PAUSE_MS = 200
+
+const OUT_OF_TIME: Failure = { status: 'error', code: 'TIMEOUT' }
+const IN_DOUBT: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The update was stored, but no majority of the owners has confirmed it. It may or may not count.',
+}
+const NO_MAJORITY =
+  'An update needs a majority of the owners of its key, and too few answered; nothing was written.'
+
+export class ExactUpdates {
+  readonly #deps: ExactUpdatesDeps
+  readonly #coordination: Coordination
+
+  constructor(deps: ExactUpdatesDeps, coordination: Coordination) {
+    this.#deps = deps
+    this.#coordination = coordination
+  }
+
+  /** `make` gives the update for each round. */
+  run<Made extends Update>(
+    write: CoordinatedWrite,
+    make: Run<Made>['make'],
+    ended: Run<Made>['ended'],
+  ): void {
+    this.#round({ write, make, ended, applied: [], settled: undefined, outbids: 0 })
+  }
+
+  #round<Made extends Update>(run: Run<Made>): void {
+    const { conversations, membership, clock, promises } = this.#deps
+    const { replicaSelector, durableBy, disks, onAnswer } = this.#coordination
+    const { write } = run
+    const { self } = membership
+    const placement = membership.ring.placementOf(write.rowKey)
+    const { owners } = placement
+    if (!owners.includes(self) || !promises.mayVote) return end(run, NO_VOTE)
+    let isOutbid = false
+    const ballot = promises.begin(write.rowKey, owners.indexOf(self), () => {
+      isOutbid = true
+    })
+    if (!ballot.isHeld()) return this.#again(run)
+    const [id, nowMs, r] = [conversations.nextId(), clock.monotonicMs(), quorum(owners.length)]
+    const needed = quorumOf(write.w, owners.length)
+    const plan = { id, self, placement, needed, durableBy: durableBy(), disks, ballot }
+    const { lateAfterMs } = replicaSelector
+    const skipped = replicaSelector.of(placement, r, nowMs)
+    const update = run.make(ballot.dot.counter, run.applied.at(-1))
+    const firstRead = { r, readChoice: 'quorum', skipped, lateAfterMs } as const
+    const round = new UpdateRound(write, plan, firstRead, update, run.settled)
+    const answer = onAnswer((outcome) => {
+      if (round.isApplied) run.applied.push({ dot: ballot.dot, update })
+      if (outcome.status === 'ok' && round.settles !== undefined) {
+        run.settled = round.settles
+        return this.#round(run)
+      }
+      const result = round.refusal ?? outcome
+      const lacksVotes = result.status === 'error' && /^(TIMEOUT|QUORUM_UNMET)$/.test(result.code)
+      if (isOutbid && lacksVotes) return this.#again(run)
+      end(run, result, round.isJudged ? update : undefined)
+    })
+    conversations.begin(round, nowMs, answer)
+  }
+
+  #again<Made extends Update>(run: Run<Made>): void {
+    const { conversations, clock, random } = this.#deps
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= run.write.deadlineMs) return end(run, OUT_OF_TIME)
+    if (run.outbids++ === 0) return this.#round(run)
+    const untilMs = nowMs + random.below(backoffMs(run.outbids - 2, FIRST_PAUSE_MS, LONGEST_PAUSE_MS))
+    conversations.begin(new Pause(conversations.nextId(), run.write, untilMs), nowMs, (outcome) =>
+      outcome === 'over' ? this.#round(run) : end(run, OUT_OF_TIME),
+    )
+  }
+}
+
+function end<Made>({ ended, applied }: Run<Made>, outcome: Written | Failure, judged?: Made): void {
+  ended({ outcome, judged, applied })
+}
+
+/** The failure as its client must see it. A refusal says nothing of an earlier round, in which the update `wasApplied`. */
+export function failureOfUpdate(failure: Failure, wasApplied: boolean): Failure {
+  const mayBeWritten = /^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(failure.code)
+  if (wasApplied) return mayBeWritten && isBegun(failure) ? failure : IN_DOUBT
+  return mayBeWritten && failure.code !== 'STORAGE_FULL'
+    ? { ...failure, message: NO_MAJORITY, begun: false }
+    : failure
+}

@@ -1,0 +1,64 @@
+/** The write of a plain key's update: a put that is refused if the key has a version which its context has not read. */
+import type { Failure } from '../../common/errors.js'
+import {
+  CODES,
+  clockOf,
+  coveredBy,
+  coversContext,
+  type Dot,
+  decodeObject,
+  type Sibling,
+} from '../../kernel/index.js'
+import type { CoordinatedWrite } from '../coordinator/write-plan.js'
+import { STALE_READ } from '../documents/updates/stale-reads.js'
+import type { DerivedWrite } from '../effects.js'
+import { isSameDot } from './ballots.js'
+import type { Update } from './round.js'
+
+const NOTHING = new Uint8Array(0)
+
+export class UnchangedPut implements Update {
+  refusal: Failure | undefined
+  readonly #write: CoordinatedWrite
+  readonly #earlier: Dot | undefined
+
+  /** `earlier` is the dot under which an earlier round has applied it. */
+  constructor(write: CoordinatedWrite, earlier?: Dot) {
+    this.#write = write
+    this.#earlier = earlier
+  }
+
+  derive(object: Uint8Array): DerivedWrite | number {
+    const write = this.#write
+    const { context = NOTHING, isExact } = write
+    const siblings = object.length === 0 ? [] : decodeObject(object).siblings
+    const attempt = siblings.find((sibling) => this.#isAttempt(sibling))
+    if (attempt !== undefined) return isExact ? again(write, attempt) : CODES.ALREADY
+    // What only the client has read is not settled, so an exact update must not replace it.
+    const isAhead = isExact && context.length > 0 && (object.length === 0 || !coversContext(object, context))
+    const read = context.length === 0 ? 0 : coveredBy(context, siblings).length
+    if (isAhead || read < siblings.length) {
+      this.refusal = STALE_READ
+      return CODES.BAD_WRITE
+    }
+    // A fingerprint would let a failed update that has seen one attempt drop another (attempts.rs).
+    return { write: isExact ? { ...write, operationIsClients: false } : write, context }
+  }
+
+  #isAttempt({ dot, operation, tombstone }: Sibling): boolean {
+    const name = this.#write.operation
+    if (this.#earlier !== undefined && isSameDot(dot, this.#earlier)) return true
+    return !tombstone && name.length > 0 && Buffer.compare(operation, name) === 0
+  }
+}
+
+/**
+ * A ballot between the attempt's and this one may have passed over the attempt, so it counts only when it is written
+ * again. The kernel takes no second version with its name.
+ */
+function again(write: CoordinatedWrite, { dot, value, attributes, expiryMs = 0 }: Sibling): DerivedWrite {
+  return {
+    write: { ...write, value, attributes, expiryMs, operation: NOTHING, operationIsClients: false },
+    context: clockOf([dot]),
+  }
+}
