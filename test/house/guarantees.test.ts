@@ -16,6 +16,16 @@ interface Guarantee {
 
 const GUARANTEES: readonly Guarantee[] = [
   {
+    words: 'Of two updates of a key that both resolve, one has seen the other',
+    simulated: ['updates'],
+    tests: {
+      'unit/node/updates/exact-updates.test.ts': [
+        'a failed update leaves nothing beside one that has passed it over',
+        'an update hides no change that it has not seen, though it is later',
+      ],
+    },
+  },
+  {
     words: 'synced to the disks of W nodes',
     simulated: ['A1', 'A6'],
     tests: {

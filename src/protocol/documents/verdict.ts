@@ -68,10 +68,13 @@ export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): V
   return isMissing && isRemoval(change) && !mayExtend ? 'no-effect' : 'apply'
 }
 
-/** The write of a whole document would also replace the values beside it. */
-function ofRepeat({ isExact, exists, isNew, siblings }: Grounds): Verdict {
+/** A rewrite must hold all values of the key. A failed update that it drops may have replaced any of them. */
+function ofRepeat({ isExact, exists, isNew, siblings, versions }: Grounds): Verdict {
   if (!isExact) return 'repeat'
-  return exists && (!isNew || siblings.length === 1) ? 'rewrite' : STALE_READ
+  const holdsAll = isNew
+    ? siblings.length === 1
+    : siblings.every((one) => one.tombstone || versions.includes(one))
+  return exists && holdsAll ? 'rewrite' : STALE_READ
 }
 
 function unmetCondition(

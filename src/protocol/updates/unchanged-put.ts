@@ -33,7 +33,9 @@ export class UnchangedPut implements Update {
     const { context = NOTHING, isExact } = write
     const siblings = object.length === 0 ? [] : decodeObject(object).siblings
     const attempt = siblings.find((sibling) => this.#isAttempt(sibling))
-    if (attempt !== undefined) return isExact ? again(write, attempt) : CODES.ALREADY
+    if (attempt !== undefined && !isExact) return CODES.ALREADY
+    if (attempt !== undefined && siblings.every((sibling) => sibling === attempt || sibling.tombstone))
+      return again(write, attempt)
     // What only the client has read is not settled, so an exact update must not replace it.
     const isAhead = isExact && context.length > 0 && (object.length === 0 || !coversContext(object, context))
     const read = context.length === 0 ? 0 : coveredBy(context, siblings).length
@@ -54,7 +56,8 @@ export class UnchangedPut implements Update {
 
 /**
  * A ballot between the attempt's and this one may have passed over the attempt, so it counts only when it is written
- * again. The kernel takes no second version with its name.
+ * again. That would drop a failed update in between, with any sibling that it has replaced: so there must be none. The
+ * kernel takes no second version with its name.
  */
 function again(write: CoordinatedWrite, { dot, value, attributes, expiryMs = 0 }: Sibling): DerivedWrite {
   return {

@@ -52,10 +52,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
   set: { make: ({ db, bucket, key }) => db.bucket(bucket).set(key, 1) },
   delete: { make: ({ db, bucket, key }) => db.bucket(bucket).delete(key) },
   change: { make: ({ db, bucket, key }) => db.documents(bucket).change(key, ADD_ONE) },
-  rerun: {
-    mayWait: true,
-    make: ({ db, bucket, key }) => db.documents(bucket, { rerun: true }).update(key, count),
-  },
+  'plain update': { needs: 'key', make: ({ db, bucket, key }) => db.bucket(bucket).update(key, count) },
   'get of a stored key': ofStored(async ({ db, bucket, key }) => {
     const { found, sloppy } = await db.documents(bucket).get(key)
     if (!found) throw new Error(sloppy ? 'a sloppy miss' : 'a miss')

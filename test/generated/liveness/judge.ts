@@ -7,7 +7,7 @@ const LONGEST_AT_ONSET_MS = 2_500
 export const QUICK_SHARE = 0.999
 /** The share of drawn states that may have a longer call at the onset. Each needs a cause that the promise names. */
 export const LONG_ONSET_SHARE = 0.03
-/** The share of drawn states whose count may be set back once after the onset. */
+/** The share of drawn states whose ordered count may be set back once after the onset. */
 export const LATE_TAKEOVER_SHARE = 0.02
 /** With these a node falls silent, and a client waits out its limit for silence. */
 const FREEZING = /pause|blackout|flapping/
@@ -35,13 +35,13 @@ export function judge(played: Played) {
   const mustWork = hasSick ? [...first, ...lasting] : state.habits ? calls : []
   const lost = increments.filter(({ isLost }) => isLost)
   const mayBeLost = ({ kind, atMs, isSloppy }: (typeof lost)[0]) =>
-    kind === 'rerun' && hasSick && (atMs < ONSET_MS || isSloppy)
+    kind === 'ordered' && hasSick && (atMs < ONSET_MS || isSloppy)
   const wronglyLost = lost.filter((one) => !mayBeLost(one))
   // At a takeover, one late write sets the count back once. Two owners that order side by side do so again and again.
   const setbacks = wronglyLost.filter(
     (one) => !wronglyLost.includes(increments[increments.indexOf(one) - 1]!),
   )
-  const isTakeover = hasSick && setbacks.length === 1 && wronglyLost.every(({ kind }) => kind === 'rerun')
+  const isTakeover = hasSick && setbacks.length === 1 && wronglyLost.every(({ kind }) => kind === 'ordered')
   const lostLines = wronglyLost.map(({ kind, atMs }) => `lost: an increment (${kind}) at ${atMs} ms`)
   const marked = [...calls, ...increments].filter(({ isMarked }) => isMarked).length
   const undone = rewritten.filter((one) => one === 'wrong').length
@@ -69,6 +69,7 @@ export function judge(played: Played) {
     failed: calls.filter(({ error }) => error).length,
     increments: increments.length,
     lost: lost.length,
+    lostExact: lost.filter(({ kind }) => kind !== 'ordered').length,
     wronglyLost: wronglyLost.length,
     siblings: rewritten.filter((one) => one === 'siblings').length,
     undone,
@@ -86,7 +87,7 @@ function harmOf({ state, left, unready, increments }: Played, marked: number): s
   // A slow link delays calls, so one of its ends may leave the service.
   const mayBeUnready = state.habits!.includes('slow-link')
   return [
-    ...(increments.some(({ kind }) => kind === 'rerun') ? [] : ['no increment was acknowledged']),
+    ...(increments.some(({ kind }) => kind !== 'atomic') ? [] : ['no increment was acknowledged']),
     ...(marked > 0 ? [`${marked} results are marked sloppy or unordered`] : []),
     ...left.map((request) => `left its site: ${request}`),
     ...(mayBeUnready ? [] : [...new Set(unready)].map((why) => `not ready: ${why}`)),

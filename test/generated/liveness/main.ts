@@ -75,7 +75,7 @@ console.log(`${states.length} states from seed ${states[0]!.seed}, ${wrong} wron
   states with a call of over 2.5 s: ${longOnsets}
   the longest return of a member: ${most((one) => one.backMs)} ms
   requests: ${sum((one) => one.requests)}; failed calls: ${sum((one) => one.failed)}; results marked sloppy or unordered: ${sum((one) => one.marked)}
-  lost increments: ${sum((one) => one.lost)} of ${sum((one) => one.increments)}, after the onset and not sloppy ${sum((one) => one.wronglyLost)}
+  lost increments: ${sum((one) => one.lostExact)} exact and ${sum((one) => one.lost - one.lostExact)} ordered ones of ${sum((one) => one.increments)}; after the onset and not sloppy ${sum((one) => one.wronglyLost)}
   keys with a leftover sibling: ${sum((one) => one.siblings)}; with a write undone: ${sum((one) => one.undone)}
   requests that left their site: ${sum((one) => one.left)}, and hedged reads ${sum((one) => one.hedgedAway)}; failed readiness probes: ${sum((one) => one.unready)}`)
 const isQuick = timed - slow >= QUICK_SHARE * timed && longOnsets <= LONG_ONSET_SHARE * states.length

@@ -216,7 +216,7 @@ class Scene {
     return { stories, cures }
   }
 
-  /** A document and an atomic key whose first owner is sick, if any member is. That member counts too. */
+  /** Keys of each kind whose first owner is sick, if any member is. That member counts too. */
   #counters(): Counter[] {
     const all = [...this.#sick, ...this.#healthy]
     const ownersOf = (key: string, isAtomic = false) =>
@@ -226,14 +226,16 @@ class Scene {
     const keys = Array.from({ length: 200 }, (_, at) => `${at}`)
     const ledBy = (host: SimHost, isAtomic = false) =>
       keys.filter((key) => ownersOf(key, isAtomic)[0] === host)
-    const first = all.find((host) => ledBy(host).length > 1)!
-    const [key, neighbour] = ledBy(first) as [string, string]
+    const first = all.find((host) => ledBy(host).length > 2)!
+    const [key, neighbour, exact] = ledBy(first) as [string, string, string]
     const others = this.#prng.shuffled(this.#cluster.hosts.filter((host) => host !== first))
     const hosts = [first, ...others].slice(0, COUNTING_MEMBERS)
     const clients = hosts.map((host) => this.#open(host.name, [host], { direct: false }).db)
     const shared = { hosts, clients, neighbour: [COUNTED, neighbour] } as const
     return [
-      { kind: 'rerun', key, ...shared },
+      { kind: this.#state.seed % 2 === 0 ? 'document' : 'plain', key: exact, ...shared },
+      // Each site would order its own.
+      ...(new Set(this.#state.zones).size === 1 ? [{ kind: 'ordered', key, ...shared } as const] : []),
       { kind: 'atomic', key: ledBy(first, true)[0] ?? key, ...shared },
     ]
   }

@@ -8,7 +8,8 @@ const ROUND_MS = 1_000
 
 /** An acknowledged increment. */
 export interface Increment {
-  readonly kind: 'rerun' | 'atomic'
+  /** An update with `w: 'local'` is only `ordered` by the first owner. The others are exact. */
+  readonly kind: 'document' | 'plain' | 'ordered' | 'atomic'
   readonly key: string
   /** When it began, since the onset. */
   readonly atMs: number
@@ -34,15 +35,17 @@ export async function countTogether(
       count = Object(before).count ?? 0
       return { count: count + 1 }
     }
-    const result = await (kind === 'rerun'
-      ? db.documents(COUNTED, { rerun: true }).update(key, addOne)
-      : db.atomic(`${COUNTED} atomic`).update(key, addOne))
+    const result = await (kind === 'atomic'
+      ? db.atomic(`${COUNTED} atomic`).update(key, addOne)
+      : kind === 'plain'
+        ? db.bucket(COUNTED).update(key, addOne)
+        : db.documents(COUNTED, kind === 'ordered' ? { w: 'local', rerun: true } : {}).update(key, addOne))
     const { sloppy, unordered } = Object(result)
     const [isMarked, isSloppy] = [Boolean(sloppy || unordered), Boolean(sloppy || read.get(count))]
     increments.push({ kind, key, atMs, isLost: read.has(count), isMarked, isSloppy })
     read.set(count, isSloppy)
   }
-  const everyMs = kind === 'rerun' ? ROUND_MS : 2 * ROUND_MS
+  const everyMs = kind === 'atomic' ? 2 * ROUND_MS : ROUND_MS
   for (let atMs = 0; atMs < forMs; atMs += everyMs) {
     for (const db of clients) {
       const end = () => busy.delete(db)

@@ -56,7 +56,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       replace: "const r = 'quorum';",
     },
   ),
-  '`put`, `delete` with a context, `update`, `change`': unavailable(
+  '`put`, `delete` with a context, `change`, an `update` that merges': unavailable(
     'hints-never-count',
     'No fallback counts for a quorum.',
     'writes work as the table says',
@@ -71,6 +71,12 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       find: "if (choice === 'one')\n        return 1;",
       replace: "if (choice === 'one') return quorum(n);",
     },
+  ),
+  'an exact `update`': unavailable(
+    'fallbacks-count-for-updates',
+    'A fallback votes in place of an owner.',
+    'exact updates work as the table says',
+    { file: COORDINATOR, find: 'isExact, sloppy: false', replace: 'isExact' },
   ),
   '`set` and `replace=true`, with any `w`': unavailable(
     'set-reads-only-w',

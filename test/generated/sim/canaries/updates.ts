@@ -25,7 +25,7 @@ export const UPDATE_CANARIES: readonly Canary[] = [
     replace: 'if (false)',
   }),
   byTest(
-    'no-floor',
+    'promises-have-no-floor',
     'A restart forgets the promises.',
     'a restarted owner counts no ballot below one that it had promised',
     {
@@ -34,12 +34,6 @@ export const UPDATE_CANARIES: readonly Canary[] = [
       replace: 'ceilingOf(membership.state); this.#floor = this.#highest = 0',
     },
     { file: at('promises'), find: 'if (mayLack)', replace: 'if (false)' },
-  ),
-  byTest(
-    'fallbacks-count-for-updates',
-    'A fallback votes in place of an owner.',
-    'an update is refused unwritten without a majority of the owners, though fallbacks take a put',
-    { file: 'src/node/5-requests/coordinator.js', find: 'isExact, sloppy: false', replace: 'isExact' },
   ),
   byTest(
     'update-keeps-own-dot',
@@ -83,6 +77,10 @@ export const UPDATE_CANARIES: readonly Canary[] = [
     'repeat-keeps-its-ballot',
     'A repeat that finds its first attempt resolves without writing it again.',
     'a repeat that finds its first attempt resolves, and no ballot between the two undoes it',
-    { file: at('unchanged-put'), find: 'isExact ? again(write, attempt) :', replace: '' },
+    {
+      file: at('unchanged-put'),
+      find: 'attempt !== undefined && !isExact',
+      replace: 'attempt !== undefined',
+    },
   ),
 ]

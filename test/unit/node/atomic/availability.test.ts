@@ -26,7 +26,7 @@ const FIELDS = {
   attributes: NO_ATTRIBUTES,
 }
 /** More than the calls of all rows need. */
-const KEYS = 56
+const KEYS = 60
 
 interface Key {
   readonly bucket: Uint8Array
@@ -196,8 +196,10 @@ row('gets with r=one work as the table says', '`get` with `r=one`', (outage, hos
   outage.get(host, outage.key(), 'one'),
 ])
 
-row('writes work as the table says', '`put`, `delete` with a context, `update`, `change`', (outage, host) =>
-  outage.writes(host),
+row(
+  'writes work as the table says',
+  '`put`, `delete` with a context, `change`, an `update` that merges',
+  (outage, host) => outage.writes(host),
 )
 
 row(
@@ -205,6 +207,10 @@ row(
   'the same with `w=one` (`update`: and `r=one`)',
   (outage, host) => outage.writes(host, 'one'),
 )
+
+row('exact updates work as the table says', 'an exact `update`', (outage, host) => [
+  cellOf(outage.write(host, outage.key(), { kind: 'put', ifUnchanged: true })),
+])
 
 row('replacing puts work as the table says', '`set` and `replace=true`, with any `w`', (outage, host) =>
   outage.withoutContext(host, 'replace'),

@@ -206,6 +206,14 @@ test('a repeat that finds its first attempt resolves, and no ballot between the 
   }
 })
 
+test('a repeat is refused if a put is beside its first attempt', (t) => {
+  const { a, get, put, update } = world('plain')
+  const read = get(a, 'all')
+  t.is(update(a, { n: 1 }, { name: 'once', read }), 'ok')
+  put(a, { other: true })
+  t.is(update(a, { n: 1 }, { name: 'once', read, isRepeat: true }), STALE)
+})
+
 test('an update without a name goes on under a higher ballot if its write is outbid, and counts once', (t) => {
   for (const kind of KINDS) {
     const { cluster, a, b, get, update, values } = world(kind)
