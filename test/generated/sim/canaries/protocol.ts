@@ -256,9 +256,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
-        find: 'const { write, context } = planned;',
+        find: 'const { write, context, dot } = planned;',
         replace:
-          'const { write } = planned; const context = planned.context.length > 0 ? planned.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',
+          'const { write, dot } = planned; const context = planned.context.length > 0 ? planned.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',
       },
     ],
   },

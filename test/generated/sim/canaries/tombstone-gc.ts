@@ -140,9 +140,9 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
-        find: 'const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));',
+        find: 'const minted = memory.fit(queue.rowKey, buffer, Math.max(0, code));',
         replace:
-          'const whole = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));\n        const made = code > 0 ? whole.subarray(0, pruneRow(Buffer.from(whole), whole)) : whole;',
+          'const whole = memory.fit(queue.rowKey, buffer, Math.max(0, code));\n        const minted = code > 0 ? whole.subarray(0, pruneRow(Buffer.from(whole), whole)) : whole;',
       },
     ],
   },
