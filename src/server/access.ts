@@ -3,7 +3,7 @@
  * operation declares the permission it needs.
  *
  * Where tokens are required, only health checks work without credentials. A node on loopback requires them by default
- * once its cluster has had one, and shows only its status until it knows. With --require-auth=false, requests that have
+ * once its cluster has had one, and shows only why it waits until it has heard. With --require-auth=false, requests that have
  * no token are served too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
  * they require them. What is no token at all may belong to a proxy: it is served, and reported.
  *

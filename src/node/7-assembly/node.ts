@@ -333,11 +333,19 @@ export class RotundaNode implements Database {
     )
   }
 
+  /** Its cluster may be closed, so it shows no more than a node without one: why it waits. */
+  get #hidesCluster(): boolean {
+    const { running } = this.supervisor
+    return running?.lacksTokens === true && running.phase === 'greeting'
+  }
+
   cluster(): ClusterView {
     const { lastKnown, running, phase } = this.supervisor
     if (lastKnown !== undefined) return lastKnown.cluster
     if (running === undefined)
       return { ...NO_CLUSTER, waitsFor: this.supervisor.reasons()[0], isUnknown: phase !== 'joining' }
+    if (this.#hidesCluster)
+      return { ...NO_CLUSTER, waitsFor: running.refusal, isUnknown: !running.parts.tokens.isLoaded }
     const view = clusterView(running.parts)
     return running.phase === 'lost' ? { ...view, waitsFor: running.refusal } : view
   }
@@ -365,7 +373,11 @@ export class RotundaNode implements Database {
   }
 
   measurements(): Measurements {
-    const all = measurements(this.supervisor.guard, this.#parts, this.#ports.network)
+    const all = measurements(
+      this.supervisor.guard,
+      this.#hidesCluster ? undefined : this.#parts,
+      this.#ports.network,
+    )
     return new Map(all).set('lock_waiters', this.locks.size)
   }
 
