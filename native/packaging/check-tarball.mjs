@@ -21,6 +21,7 @@ const EXPECTED = [
   /^THIRD-PARTY-NOTICES\.txt$/,
   /^docs\/[\w./-]+\.(md|svg|png)$/,
   /^examples\/recipes\/[\w-]+\.(md|mjs)$/,
+  /^examples\/deployment\/rotunda\.service$/,
   /^dist\/src\/.*\.(js|d\.ts)$/,
   /^dist\/src\/bundle\/[\w-]+\.js\.lines$/,
   /^dist\/src\/commonjs\/[\w-]+\.(cjs|d\.cts)$/,

@@ -14,7 +14,13 @@ import { notices } from './notices.mjs'
 import { stagePages } from './pages.mjs'
 import { thirdParties } from './third-parties.mjs'
 
-const AS_IT_IS = ['native/load.cjs', 'native/load.d.cts', 'native/rotunda.cjs', 'native/kernel/index.d.ts']
+const AS_IT_IS = [
+  'native/load.cjs',
+  'native/load.d.cts',
+  'native/rotunda.cjs',
+  'native/kernel/index.d.ts',
+  'examples/deployment/rotunda.service',
+]
 
 /** Manifest fields that users do not need, or that would run code on install. */
 const NOT_PUBLISHED = ['private', 'scripts', 'devDependencies', 'overrides', 'allowScripts', 'ava', 'files']

@@ -25,6 +25,7 @@ import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import type { CoreProcesses } from './core-processes.js'
+import { invitationPorts } from './invitation-file.js'
 import { NextStartCheck, type SettingsFile } from './next-start.js'
 import { directoriesSetAside, storagePorts, unmergedDirectories } from './storage.js'
 import { checkUpgrade } from './token-upgrade.js'
@@ -84,6 +85,7 @@ export async function composeNode(
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const isUpgrade = await checkUpgrade(config, storage)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log, config.advertise.host))
+  const invitations = await invitationPorts(config, certificate)
   const nextStart = config.core === undefined ? new NextStartCheck(config, secret, settingsFile) : undefined
   const audit = auditOf(config, secret, log)
   const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
@@ -101,7 +103,7 @@ export async function composeNode(
   }
   const options: NodeOptions = {
     ...membershipOptions(config),
-    isUnknown: secret.isNew === true || config.hasNewPeerPort === true,
+    isUnknown: secret.isNew === true || config.hasNewPeerPort === true || config.isFounder === true,
     whyUnreachable: config.core === undefined ? await whyUnreachable(config) : undefined,
     durability: config.durability,
     minFreeBytes,
@@ -127,12 +129,9 @@ export async function composeNode(
     log,
     audit,
     secrets,
-    allowedHosts: [config.advertise.host, ...config.allowHosts],
-    allowedOrigins: config.allowOrigins,
-    requireAuth: config.requireAuth ?? 'once-tokens-exist',
-    anonymousNarrowTokens: config.anonymousNarrowTokens,
-    requireClientCertificate: config.requireClientCertificate,
+    ...accessOptions(config),
     certificate,
+    invitations,
     nextStart,
     version: VERSION,
     nodeName: config.name,
@@ -156,6 +155,17 @@ export async function composeNode(
   }
 }
 
+/** Whom the server serves. */
+function accessOptions(config: NodeConfig) {
+  return {
+    allowedHosts: [config.advertise.host, ...config.allowHosts],
+    allowedOrigins: config.allowOrigins,
+    requireAuth: config.requireAuth ?? ('once-tokens-exist' as const),
+    anonymousNarrowTokens: config.anonymousNarrowTokens,
+    requireClientCertificate: config.requireClientCertificate,
+  }
+}
+
 /** Who the node is, and how it finds or founds its cluster. */
 function membershipOptions(config: NodeConfig) {
   return {
@@ -170,6 +180,7 @@ function membershipOptions(config: NodeConfig) {
     given: config.given,
     join: config.join.map(hostPortText),
     newCluster: config.newCluster,
+    joinOnly: config.joinOnly,
     awaitMembers: config.awaitMembers,
     ...(config.cores !== undefined && { cores: config.cores }),
     ...(config.place !== undefined && { place: config.place }),

@@ -59,7 +59,15 @@ export function chooseCluster(typed: ClusterSources, known: readonly SettingKey[
   }
   const usesEnvironment =
     (hasCredentials(environment) || sources.token !== undefined) && isEnvironmentForTarget()
-  const usesFile = hasCredentials(file) && isForTarget(file)
+  // The cluster's own CA tells its members from other servers, also those that joined after the file was written.
+  const isToldByCa = () =>
+    file.has('tls') &&
+    file.has('ca') &&
+    flags.has('url') &&
+    target.every((address) => address.startsWith('https:')) &&
+    sources.token === undefined &&
+    ![flags, environment].some(hasCredentials)
+  const usesFile = hasCredentials(file) && (isForTarget(file) || isToldByCa())
 
   const own = (layer: Layer, usesCredentials: boolean): Layer =>
     without(layer, [

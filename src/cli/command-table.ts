@@ -4,7 +4,7 @@
  */
 
 import { PACES } from '../common/status/terms.js'
-import { NODE_SETTINGS, SHARED_NODE_SETTINGS } from '../config/node-settings.js'
+import { HOST_SETTINGS, SHARED_NODE_SETTINGS, START_SETTINGS } from '../config/node-settings.js'
 import { cleanText, label, oneOf, path } from '../config/parsers.js'
 import type { Invocation, SettingKey } from '../config/settings.js'
 
@@ -524,11 +524,12 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'start',
-    synonyms: ['serve', 'server', 'node', 'join'],
+    synonyms: ['serve', 'server', 'node'],
     summary: 'Run one node.',
     operands: [],
-    settings: [...NODE_SETTINGS, 'drain', 'logLevel', 'stopWithParent', 'config'],
+    settings: [...START_SETTINGS, 'stopWithParent', 'config'],
     notes: [
+      '"rotunda init" and "rotunda join" write all settings of a host, with TLS and tokens. The flags are for setting one up by hand.',
       'Give all nodes the same --join. They wait until all of them are up, and then form the cluster.',
       'A new directory without --join starts a new cluster of one node. A node that is already a member rejoins as that member.',
       'With --join and --replace a new directory takes the place of a dead member: its partitions, weight and zone.',
@@ -540,6 +541,63 @@ const TABLE: readonly Command[] = [
       'rotunda start --name b --data ./b --listen 127.0.0.1:7401 --peer-listen 127.0.0.1:7501 --join 127.0.0.1:7500',
     ],
     load: async () => (await import('./commands/start.js')).start,
+  },
+  {
+    name: 'init',
+    synonyms: ['setup', 'bootstrap'],
+    summary: 'Set up the first host of a new cluster, with TLS and tokens.',
+    operands: [],
+    settings: ['address', 'dir', ...HOST_SETTINGS.filter((key) => key !== 'join' && key !== 'replace')],
+    notes: [
+      "It writes config.json, the cluster's secret and CA, and the host's tokens into --dir. The other flags are those of start, and go into config.json.",
+      'For /etc/rotunda on a host with systemd, it also makes the user rotunda, the unit, and /etc/profile.d/rotunda.sh.',
+      'It overwrites nothing, and may be repeated. A ca.pem and ca.key that you have put into --dir are used.',
+    ],
+    examples: ['rotunda init --address 10.0.0.1'],
+    load: async () => (await import('./commands/setup/init.js')).init,
+  },
+  {
+    name: 'invite',
+    summary: 'Print the command with which a new host joins.',
+    operands: [],
+    settings: ['hosts', 'validFor', 'secretFile', 'json', 'url', 'config'],
+    notes: [
+      "It needs the cluster's secret, since the invitation fetches it. No token suffices.",
+      'The member that is asked redeems the invitation, so it must be up when the host joins.',
+    ],
+    examples: ['rotunda invite', 'rotunda invite --hosts 2 --valid-for 1h'],
+    load: async () => (await import('./commands/setup/invite.js')).invite,
+  },
+  {
+    name: 'invite list',
+    summary: 'Show the invitations that have not expired, and who has used them.',
+    operands: [],
+    settings: ['json', 'url', 'config'],
+    notes: ['It asks every member, and needs an admin token. Times are in UTC.'],
+    examples: ['rotunda invite list'],
+    load: async () => (await import('./commands/setup/invite.js')).listInvitations,
+  },
+  {
+    name: 'invite revoke',
+    summary: 'Revoke an invitation.',
+    operands: [{ name: 'ID', check: cleanText }],
+    settings: ['json', 'url', 'config'],
+    notes: ['Hosts that have used it keep the secret.'],
+    examples: ['rotunda invite revoke 3f2a9c0b71de'],
+    load: async () => (await import('./commands/setup/invite.js')).revokeInvitation,
+  },
+  {
+    name: 'join',
+    summary: 'Set up a further host, with an invitation.',
+    operands: [{ name: 'INVITATION' }],
+    settings: ['address', 'dir', ...HOST_SETTINGS],
+    notes: [
+      'INVITATION comes from "rotunda invite" on a member. With - it is read from standard input, where other users cannot see it.',
+      "It fetches the cluster's secret and CA, and writes the same files as init. It overwrites nothing, and this host may repeat it.",
+      "To replace a dead machine, keep its name, or give --replace MEMBER. The dead machine's tokens end when the new node has joined.",
+    ],
+    examples: ['rotunda join INVITATION --address 10.0.0.2'],
+    load: async () => (await import('./commands/setup/join.js')).join,
   },
   {
     name: 'status',
@@ -665,7 +723,7 @@ const TABLE: readonly Command[] = [
     operands: [MEMBER, { name: 'NEW', check: cleanText }],
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory. Add the settings of the other members.',
+      'NEW is the name under which the new machine will join, on an empty directory: rotunda join INVITATION --name NEW, or rotunda start --name NEW --join HOST:PORT with the settings of the other members.',
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
       'Also refused if atomic keys would lose the majority of their owners.',
       'The new machine can also ask for the place itself:',
@@ -788,6 +846,7 @@ const TABLE: readonly Command[] = [
       'connectionString',
       'connectTo',
       'byCertificate',
+      'replaceToken',
       'lockOut',
       'secretFile',
       'json',
@@ -796,7 +855,7 @@ const TABLE: readonly Command[] = [
       'config',
     ],
     // An application may keep its string in ROTUNDA_CONNECTION_STRING.
-    flagsOnly: ['connectionString'],
+    flagsOnly: ['connectionString', 'replaceToken'],
     notes: [
       'Needs an admin token in --token-file or ROTUNDA_TOKEN. For the first token, --secret-file proves that you know the secret of the cluster.',
       'The first token closes the nodes on loopback that were not given --require-auth=false. It is refused while they have callers, unless you add --lock-out.',

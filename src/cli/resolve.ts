@@ -69,6 +69,7 @@ export function resolve(command: Command, args: readonly string[], from = proces
     warnings,
     token,
     ofString,
+    texts: (key: SettingKey) => given.get(key)?.texts ?? [],
     resolveAgain,
   }
   warnings.push(...ignoredSettings(command, invocation, sources), ...choice.warnings)

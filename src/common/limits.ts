@@ -160,6 +160,10 @@ export const limits = {
   subjectBytes: 256,
   /** Token changes queued for the local disk. */
   tokenChanges: 256,
+  /** Valid invitations of one member. They are one small file. */
+  invitations: 256,
+  /** The longest life of an invitation, which gives its holder the cluster's secret. */
+  invitationSeconds: 30 * 24 * 3_600,
   /** If tokens are required, a WebSocket client must authenticate within this time. */
   socketAuthTimeoutMs: 30_000,
   /** Members of one cluster; the paper's full membership scales to hundreds. */
@@ -319,7 +323,9 @@ export const limits = {
   authorityWarningMs: 90 * 24 * 3_600_000,
   /** A certificate of `tls: auto` is valid this long before and after its issue, for wrong clocks. Apple takes 825 days in all. */
   issuedValidityMs: 365 * 24 * 3_600_000,
-  /** It is issued again at this age. */
+  /** The life of the CA that `rotunda init` makes. Its successor must be given to every client. */
+  authorityLifeMs: 20 * 365 * 24 * 3_600_000,
+  /** A certificate of `tls: auto` is issued again at this age. */
   issuedRenewalMs: 30 * 24 * 3_600_000,
   /** A whole request must have arrived by then: 1 MiB at 20 KB/s. */
   requestTimeoutMs: 60_000,

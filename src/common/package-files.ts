@@ -4,6 +4,9 @@ import { fileURLToPath } from 'node:url'
 /** The `rotunda` command. */
 export const LAUNCHER = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 
+/** The systemd unit that `rotunda init` installs. */
+export const UNIT_FILE = new URL('../../../examples/deployment/rotunda.service', import.meta.url)
+
 export const DASHBOARD_FOLDER = new URL('../dashboard/', import.meta.url)
 
 /** Made by native/prepare/bundle.mjs. */

@@ -50,6 +50,10 @@ export interface NodeConfig {
   readonly drainMs: number
   readonly join: readonly HostPort[]
   readonly newCluster: boolean
+  /** It founds no cluster, except with `newCluster`. */
+  readonly joinOnly: boolean
+  /** This is the first start after `rotunda init`, so no cluster knows the node. */
+  readonly isFounder?: boolean
   /** The dead member that this node replaces. */
   readonly place: ReplacedMember | undefined
   /** Time to cancel a replacement that loses data, if an operator is watching. */
@@ -116,6 +120,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     drainMs: settings.drain * 1000,
     join: settings.join,
     newCluster: settings.newCluster,
+    joinOnly: settings.joinOnly,
     place: placeOf(settings, given),
     awaitMembers: settings.awaitMembers,
     zone: settings.zone,
@@ -237,13 +242,19 @@ function fittingHandshake(address: HostPort): HostPort {
 /** Replaces a wildcard with the host's only external address. If there are several, the operator must choose. */
 function reachable(listen: HostPort, flag: string): HostPort {
   if (!isWildcard(listen.host)) return listen
-  const addresses = Object.values(networkInterfaces())
-    .flatMap((each) => each ?? [])
-    .filter(({ family, internal }) => family === 'IPv4' && !internal)
-  if (addresses.length === 1) return { host: addresses[0]!.address, port: listen.port }
+  const host = onlyAddress()
+  if (host !== undefined) return { host, port: listen.port }
   throw new UsageError(
     `with ${listen.host} others need to be told an address: give it with --${flag} HOST:PORT`,
   )
+}
+
+/** The machine's external IPv4 address, if it has exactly one. */
+export function onlyAddress(): string | undefined {
+  const addresses = Object.values(networkInterfaces())
+    .flatMap((each) => each ?? [])
+    .filter(({ family, internal }) => family === 'IPv4' && !internal)
+  return addresses.length === 1 ? addresses[0]!.address : undefined
 }
 
 /** Warnings about missing authentication or TLS, for the log, `rotunda status` and `doctor`. */

@@ -24,6 +24,7 @@ export const NODE_SETTINGS = [
   'peerListen',
   'join',
   'newCluster',
+  'joinOnly',
   'replace',
   'awaitMembers',
   'advertise',
@@ -50,3 +51,21 @@ export const NODE_SETTINGS = [
   'freeSpaceFloor',
   'cores',
 ] as const
+
+/** The settings of a node that the command runs. */
+export const START_SETTINGS = [...NODE_SETTINGS, 'drain', 'logLevel'] as const
+
+/** `init` and `join` decide these themselves. */
+const DECIDED: readonly string[] = [
+  'newCluster',
+  'joinOnly',
+  'secretFile',
+  'tls',
+  'tlsCa',
+  'tlsCaKey',
+  'tlsCert',
+  'tlsKey',
+]
+
+/** The settings that `init` and `join` write into a host's configuration file. */
+export const HOST_SETTINGS = START_SETTINGS.filter((key) => !DECIDED.includes(key))

@@ -77,7 +77,7 @@ export const SETTINGS = {
     shape: 'NAME',
     help: "The node's name, unique in its cluster.",
     parse: label,
-    without: 'none, a node must be given one',
+    without: "start: none, it must be given; init and join: the host's name",
   },
   data: {
     flag: 'data',
@@ -85,7 +85,7 @@ export const SETTINGS = {
     help: 'The data directory. A node creates it if it does not exist.',
     parse: path,
     without:
-      'start: none, it must be given; dev: a temporary one, removed at the end; backup: the running cluster',
+      'start: none, it must be given; init and join: /var/lib/rotunda, or data in another --dir; dev: a temporary one, removed at the end; backup: the running cluster',
   },
   listen: {
     flag: 'listen',
@@ -220,6 +220,12 @@ export const SETTINGS = {
   newCluster: {
     flag: 'new-cluster',
     help: 'Start a new cluster on an empty directory at once, regardless of --join, and stay in it even if another cluster knows this node.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  joinOnly: {
+    flag: 'join-only',
+    help: 'Never start a cluster on an empty directory, except with --new-cluster. "rotunda init" and "rotunda join" set it.',
     parse: toggle,
     fallback: 'false',
   },
@@ -381,6 +387,34 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  address: {
+    flag: 'address',
+    shape: 'HOST',
+    help: 'The address at which clients and other nodes reach this host. The node listens there, at the ports 7400 and 7500.',
+    parse: listenHost,
+    without: 'the only IPv4 address of this machine',
+  },
+  dir: {
+    flag: 'dir',
+    shape: 'DIR',
+    help: "Write the host's files into this directory.",
+    parse: path,
+    without: '/etc/rotunda for root, else ~/.config/rotunda/node',
+  },
+  hosts: {
+    flag: 'hosts',
+    shape: 'COUNT',
+    help: 'How many hosts the invitation admits.',
+    parse: integer(1, limits.members),
+    fallback: '1',
+  },
+  validFor: {
+    flag: 'valid-for',
+    shape: 'DURATION',
+    help: 'How long the invitation is valid, such as 30m or 7d.',
+    parse: duration('seconds', 1, limits.invitationSeconds),
+    fallback: '1d',
+  },
   nodes: {
     flag: 'nodes',
     shape: 'COUNT',
@@ -475,6 +509,13 @@ export const SETTINGS = {
   byCertificate: {
     flag: 'by-certificate',
     help: 'Give the scopes to clients that show a certificate of this name, and make no token.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  replaceToken: {
+    flag: 'replace',
+    longName: 'replace-token',
+    help: 'Revoke the token that has this name, if there is one.',
     parse: toggle,
     fallback: 'false',
   },
@@ -1100,6 +1141,8 @@ export interface Invocation {
   readonly token?: string | undefined
   /** What a connection string gives in place of --token-file and --ca. */
   readonly ofString?: { readonly token: string | undefined; readonly ca: string | undefined }
+  /** A setting as it was typed. Empty if it was not given. */
+  texts(key: SettingKey): readonly string[]
   /** The same command line, with the configuration file as it is now. Throws UsageError. */
   resolveAgain(): Invocation
 }

@@ -30,7 +30,7 @@ interface Change {
   /** The label of the confirm button. Undefined if the change is made only as `elsewhere` describes. */
   readonly does?: (values: Values) => string
   /** Instructions for steps on another host. */
-  readonly elsewhere?: (values: Values, peer: string) => string
+  readonly elsewhere?: (values: Values, peer: string | undefined) => string
 }
 
 const field = (name: string, words: string, kind: Field['kind'], isRequired = true): Field => ({
@@ -41,10 +41,12 @@ const field = (name: string, words: string, kind: Field['kind'], isRequired = tr
 })
 const MEMBER = field('member', 'Member', 'member')
 
-/** The shell command that starts a new node. */
+/** The shell command that adds a node. `join` is undefined where the cluster has its own CA. */
 function start(flags: Values): string {
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
-  return ['rotunda start', ...given.map(([name, value]) => `--${name} ${quoted(`${value}`)}`), '…'].join(' ')
+  const command = flags.join === undefined ? 'rotunda join INVITATION' : 'rotunda start'
+  const words = [command, ...given.map(([name, value]) => `--${name} ${quoted(`${value}`)}`), '…'].join(' ')
+  return flags.join === undefined ? `${words} Get the INVITATION on a member: rotunda invite` : words
 }
 
 function quoted(text: string): string {
@@ -177,7 +179,7 @@ export class ChangesPanel {
     if (shown === undefined) return []
     if (shown.is === 'told') return [html('p', { class: shown.mood }, shown.text)]
     const { change, values, plan } = shown
-    const text = change.elsewhere?.(values, peersOf(cluster))
+    const text = change.elsewhere?.(values, cluster.condition?.hasClusterCa ? undefined : peersOf(cluster))
     return [
       plan.loss !== undefined &&
         html('p', { class: 'refused' }, html('strong', {}, forecastText(`${values.member}`, plan.loss))),

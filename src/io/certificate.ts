@@ -161,7 +161,7 @@ function issuedPair(files: CertificateFiles, bytes: CertificateBytes, nowMs: num
 const REPLACE_CA = 'replace the CA: docs/operate/tls.md#replace-the-ca'
 
 /** The file has several CAs while one replaces another. The key says which of them signs. Throws CertificateError. */
-export function clusterAuthorityOf(
+function clusterAuthorityOf(
   files: CertificateFiles,
   bytes: CertificateBytes,
 ): KeyPair & { readonly all: readonly X509Certificate[] } {
@@ -443,6 +443,12 @@ export class RenewedCertificate {
   /** True with `tls: auto`. */
   get isIssued(): boolean {
     return this.#files.issuesFor !== undefined
+  }
+
+  /** With `tls: auto`: the CAs and the key that are in use, in PEM. */
+  get authority(): { readonly ca: string; readonly caKey: string } {
+    const { all, key } = clusterAuthorityOf(this.#files, this.#contents)
+    return { ca: all.join(''), caKey: keyPem(key) }
   }
 
   /** An issued certificate is renewed long before its end, so the CA's end counts, unless renewals have failed. */

@@ -8,7 +8,7 @@ export type Principal =
   | null
 
 export interface AuditEntry {
-  /** A method and its path, such as `POST /v1/cluster/leave`; or `start`, `stop`, `join`. */
+  /** A method and its path, such as `POST /v1/cluster/leave`; or `start`, `stop`, `join`, `host-token`. */
   readonly act: string
   readonly by: Principal
   /** The caller's address; null for the operator on this host. */

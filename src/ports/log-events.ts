@@ -34,6 +34,7 @@ export const LOG_EVENTS = {
   'handed-over': 'partition transfer: partitions sent to their pending owners, and cutovers acknowledged',
   'hint-damaged': 'hinted handoff: a stored hint is damaged',
   'hints-found': 'hinted handoff: hints from before the start wait for replay',
+  'host-token-not-made': 'a token that "rotunda init" or "rotunda join" wrote is not valid',
   'identity-confirmed': 'the other members know of no later start of this node',
   'identity-reclaimed': 'a clone had run as this member: this node stays, and is refilled from the others',
   'job-stalled': 'a move, a refill or the cleanup after a move stands still',

@@ -19,6 +19,7 @@ import { ActivityRecorder } from './activity.js'
 import { Connections } from './connections.js'
 import { CursorCipher } from './cursor-cipher.js'
 import { FairShares, type Holder, idOf, isSubject, type Share } from './fair-shares.js'
+import { type InvitationPorts, Invitations } from './invitations.js'
 import {
   keyAccessOf,
   type MetricFamily,
@@ -88,6 +89,8 @@ export interface ServerOptions {
   readonly requireClientCertificate?: boolean | undefined
   /** Serve only TLS. The server calls `stop` on it when it closes. */
   readonly certificate?: ServerCertificate | undefined
+  /** Absent: this process invites no hosts. */
+  readonly invitations?: InvitationPorts | undefined
   readonly nextStart?: NextStart | undefined
   readonly version: string
   readonly nodeName: string
@@ -130,6 +133,7 @@ export class ServerState {
   readonly allowedOrigins: readonly string[]
   hosts: Hosts
   readonly certificate: ServerCertificate | undefined
+  readonly invitations: Invitations | undefined
   readonly nextStart: NextStart | undefined
   handshakes: { readonly failed: number } | undefined
   /** Once true, balancers are told to send nothing more. */
@@ -168,6 +172,8 @@ export class ServerState {
     this.tokens = new TokenSealer(options.secrets, () => options.database.clusterId)
     const { database, clock, secrets, requireAuth: required = false } = options
     const { requireClientCertificate: certificateRequired = false, anonymousNarrowTokens = false } = options
+    this.invitations =
+      options.invitations && new Invitations(options.invitations, secrets, () => clock.wallMs())
     this.cursorCipher = new CursorCipher(secrets, options.random)
     this.access = new Access({
       database,

@@ -44,7 +44,7 @@ test('the rates of the dashboard follow the scrape interval', (t) => {
 test('the unit starts and stops a node under the name that the manual has recorded', (t) => {
   const unit = read('examples/deployment/rotunda.service')
   const [, file] = /^EnvironmentFile=-(\S+)$/m.exec(unit)!
-  t.true(read('docs/operate/systemd.md').includes(`echo "ROTUNDA_NAME=$(hostname)" > ${file}\n`))
+  t.true(read('docs/reference/manual-setup.md').includes(`echo "ROTUNDA_NAME=$(hostname)" > ${file}\n`))
   t.deepEqual(unit.match(/^.*%H.*$/gm), ['Environment=ROTUNDA_NAME=%H'])
   t.is(unit.match(/^Exec(Start|Stop)=.*ROTUNDA_NAME/gm)?.length, 2)
 })

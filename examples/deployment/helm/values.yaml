@@ -79,5 +79,5 @@ backup:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 1Gi }
 
-# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/operate/tls.md#client-certificates).
+# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/reference/certificates.md#client-certificates).
 flags: []

@@ -132,10 +132,17 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
 export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
-  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
+  const start = (await hasClusterCa(invocation))
+    ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}`
+    : `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
   const room = await roomText(invocation, member, by)
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
   return record('replace', invocation, { member, by }, told)
+}
+
+async function hasClusterCa({ settings: { url, timeout: timeoutMs } }: Invocation): Promise<boolean> {
+  const answer = await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs })
+  return answer.status === 200 && json<ClusterJson>(answer, url, []).condition?.hasClusterCa === true
 }
 
 /** The new node does not run yet, so its room cannot be checked. Empty if the size is unknown. */

@@ -93,6 +93,7 @@ async function register({ operands, settings, given }: Invocation, token: string
     // In this case the token itself is discarded.
     ...(byCertificate && { byCertificate }),
     ...(lockOut && { lockOut }),
+    ...(settings.replaceToken && { replace: true }),
   }
   const body = Buffer.from(JSON.stringify(wanted))
   const path = `${PATH}${timeoutMs === undefined ? '' : `?timeout=${timeoutMs}`}`

@@ -26,6 +26,8 @@ export interface HttpRequest {
   readonly timeoutMs?: number | undefined
   /** A deadline for the whole response, which overrides `timeoutMs`. */
   readonly withinMs?: number
+  /** Trusts only these CAs (PEM), whatever the flags and NODE_TLS_REJECT_UNAUTHORIZED say. */
+  readonly onlyCa?: string
   /** Reuses connections. Without it each request opens its own. */
   readonly agent?: Agent
   /** Ends the request when its answer is no longer needed. */
@@ -59,7 +61,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
         method: httpRequest.method,
         headers: headers(httpRequest),
         agent: httpRequest.agent ?? false,
-        ...tlsOptions(),
+        ...(httpRequest.onlyCa ? { ca: httpRequest.onlyCa, rejectUnauthorized: true } : tlsOptions()),
         ...(core !== undefined && { ALPNProtocols: [coreProtocol(core), 'http/1.1'] }),
         signal,
         lookup,
@@ -87,7 +89,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
     // Other errors happen before the request is sent.
     const isOpen =
       httpRequest.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
-    throw new Fault(isOpen ? `${why} The request may still have been carried out.` : why)
+    throw new Fault(isOpen ? `${why} The request may still have been carried out.` : why, { cause: error })
   }
 }
 

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type ComposedNode, composeNode, endAudit } from '../../assembly/compose.js'
 import type { CoreProcesses } from '../../assembly/core-processes.js'
 import { markAsClone, namingDirectory } from '../../assembly/data-directory.js'
+import { finishFirstStart, readFirstStart, withFirstStart } from '../../assembly/first-start.js'
 import { checkPeerListen, listen } from '../../assembly/listen.js'
 import type { SettingsFile } from '../../assembly/next-start.js'
 import { setAside } from '../../assembly/storage.js'
@@ -90,7 +91,8 @@ async function runOnce({
 }: Run): Promise<End> {
   await checkPeerListen(config.peerListen)
   const ofCommand = { lastChanceMs: lastChanceMs(), keepsWorkingDirectory: true }
-  const composed = await composeNode({ ...config, ...ofCommand }, secret, log, {
+  const first = readFirstStart(config)
+  const composed = await composeNode({ ...withFirstStart(config, first), ...ofCommand }, secret, log, {
     processes,
     cores,
     settingsFile,
@@ -105,7 +107,11 @@ async function runOnce({
   onServing?.(composed)
   const early = await Promise.race([started, broken, stopRequested])
   if (early === undefined) log.info('ready', readyFields(config))
+  const over = new AbortController()
+  if (early === undefined && first !== undefined)
+    void finishFirstStart(composed, config, first, log, over.signal)
   const end = early ?? (await Promise.race([broken, stopRequested.then(() => drain(composed, config, log))]))
+  over.abort()
   if (end === 'asked') log.info('stopping')
   else if (end.kind === 'left' && !end.unmerged) log.info('stopping', { reason: end.message })
   else log.error('stopping', { reason: end.message })

@@ -210,7 +210,9 @@ export const pendingJoins: Check = ({ members }) =>
       return {
         ...found,
         problem: `${name} is to replace a dead member, and has not joined yet`,
-        remedy: `If it does not run yet, start it on an empty directory, with the other members' settings in FILE: rotunda start --name ${name} --join HOST:PORT --config FILE`,
+        remedy: members.some(({ report }) => report?.condition?.hasClusterCa)
+          ? `If it does not run yet, run "rotunda invite" on a member. Run the command that it prints on the new host, with --name ${name}`
+          : `If it does not run yet, start it on an empty directory, with the other members' settings in FILE: rotunda start --name ${name} --join HOST:PORT --config FILE`,
       }
     })
 

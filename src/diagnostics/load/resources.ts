@@ -268,7 +268,7 @@ export const certificates = perHost(({ name }, condition) => {
   const what = `${name}'s ${hasClusterCa ? 'CA' : 'certificate'}`
   const remedy = hasClusterCa
     ? 'Give the cluster and its clients a new CA; no node needs a restart: docs/operate/tls.md#replace-the-ca'
-    : 'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/operate/tls.md#the-files'
+    : 'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/reference/certificates.md#the-files'
   if (leftMs <= 0) return { urgency: 'now', problem: `${what} has expired: clients refuse it`, remedy }
   return (
     leftMs < (certificateWarningMs ?? limits.certificateWarningMs) && {
@@ -284,7 +284,7 @@ export const clientAuthorities = perHost(
     if (clientAuthoritiesEndMs == null) return false
     const leftMs = clientAuthoritiesEndMs - wallMs
     const remedy =
-      'Add the new CA beside it in the file of --tls-client-ca, renew the certificates of clients, and remove the old one: docs/operate/tls.md#client-certificates'
+      'Add the new CA beside it in the file of --tls-client-ca, renew the certificates of clients, and remove the old one: docs/reference/certificates.md#client-certificates'
     if (leftMs <= 0)
       return {
         urgency: 'now',

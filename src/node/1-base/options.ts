@@ -76,6 +76,8 @@ export interface NodeOptions {
    * it as a member.
    */
   readonly newCluster?: boolean
+  /** Without `newCluster` it founds no cluster, and waits for members instead. */
+  readonly joinOnly?: boolean
   /** No cluster can call this node, because its secret or its peer port is new. So it founds one without waiting. */
   readonly isUnknown?: boolean
   /** Why other hosts cannot dial this node, although `join` names some. A node without a cluster then does not start. */

@@ -135,6 +135,8 @@ export class Startup {
   whyCannotFound(report: OpenReport): string | undefined {
     if (this.#options.place !== undefined)
       return 'this node is to take the place of a member, and does not start a cluster'
+    if (this.#options.joinOnly)
+      return 'this host belongs to a cluster, and waits for its members; if they are gone for good, start one host once with --new-cluster'
     return mayFound(report) ? undefined : 'this directory was used before, and its database is gone'
   }
 
@@ -188,7 +190,7 @@ export class Startup {
       records: this.#damage !== undefined ? 'damaged' : identity && membership ? 'both' : 'not both',
       hasRows: this.#hasRows,
       wasEmptied: !mayFound(report),
-      wantsToJoin: this.#options.join.length > 0 && !this.#isNewCluster,
+      wantsToJoin: (this.#options.join.length > 0 || this.#options.joinOnly === true) && !this.#isNewCluster,
       mayBeKnown: this.#options.isUnknown !== true && !this.#isNewCluster,
     })
     if (decision === 'resume') this.#resume(identity!, membership!, report)

@@ -118,7 +118,7 @@ function securityOf(needs: Permission): Json[] {
 
 /** The route's own errors, and those implied by its inputs. */
 function errorsOf({ path, needs, query, body, admits, errors = [] }: RouteAt): ErrorCode[] {
-  const codes: ErrorCode[] = errors.filter((code) => code !== 'FORBIDDEN')
+  const codes: ErrorCode[] = errors.filter((code) => code !== 'FORBIDDEN' || needs === 'nothing')
   if (needs !== 'nothing') codes.push('UNAUTHENTICATED', 'FORBIDDEN')
   if (path.includes('{bucket}')) codes.push('BAD_KEY')
   if (query?.parameters.timeout !== undefined) codes.push('TIMEOUT')

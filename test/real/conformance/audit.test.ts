@@ -37,7 +37,9 @@ function changesCluster(method: string, path: string): boolean {
   // It shows keys and subjects.
   if (path === '/v1/cluster/activity') return true
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
-  return isChange || path.startsWith('/v1/cluster/backup') || path === '/v1/tokens'
+  return (
+    isChange || path.startsWith('/v1/cluster/backup') || path === '/v1/tokens' || path === '/v1/invitations'
+  )
 }
 
 test('every route × the audit log: a line for each administrative one, whatever becomes of it, and none for others', async (t) => {
@@ -52,7 +54,9 @@ test('every route × the audit log: a line for each administrative one, whatever
       [bearer(reader), READER, 'FORBIDDEN'],
       [bearer(token), ROOT, undefined],
     ] as const
-    for (const [headers, by, outcome] of callers) {
+    // An invitation takes the place of a token, which is not looked at.
+    const anonymous = callers.map(([headers]) => [headers, null, 'BAD_PARAM'] as const)
+    for (const [headers, by, outcome] of path.endsWith('/redeem') ? anonymous : callers) {
       server.acts.length = 0
       const sent = method === 'PUT' || method === 'POST' ? { headers, body: '{}' } : { headers }
       const { status } = await server.send(method, at, sent)

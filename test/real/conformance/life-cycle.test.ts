@@ -36,6 +36,8 @@ const TRUTHS: Readonly<Record<string, (answer: Said) => boolean>> = {
   '/v1/cluster/backup/buckets': ({ buckets, indexes }) => buckets.length === 1 && indexes.length === 0,
   '/v1/buckets/{bucket}': ({ r }) => r === 1,
   '/v1/tokens': ({ tokens }) => tokens.length === 1,
+  // They are in a file of their own, which is read before the node listens.
+  '/v1/invitations': ({ invitations }) => invitations.length === 0,
   '/metrics': ({ text }) => !/^rotunda_members 0/m.test(text),
   topology: hasMembers,
 }

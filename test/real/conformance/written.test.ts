@@ -94,8 +94,12 @@ test('a write that is refused before its handler has written: no, on every route
   const closed = await TestServer.during(t, { requireAuth: true })
   for (const { method, path } of ROUTES.filter(({ method }) => !/GET|HEAD|OPTIONS/.test(method))) {
     const target = path.replace(/\{\w+\}/g, 'Yg')
+    // This route has its credentials in the body.
+    const body = path.endsWith('/redeem')
+      ? JSON.stringify({ code: '0'.repeat(64), key: '0'.repeat(64), name: 'n' })
+      : ''
     const refusals = {
-      UNAUTHENTICATED: await closed.send(method, target, { body: '' }),
+      UNAUTHENTICATED: await closed.send(method, target, { body }),
       BAD_HOST: await open.send(method, target, { body: '', headers: { host: 'other.example' } }),
       URI_TOO_LONG: await open.send(method, `${target}?${'x'.repeat(20_000)}`, { body: '' }),
     }

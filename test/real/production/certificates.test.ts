@@ -1,4 +1,4 @@
-/** The certificates that docs/operate/tls.md makes, checked as strictly as by Python from 3.13 on. */
+/** The certificates that docs/reference/certificates.md makes, checked as strictly as by Python from 3.13 on. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -6,8 +6,8 @@ import type { Finding } from '../../../src/diagnostics/finding.js'
 import { type Deployment, journalOf } from './deployment.js'
 import { CORES, type Machine } from './network.js'
 
-const CURL = 'curl --silent --cacert ca.pem --cert node.pem --key node.key'
-const AS_ADMIN = '--header "Authorization: Bearer $(cat $ROTUNDA_TOKEN_FILE)"'
+const CURL = 'curl --silent --cacert ca.pem $([ ! -e node.pem ] || echo --cert node.pem --key node.key)'
+const AS_ADMIN = '--header "Authorization: Bearer $(cat /etc/rotunda/admin.token)"'
 
 /** Routes that give a caller with an admin token keys, values or names. */
 const DATA_PATHS = [

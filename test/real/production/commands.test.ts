@@ -36,6 +36,17 @@ const ROWS: Record<string, Row> = {
     rest: 'shop --scope read=carts --out shop.token --token-file lost.token',
     prints: /^The token is in shop.token/,
   },
+  init: { rest: '--address 10.0.0.1', prints: /^n1 is set up already.*systemctl enable --now rotunda/s },
+  invite: { rest: '--hosts 2 --json | tee invited', prints: /"hosts": 2/ },
+  join: {
+    rest: `$(grep -o 'rotunda-invitation[^"]*' invited) --name n9 --dir n9`,
+    prints: /^n9 is set up to join.*rotunda start --config \/setup\/n9\/config.json/s,
+  },
+  'invite list': { rest: '--url https://10.0.0.2:7400', prints: / n1 .* 1 of 2 +n9$/ },
+  'invite revoke': {
+    rest: `$(grep -Eo '"id": "\\w+' invited | cut -c8-) --url https://10.0.0.3:7400`,
+    prints: /is revoked\. It has given the secret to n9\.$/,
+  },
   'token list': { rest: '', prints: /admin-n3 .*\bshop /s },
   'token revoke': { rest: 'shop', prints: /^shop is revoked permanently\.$/ },
   put: { rest: 'carts alice milk --w all', prints: /^$/ },
@@ -90,7 +101,7 @@ const ROWS: Record<string, Row> = {
       )
     },
     rest: 'n3 n4',
-    prints: /^n3 is replaced .*the settings of the other members/,
+    prints: /^n3 is replaced .*"rotunda invite".*--name n4/,
   },
   remove: { rest: 'n4 --wait', prints: /^n4 is removed .*where they belong\.$/s },
   'ring copies': { rest: '2 --wait', prints: /^The replication factor N is 2/ },
@@ -109,8 +120,11 @@ needing(NEEDS, canMakeMachines())('every command works on a production cluster',
   const launcher = quickLauncher(LAUNCHER, undefined)
   // The nodes have a user of their own, and the folder of linked commands is private.
   if (launcher !== LAUNCHER) execFileSync('chmod', ['-R', 'a+rX', join(launcher, '../..')])
-  await cluster.found(launcher)
+  await cluster.init(launcher)
   await checkShares(cluster)
+  const asNode = (command: string) => cluster.first.attempt(`runuser -u rotunda -- ${command}`)
+  t.regex((await asNode('cat /etc/rotunda/admin.token')).stderr, /Permission denied/)
+  t.regex((await asNode('rotunda get a b --token-file /etc/rotunda/status.token')).stderr, /FORBIDDEN/)
   for (const host of cluster.hosts) await cluster.untilHealthy(host, 'settled')
   for (const [name, { before, rest, prints, code = 0 }] of Object.entries(ROWS)) {
     await before?.(cluster)

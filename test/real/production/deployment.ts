@@ -45,7 +45,7 @@ export class Deployment {
       'dist/package/rotunda-0.tgz',
       `#!/usr/bin/env node\nrequire(${JSON.stringify(launcher)})\n`,
     )
-    await this.desk.run(MANUAL.collect)
+    await this.desk.run(MANUAL.collect + MANUAL.makeSecret)
   }
 
   /** Copies the package and the units to a host. */
@@ -69,6 +69,31 @@ export class Deployment {
       await host.run(MANUAL.install + MANUAL.start)
     }
     for (const host of this.hosts) await this.#makeTokens(host)
+  }
+
+  /** Sets up n1 to n3 with `init` and `join`. */
+  async init(launcher: string): Promise<void> {
+    await this.collect(launcher)
+    this.hosts = []
+    await this.#setUp('n1', 1, MANUAL.init)
+    for (const number of [2, 3]) await this.invite(number)
+  }
+
+  /** Follows "Each other host". */
+  async invite(number: number, name = `n${number}`, flags = ''): Promise<Machine> {
+    const printed = await this.first.run(MANUAL.invite)
+    const commands = filledIn(MANUAL.join, 'rotunda join INVITATION', `${printed} ${flags}`)
+    return this.#setUp(name, number, filledIn(commands, '10.0.0.2', `10.0.0.${number}`))
+  }
+
+  async #setUp(name: string, number: number, commands: string): Promise<Machine> {
+    const host = await this.#network.add(name, number)
+    this.hosts.push(host)
+    this.copyRelease(host)
+    await host.run(`${MANUAL.installPackage}${commands}ln -s /etc/rotunda/ca.pem .`)
+    await this.untilHealthy(host, 'ready')
+    await host.run('while [ -e /var/lib/rotunda/first-start ]; do [ -e /run/rotunda.pid ]; sleep 0.1; done')
+    return host
   }
 
   /** Follows "Adding a node". */
@@ -140,7 +165,9 @@ export class Deployment {
 
   async #makeTokens(host: Machine): Promise<void> {
     await this.untilHealthy(host, 'ready')
-    await host.run(filledIn(MANUAL.hostTokens, `https://${EXAMPLE_ADDRESS}:7400`, this.urlOf(host)))
+    // The last release lacks that flag, and these hosts have new names.
+    const commands = filledIn(MANUAL.hostTokens, ' --replace', '')
+    await host.run(filledIn(commands, `https://${EXAMPLE_ADDRESS}:7400`, this.urlOf(host)))
   }
 }
 

@@ -17,20 +17,26 @@ function section<const Name extends string>(page: string, heading: string, ...na
   return Object.fromEntries(names.map((name, at) => [name, blocks[at]!])) as Record<Name, string>
 }
 
+const BY_HAND = '../reference/manual-setup.md'
+const CERTIFICATES = '../reference/certificates.md'
+
 export const MANUAL = {
-  ...section('production.md', 'The configuration file', 'config'),
+  ...section(BY_HAND, 'The configuration file', 'config'),
   ...section('production.md', 'The last check', 'lastCheck'),
-  ...section('systemd.md', 'Collect the files', 'collect'),
-  ...section('systemd.md', 'Install and start', 'install', 'start'),
-  ...section('systemd.md', 'Tokens', 'hostTokens'),
+  ...section('systemd.md', 'Collect the files', 'collect', 'installPackage'),
+  ...section('systemd.md', 'The first host', 'init'),
+  ...section('systemd.md', 'Each other host', 'invite', 'join'),
+  ...section('tls.md', 'Replace the CA', 'newCa', 'trustBothCas', 'signWithNewCa', 'dropOldCa'),
+  ...section(BY_HAND, 'Install and start', 'makeSecret', 'install', 'start'),
+  ...section(BY_HAND, 'Tokens', 'hostTokens'),
   ...section('systemd.md', 'Hourly backups', 'timer', 'offsite'),
   ...section('systemd.md', 'Restore from the off-site copy', 'restoreOffsite'),
   ...section('restarts.md', 'Rolling restarts', 'restart'),
-  ...section('tls.md', 'Make the certificates', 'makeCa', 'makeCertificate'),
-  ...section('tls.md', 'Renew a certificate', 'installCertificate'),
-  ...section('tls.md', 'A CA without key usage', 'reissueCa'),
-  ...section('tls.md', 'Turning TLS on', 'tlsKeys', 'tlsOnlyKeys'),
-  ...section('tls.md', 'Client certificates', 'clientCaKeys', 'scopesForCertificate'),
+  ...section(CERTIFICATES, 'Make the certificates', 'makeCa', 'makeCertificate'),
+  ...section(CERTIFICATES, 'Renew a certificate', 'installCertificate'),
+  ...section(CERTIFICATES, 'A CA without key usage', 'reissueCa'),
+  ...section(CERTIFICATES, 'Turning TLS on', 'tlsKeys', 'tlsOnlyKeys'),
+  ...section(CERTIFICATES, 'Client certificates', 'clientCaKeys', 'scopesForCertificate'),
   ...section('tokens.md', 'API tokens', 'shopToken'),
   ...section('tokens.md', 'Replacing a token', 'secondShopToken', 'revokeShopToken'),
   ...section('tokens.md', 'A lost admin token', 'newAdminToken'),

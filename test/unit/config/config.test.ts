@@ -78,6 +78,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', majorityOnly: 'true', transferRate: '1MiB', transfers: '5',
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
+    address: '10.0.0.1', dir: 'etc', hosts: '2', validFor: '1h', replaceToken: 'true', joinOnly: 'true',
     peerLinks: 'clear', tls: 'auto', tlsCa: 'ca.pem', tlsCaKey: 'ca.key', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
     cert: 'c.pem', key: 'k.pem', byCertificate: 'true', lockOut: 'true', connectionString: 'true', connectTo: 'https://lb:1', auditLog: 'a.log',
     noWait: 'true', lockTimeout: '90000', lease: '90s', paceFor: '2h', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
@@ -100,8 +101,10 @@ test('every setting can be given as flag, as variable and as key, and means the 
       const ways = [
         resolved(`${each.name} ${operands.join(' ')} --${flag}${shape === undefined ? '' : `=${sample}`}`),
         resolved(`${each.name} ${operands.join(' ')}`, { [environmentVariable(setting(key))]: sample }),
-        resolved(`${each.name} ${operands.join(' ')} --config c`, {}, { c: { [key]: inFile } }),
-        resolved(`${each.name} ${operands.join(' ')} --config c`, {}, { c: { [longName]: inFile } }),
+        // `init` and `join` write a configuration file, and read none.
+        ...(each.settings.includes('config') ? [key, longName] : []).map((name) =>
+          resolved(`${each.name} ${operands.join(' ')} --config c`, {}, { c: { [name]: inFile } }),
+        ),
       ]
       if (each.flagsOnly?.includes(key)) for (const { given } of ways.splice(1)) t.false(given.has(key), key)
       for (const { settings, given } of ways) {
@@ -925,4 +928,16 @@ test('a scope that only seems to share a prefix is refused, with both spellings'
     'read:read,write:a',
   ])
     t.is(scopesOf(right), right.replace(' --scope ', ','))
+})
+
+test("a host's credentials go to any member that its own CA has signed, and to no other server", (t) => {
+  const own = { url: 'https://10.0.0.1:7400', ca: 'ca.pem', tokenFile: 'admin.token' }
+  const used = (flags: string, c: object = { ...own, tls: 'auto' }) => {
+    const { ca, tokenFile } = resolved(`status --config c ${flags}`, {}, { c }).settings
+    return [ca, tokenFile]
+  }
+  t.deepEqual(used('--url https://10.0.0.2:7400'), ['ca.pem', 'admin.token'])
+  t.deepEqual(used('--url https://10.0.0.2:7400', own), [undefined, undefined])
+  t.deepEqual(used('--url https://10.0.0.2:7400,http://10.0.0.2:7400'), [undefined, undefined])
+  t.deepEqual(used('--url https://staging:7400 --ca staging.pem'), ['staging.pem', undefined])
 })

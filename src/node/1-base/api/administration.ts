@@ -69,6 +69,8 @@ export interface IndexesListed {
 export interface TokenChange {
   readonly kind: 'add' | 'revoke'
   readonly record: TokenRecord
+  /** Revoke the tokens that have the name of the new one. */
+  readonly replaces?: boolean | undefined
   /** Add the first token even if it closes nodes that have callers. */
   readonly lockOut?: boolean | undefined
   readonly deadlineMs: number

@@ -157,13 +157,16 @@ export class TokenService implements Service {
   }
 
   /** Calls back once the change is on this node's disk. */
-  change({ kind, record, deadlineMs }: TokenChange, done: Saved): void {
+  change({ kind, record, replaces, deadlineMs }: TokenChange, done: Saved): void {
     if (this.waits.all.length + this.#proposals.size >= limits.tokenChanges)
       return done({ status: 'error', code: 'OVERLOADED' })
     if (kind === 'revoke') {
       this.#publish(revoked(record))
       return this.#record.whenSaved(deadlineMs, done)
     }
+    // A request that is repeated or replayed must not revoke the token that has since taken the name.
+    if (replaces && !this.#stored.some(({ hash }) => hash === record.hash))
+      for (const old of this.#book.live) if (old.name === record.name) this.#publish(revoked(old))
     const nowMs = this.#deps.clock.monotonicMs()
     this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
     this.#advanceProposals(nowMs)

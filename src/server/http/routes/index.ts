@@ -48,6 +48,7 @@ import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady, showSettled } from './health.js'
 import { createIndex, dropIndex, listIndexes } from './indexes.js'
+import { listInvitations, makeInvitation, redeemInvitation, revokeInvitation } from './invitations.js'
 import { listKeys } from './keys.js'
 import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
@@ -163,6 +164,9 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/tokens': [listTokens, makeToken],
   '/v1/tokens/revoke': [revokeToken],
   '/v1/tokens/narrow': operationsAt('narrow'),
+  '/v1/invitations': [listInvitations, makeInvitation],
+  '/v1/invitations/revoke': [revokeInvitation],
+  '/v1/invitations/redeem': [redeemInvitation],
   [SOCKET_PATH]: [askForUpgrade],
   '/metrics': [showMetrics],
   '/health/live': [showLive, forHaproxy(showLive)],

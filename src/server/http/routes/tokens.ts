@@ -71,8 +71,14 @@ const MEMBERS = {
       {
         type: 'boolean',
         description:
-          'The scopes go to clients with a certificate of this name (docs/operate/tls.md), and the answer has no token.',
+          'The scopes go to clients with a certificate of this name (docs/reference/certificates.md), and the answer has no token.',
       },
+      'is true or false',
+    ),
+  ),
+  replace: optional(
+    field<boolean>(
+      { type: 'boolean', description: 'Revoke the token that has this name, if there is one.' },
       'is true or false',
     ),
   ),
@@ -204,7 +210,7 @@ export const makeToken = defineRoute({
   admits: true,
   answers: { 200: { description: 'Made, and shown once.', headers: WARNING_HEADER, content: inJson(MADE) } },
   work({ exchange, query, body, sinceMs }) {
-    const { name, scopes, endsAt = 0, byCertificate = false, hash, lockOut } = body
+    const { name, scopes, endsAt = 0, byCertificate = false, hash, lockOut, replace: replaces } = body
     const wallMs = Math.max(0, Math.floor(exchange.server.clock.wallMs()))
     // Otherwise a replayed proof could bring back an expired token that the cluster has forgotten.
     if (endsAt !== 0 && endsAt <= wallMs) throw badBody('endsAt is over')
@@ -218,7 +224,7 @@ export const makeToken = defineRoute({
       ...(byCertificate && { byCertificate }),
       grants: scopes.map(grantOf),
     }
-    const request = { kind: 'add', record, lockOut, deadlineMs: sinceMs + query.timeout } as const
+    const request = { kind: 'add', record, lockOut, replaces, deadlineMs: sinceMs + query.timeout } as const
     exchange.ask<TokenChanged>(
       (done) => exchange.server.database.changeToken(request, done),
       (outcome) => {

@@ -2,6 +2,7 @@
 import type { Target } from '../target.js'
 import { DOCUMENTS } from './documents.js'
 import { FILES } from './files.js'
+import { INVITATIONS } from './invitations.js'
 import { LOCKS } from './locks.js'
 import { MEMBERSHIP } from './membership.js'
 import { NARROW_TOKENS } from './narrow-tokens.js'
@@ -18,6 +19,7 @@ export const TARGETS: readonly Target[] = [
   ...OBJECTS,
   ...REQUESTED,
   ...NARROW_TOKENS,
+  ...INVITATIONS,
   ...FILES,
   ...WATCHES,
   ...DOCUMENTS,

@@ -87,14 +87,14 @@ async function check(lab, base, tarball) {
 }
 
 /** A system with the package. It is installed once, and outside the lab, because npm needs its registry. */
-async function installed(base, tarball, { collect, install }) {
+async function installed(base, tarball, { collect, makeSecret, install }) {
   const [checkout, template] = [path.join(FOLDER, 'checkout'), path.join(FOLDER, 'template')]
   rmSync(FOLDER, { recursive: true, force: true })
   cpSync(tarball, path.join(checkout, 'dist/package', path.basename(tarball)))
   cpSync(path.join(ROOT, 'examples/deployment'), path.join(checkout, 'examples/deployment'), {
     recursive: true,
   })
-  await shell(collect, { cwd: checkout })
+  await shell(collect + makeSecret, { cwd: checkout })
   await copySystem(base, template)
   cpSync(path.join(checkout, 'dist/setup'), path.join(template, 'root'), { recursive: true })
   for (const file of ['/etc/hosts', '/etc/resolv.conf'])

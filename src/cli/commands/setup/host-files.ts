@@ -1,0 +1,132 @@
+/**
+ * The files of a host that `init` or `join` sets up. None is ever overwritten, and config.json comes last. Until then a
+ * repeated command goes on with the files that it finds. From then on it changes nothing for the node.
+ */
+import { randomBytes } from 'node:crypto'
+import { chmodSync, chownSync, existsSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { prepareDataDirectory } from '../../../assembly/data-directory.js'
+import { type FirstStart, firstStartPath } from '../../../assembly/first-start.js'
+import { UsageError } from '../../../config/errors.js'
+import { createDurablyNow, writeDurablyNow } from '../../../io/durable-file.js'
+import { makeDirectory } from '../../../io/files.js'
+import { jsonOrUndefined } from '../../../io/plain-json.js'
+import { hashOf, TOKEN_PREFIX } from '../../../server/access.js'
+import { printError, printLine, shellWord } from '../../terminal.js'
+import type { FileSettings, HostSettings } from './host-settings.js'
+import { installUnit, type ServiceUser, serviceUser, usesSystemd } from './systemd.js'
+
+/** With systemd, the files stay root's, and the node reads them through its group. */
+const MODES = {
+  secret: 0o640,
+  'ca.key': 0o640,
+  'ca.pem': 0o644,
+  'status.token': 0o640,
+  'admin.token': 0o600,
+  'config.json': 0o640,
+} as const
+
+/** join.key marks a join that has not ended. */
+export type FileName = keyof typeof MODES | 'join.key'
+
+export class HostFiles {
+  readonly #host: HostSettings
+  #user: ServiceUser | undefined
+
+  constructor(host: HostSettings) {
+    this.#host = host
+  }
+
+  path(name: FileName): string {
+    return join(this.#host.directory, name)
+  }
+
+  has(name: FileName): boolean {
+    return existsSync(this.path(name))
+  }
+
+  read(name: FileName): string {
+    return readFileSync(this.path(name), 'utf8')
+  }
+
+  /** True if an earlier run with these settings wrote config.json. Throws UsageError for any other. */
+  get isSetUp(): boolean {
+    if (!this.has('config.json')) return false
+    const found = Object(jsonOrUndefined(this.read('config.json')))
+    const isSame = ([key, value]: [string, unknown]) =>
+      key === 'join' || JSON.stringify(found[key]) === JSON.stringify(value)
+    if (Object.entries(this.#host.file).every(isSame)) return true
+    throw new UsageError(
+      `${this.path('config.json')} exists, with other settings: edit that file, or choose another --dir; nothing was changed`,
+    )
+  }
+
+  /** Throws UsageError if one of these exists. It belongs to another cluster then. */
+  refuseForeign(...names: FileName[]): void {
+    const found = names.find((name) => this.has(name))
+    if (found !== undefined) throw this.#foreign(found)
+  }
+
+  /** Makes the user and the directories. It comes before an invitation is used up. */
+  prepare(): void {
+    const { directory, node } = this.#host
+    this.#user = usesSystemd(this.#host) ? serviceUser(this.#host) : undefined
+    const mode = this.#user === undefined ? 0o700 : 0o755
+    // The operator's umask must not lock the node's user out.
+    process.umask(0o022)
+    for (const path of [directory, dirname(node.dataDirectory)]) makeDirectory(path, mode)
+    for (const warning of prepareDataDirectory(node.dataDirectory)) printError(`warning: ${warning}`)
+  }
+
+  /** The file's text. `make` gives it if the file does not exist. */
+  keep(name: FileName, make: () => string): string {
+    if (!this.has(name)) createDurablyNow(this.path(name), make())
+    return this.read(name)
+  }
+
+  /** Throws UsageError if the file exists with another text. */
+  create(name: FileName, text: string): void {
+    if (this.keep(name, () => text) !== text) throw this.#foreign(name)
+  }
+
+  /** Makes the host's tokens, the orders for its first start, and config.json. */
+  commit(file: FileSettings, first: Omit<FirstStart, 'tokens'>): void {
+    const hash = (name: FileName) => hashOf(this.keep(name, () => `${TOKEN_PREFIX}${randomText()}\n`).trim())
+    const tokens = { status: hash('status.token'), admin: hash('admin.token') }
+    const { dataDirectory } = this.#host.node
+    writeDurablyNow(firstStartPath(dataDirectory), `${JSON.stringify({ ...first, tokens })}\n`)
+    if (this.#user !== undefined)
+      for (const path of [dataDirectory, firstStartPath(dataDirectory)])
+        chownSync(path, this.#user.uid, this.#user.gid)
+    this.create('config.json', `${JSON.stringify(file, null, 2)}\n`)
+  }
+
+  /** Hands the files to the node's user, and prints the next steps. It may be repeated. */
+  async finish(did: string, then: string): Promise<void> {
+    const config = shellWord(this.path('config.json'))
+    let steps = [`rotunda start --config ${config}`, `export ROTUNDA_CONFIG=${config}`]
+    if (usesSystemd(this.#host)) {
+      const { gid } = serviceUser(this.#host)
+      for (const [name, mode] of Object.entries(MODES) as [FileName, number][]) {
+        if (!this.has(name)) continue
+        chownSync(this.path(name), -1, gid)
+        chmodSync(this.path(name), mode)
+      }
+      steps = installUnit(this.#host)
+    }
+    await printLine(
+      `${did} Its files are in ${this.#host.directory}.\n\nStart the node:\n  ${steps[0]}\nPoint a shell's commands at it:\n  ${steps[1]}\n${then}`,
+    )
+  }
+
+  #foreign(name: FileName): UsageError {
+    return new UsageError(
+      `${this.path(name)} exists, and may belong to another cluster: move that directory aside, or choose another --dir`,
+    )
+  }
+}
+
+/** 256 random bits. */
+export function randomText(): string {
+  return randomBytes(32).toString('base64url')
+}
