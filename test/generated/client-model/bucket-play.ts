@@ -100,6 +100,7 @@ export class BucketPlay {
       await dice
         .pick(dice.oneIn(3) ? [this.#bulk, this.#listing, this.#backlog, this.#backlog] : ofKey)
         .call(this, key, entry)
+      same('the last update of a write has a new version', entry.awaitsSharedWrite, false)
       readCheck(entry)(await this.#bucket.get(key))
     }
     await dice.pick([this.#watch, this.#query, this.#ofKind]).call(this)
@@ -160,9 +161,12 @@ export class BucketPlay {
   /** Hundreds of writes with equal options, which share their requests. */
   async #backlog(key: string, entry: Entry): Promise<void> {
     const [dice, { kind }] = [this.#dice, this.#setting]
-    if (kind === 'atomic') return
     const setting = { ...this.#setting, hasNoOptions: true }
-    const runs = [['set', 'set', 'delete'], ['update'], ...(kind === 'documents' ? [['change']] : [])]
+    const runs = [
+      ...(kind === 'atomic' ? [] : [['set', 'set', 'delete']]),
+      ['update'],
+      ...(kind === 'documents' ? [['change']] : []),
+    ]
     const calls = dice
       .some(2, 4, () => dice.pick(runs))
       .flatMap((names) =>

@@ -56,11 +56,12 @@ export function readCheck({ found, value, days, isUnordered }: Entry): (read: An
   }
 }
 
-function written(entry: Entry, value: unknown, days?: number): (result: Any) => void {
+function written(entry: Entry, value: unknown, days?: number, mayShare = false): (result: Any) => void {
   entry.write(value, days)
   return ({ version }) => {
     if (version === undefined) return
-    same('the version grows', version > entry.version, true)
+    entry.awaitsSharedWrite = mayShare && version === entry.version
+    same('the version grows', version > entry.version || entry.awaitsSharedWrite, true)
     entry.version = version
   }
 }
@@ -158,7 +159,7 @@ export const KEY_CALLS: Record<string, (setting: Setting, entry: Entry) => KeyCa
     const apply = (entry: Entry) => {
       if (does === 'throw') throw new Refused('OF_THE_PROGRAM')
       const check =
-        does === 'skip' ? undefined : written(entry, edit(entry.value), daysOf(options) ?? entry.days)
+        does === 'skip' ? undefined : written(entry, edit(entry.value), daysOf(options) ?? entry.days, true)
       return (result: Any) => {
         same('skipped', !!result.skipped, does === 'skip')
         same('the result', result.value, entry.value, entry.isUnordered)

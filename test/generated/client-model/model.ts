@@ -90,6 +90,8 @@ export class Entry {
   siblings: Sibling[] = []
   /** The last version that an atomic write has returned. */
   version = 0
+  /** An update has returned that version again, so a later one must have shared its write. */
+  awaitsSharedWrite = false
   /** An `add` has left the order of an array open. */
   isUnordered = false
   /** The last read, for writes with its context. */

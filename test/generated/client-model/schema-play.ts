@@ -115,8 +115,7 @@ export class SchemaPlay {
       alone: send,
       after: () => backfill().then(() => send()),
       within: () => backfill(once(send)),
-      // In a plain bucket the two are siblings.
-      ...(write.isUpdate && this.#kind !== 'bucket' && { around: () => send(once(backfill)) }),
+      ...(write.isUpdate && { around: () => send(once(backfill)) }),
     }
     for (const [order, run] of Object.entries(orders)) {
       this.#story.push(order)

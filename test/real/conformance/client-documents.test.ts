@@ -70,6 +70,22 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.deepEqual([value, etag], [read.value, read.etag])
   })
 
+  test.serial(
+    `${way}: the update of a plain key runs again after a create, a set and a delete`,
+    async (t) => {
+      const name = await newBucket()
+      const [own, other] = [client.bucket<number>(name), (client === db ? node : db).bucket<number>(name)]
+      const between = [() => other.set('k', 1), () => other.set('k', 2), () => other.delete('k')]
+      const seen: unknown[] = []
+      await own.update('k', async (n) => {
+        seen.push(n)
+        await between.shift()?.()
+        return 10
+      })
+      t.deepEqual([seen, (await own.get('k')).value], [[undefined, 1, 2, undefined], 10])
+    },
+  )
+
   test.serial(`${way}: replace gives a field exactly its value, before the other operators`, async (t) => {
     const documents = client.documents(await newBucket())
     await documents.change('k', { set: { address: { city: 'Ulm', zip: 1 }, kept: 1 }, ...MILK })
@@ -512,6 +528,36 @@ test.serial('return: true reads the document if the answer of the node lacks it'
     message: 'no reads; the write may or may not have happened',
     isIndeterminate: true,
   })
+})
+
+test.serial('a condition is refused where it would have no effect', async (t) => {
+  const put = { op: 'put', bucket: 'b', key: 'k', value: 'v', ifUnchanged: true }
+  t.like(await askNode({ ...put, replace: true }), { code: 'BAD_PARAM' })
+  for (const [method, path, value] of [
+    ['PUT', 'kv/b/k?replace=true', 'true'],
+    ['PUT', 'kv/b/k', 'yes'],
+    ['DELETE', 'kv/b/k', 'true'],
+    ['PATCH', 'kv/b/k?ttl=5', 'true'],
+    ['PUT', 'atomic/b/k?unconditional=true', 'true'],
+  ] as const) {
+    const answer = await fetch(`${node.url}/v1/${path}`, {
+      method,
+      headers: { 'Rotunda-If-Unchanged': value },
+    })
+    t.regex(await answer.text(), /BAD_PARAM.*(If-Unchanged|condition)/, `${method} ${path}`)
+  }
+})
+
+test.serial('an exact update that must be a put keeps a change since its read', async (t) => {
+  const name = await newBucket()
+  let change: unknown
+  await db.documents(name).set('k', { n: 1 })
+  await db.documents(name).update('k', async (old) => {
+    change ??= node.documents(name).change('k', { increment: { n: 1 } })
+    await change
+    return { ...old, list: times(30_000, () => 0) }
+  })
+  t.like((await db.documents(name).get('k')).value, { n: 2, list: { length: 30_000 } })
 })
 
 test.serial('a malformed change is refused before anything is sent', async (t) => {

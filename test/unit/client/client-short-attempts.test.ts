@@ -1,6 +1,6 @@
 import test from 'ava'
 import { NodeStanding } from '../../../src/client/transport/node-health.js'
-import { ShortAttempts } from '../../../src/client/transport/short-attempts.js'
+import { MAY_BE_SHORT, ShortAttempts } from '../../../src/client/transport/short-attempts.js'
 import type { Fields, Target } from '../../../src/client/transport/target.js'
 
 const PUT = { op: 'put', context: 'seen' }
@@ -40,6 +40,13 @@ test('a quick write says nothing about another bucket or another w', (t) => {
   t.deepEqual(others.map(begins), [false, false])
   for (const fields of others) attempts.took(fields, target, 5)
   t.deepEqual([...others, PUT].map(begins), [true, true, true])
+})
+
+test('the write of an exact update is short, until it has met a rival', (t) => {
+  const { begins } = afterQuickWrite()
+  const change = { ...PUT, op: 'change', ordered: true }
+  const writes = [change, { ...change, [MAY_BE_SHORT]: true }, { ...PUT, [MAY_BE_SHORT]: false }]
+  t.deepEqual(writes.map(begins), [false, true, false])
 })
 
 test('a node that has turned slow alone gets short attempts, and one that was never quick none', (t) => {
