@@ -71,7 +71,7 @@ for (const transport of ['websocket', 'http'] as const)
         await bucket.versions(key),
         ...(await bucket.getMany([key])),
         await bucket.put(key, {}, { context: (await bucket.get(key)).context }),
-        ...(await Promise.all([1, 2].map((n) => bucket.update(key, () => ({ n }))))),
+        ...(await Promise.all([1, 2].map((n) => bucket.update(key, () => ({ n }), { rerun: false })))),
         await documents.set(key, { n: 1 }),
         await documents.change(key, { increment: { n: 1 } }, { return: true }),
         await bucket.delete(key),

@@ -21,10 +21,63 @@ const TRANSPORTS = ['websocket', 'http']
 const ONE_KIND = 'An entry of a narrow token covers only plain keys and documents.'
 const CLOSED = 'or if their cluster has ever had a token'
 const PREVIOUS = 'A page of a listing or query has [`previous`]'
+const EXACT = '`update` [is exact by default]'
+const TOGETHER = "A client's waiting updates of an atomic key are written together."
+
+/** By file: the tests of 0.10.0 that expect an update to merge by default. */
+const MERGING_UPDATES = {
+  'real/conformance/client-costs': ['each call makes the requests of the table, with and without a schema'],
+  'real/conformance/client-documents': [
+    'an update sends only the fields that its function has changed, also in place',
+  ],
+  'real/conformance/client-schemas': [
+    'defaults that an update stores or appends to lose no concurrent change',
+    'normalize runs its function once, and keeps a write between its read and its own',
+    'an update without the schema removes its element after a backfill of random ids and another removal',
+  ],
+  'real/manual/concepts': ['two updates of a document that both read 5 end as 6'],
+  'real/manual/documents': [
+    'an update keeps changes of other fields that its function never saw',
+    'an update keeps increments and members that its function never saw, and counts none twice',
+    'two updates that write the same number give that number',
+  ],
+  'real/manual/fallbacks': TRANSPORTS.map(
+    (transport) => `over ${transport}, writes with rerun have unordered exactly if the first owner is down`,
+  ),
+  'real/manual/rivals': ['documents, case 8: order.cancelled holds beside a rival'],
+}
 
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.10.0': [
+    ...Object.entries(MERGING_UPDATES).flatMap(([file, titles]) =>
+      titles.map((title) => ({ file, title, announced: EXACT })),
+    ),
+    {
+      file: 'real/conformance/client-atomic-faults',
+      title: "one client's updates of a key do not refuse each other",
+      announced: TOGETHER,
+    },
+    {
+      file: 'real/manual/client-model',
+      title: 'the client does what the manual says, also with generated schemas',
+      announced: TOGETHER,
+    },
+    {
+      file: 'real/conformance/websocket',
+      title: 'the hello, the topology and the status list the same features',
+      announced: '`features` gains `if-unchanged`',
+    },
+    ...['bucket', 'documents'].map((kind) => ({
+      file: 'real/conformance/client-close',
+      title: `${kind}: every method has a row`,
+      internal: 'It lists protected methods that are gone.',
+    })),
+    {
+      file: 'real/conformance/client-documents',
+      title: 'the client knows the limit of a change',
+      internal: 'It imports a constant that has moved.',
+    },
     ...TRANSPORTS.flatMap((transport) => [
       `${transport}: the function is asked again, once, before a call is FORBIDDEN`,
       `${transport}: a remove finds its element, also if the guest gave one up`,
@@ -141,7 +194,7 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
 
 /**
  * By version and file: its tests with nodes of releases that this build no longer supports. They are not run, since some
- * would end their whole file. A `*` in a title stands for any text.
+ * would end their whole file. Nor are those whose update, now exact, would try for all of its minute. A `*` in a title stands for any text.
  */
 export const UNSUPPORTED: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   '0.10.0': {
@@ -154,7 +207,14 @@ export const UNSUPPORTED: Readonly<Record<string, Readonly<Record<string, readon
       '*a node of 0.2.0*',
       'a node without atomic keys is reported as NOT_READY',
     ],
+    // Their updates lack a majority, or have a function that writes their own key.
+    'real/manual/fallbacks': ['over *, results have sloppy exactly if a fallback counted'],
+    'real/manual/recipes': ['a backfill keeps concurrent changes, and brings no erased customer back'],
     'real/conformance/client-documents': [
+      '*: the context of an update covers no change that it has not seen',
+      'an update of a long list or text is a change, and merges',
+      'an update that must be a put is refused if the document was created again',
+      // These need an older node.
       'set and update are puts while the cluster has older members',
       'a put with seen needs a context, and older nodes get it without seen',
       'rerun is refused by an older node and by a plain bucket',
