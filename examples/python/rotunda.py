@@ -100,7 +100,7 @@ class Rotunda:
                 self._call(op="lock.release", **name, lease=lease)
 
     def _write(self, operation, **request):
-        return self._call(operation=operation or uuid.uuid4().hex, **request)["context"]
+        return self._call(operation=operation or f"{uuid.uuid4().hex}~", **request)["context"]
 
     def _call(self, timeout=None, wait=0.0, **fields):
         """Sends the same request to one node after the other, until it succeeds, is refused for good, or time is up."""

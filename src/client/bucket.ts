@@ -5,7 +5,7 @@ import type { Caller } from './caller.js'
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
 import { NormalizingUpdate } from './documents/normalizing-update.js'
-import { RotundaError, repeatableAs } from './errors.js'
+import { asIndeterminate, RotundaError, repeatableAs } from './errors.js'
 import { KeyReader } from './key-reader.js'
 import { KeyUpdate } from './key-update.js'
 import { type KeyWriter, PutWriter } from './key-writer.js'
@@ -310,7 +310,12 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     checkWrite('touch', options)
     this.checkPlace('touch', options)
     const deadline = this.#caller.deadline(rest)
-    const reply = await this.#callInTurn('touch', key, fields, deadline)
+    const send = (operation?: string) => this.#callInTurn('touch', key, { ...fields, operation }, deadline)
+    const reply = await send(this.#caller.operation()).catch((error) => {
+      // Over HTTP, a node of 0.10.0 refuses the age of a retry.
+      if (error?.code !== 'BAD_PARAM' || !error.isIndeterminate) throw error
+      return send().catch((again) => Promise.reject(asIndeterminate(again)))
+    })
     return reply.status === 'written'
   }
 
@@ -561,7 +566,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     deadline: Deadline,
   ): Promise<Written> {
     const operation = (given.operation as string | undefined) ?? this.#caller.operation()
-    const how = { ...given, operation }
+    const how = { ...given, operation, ...this.reader.coder.digestField(given.operation, [value]) }
     const options = given.operation ? undefined : `${given.w}`
     return this.#admitted(key, deadline, () => {
       const bytes = this.reader.coder.encoded(key, value, deadline)

@@ -13,7 +13,7 @@ import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
 import { UnsettledChanges } from './documents/unsettled-changes.js'
-import { RotundaError } from './errors.js'
+import { flagIndeterminate, RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
 import { type BucketsOptions, bucketNames } from './many-keys/bulk.js'
 import { askForToken } from './narrow-request.js'
@@ -193,8 +193,11 @@ export class Client implements Caller {
   }
 
   operation(): string {
+    // Nodes tell these names from chosen ones by their form (protocol/coordinator/chosen-names.ts).
     // Not in the constructor: Cloudflare Workers give no random values while a module loads.
-    this.#name ??= Array.from({ length: 3 }, () => this.#platform.random().toString(36).slice(2, 9)).join('')
+    this.#name ??= Array.from({ length: 3 }, () =>
+      this.#platform.random().toString(36).slice(2, 9).padEnd(7, '0'),
+    ).join('')
     this.#operations++
     return `${this.#name}-${this.#operations.toString(36)}`
   }
@@ -202,19 +205,25 @@ export class Client implements Caller {
   async call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply> {
     checkFields(fields)
     const isAdmitted = deadline.heldBytes > 0
+    const mayBeSent = isWrite && !deadline.signal?.aborted
     if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
     const outcome = await this.#outcome(this.#withQuorum(this.#withAge(fields), isWrite), isWrite, deadline)
     if (!isAdmitted) this.release(deadline)
     // The error is created here, so that its stack includes the caller.
     if ('reply' in outcome) return outcome.reply as CallReply
     if (isBlind(fields) && ('aborted' in outcome || outcome.failure.isIndeterminate))
-      this.#unsettledBlind.add('', `${fields.operation}`, { sinceMs: this.#platform.wallMs() })
+      this.#unsettledBlind.add('', `${fields.operation}`, {
+        sinceMs: this.#platform.wallMs() - (deadline.timeoutMs - deadline.leftMs),
+      })
+    if ('aborted' in outcome && mayBeSent) flagIndeterminate(outcome.aborted)
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
   }
 
   /** The program's repeat of a blind write is a retry too. */
   #withAge(fields: Fields): Fields {
-    return isBlind(fields) && this.#unsettledBlind.has(`${fields.operation}`) ? { ...fields, age: 0 } : fields
+    const sinceMs = isBlind(fields) ? this.#unsettledBlind.sinceMsOf(`${fields.operation}`) : undefined
+    if (sinceMs === undefined) return fields
+    return { ...fields, age: Math.max(0, Math.ceil(this.#platform.wallMs() - sinceMs)) }
   }
 
   #withQuorum(fields: Fields, isWrite: boolean): Fields {

@@ -92,10 +92,17 @@ export function amended(error: RotundaError, facts: Partial<ErrorFacts>): Rotund
   return new RotundaError({ ...error, message: error.message, ...facts }, error)
 }
 
-/** For the failure of a call that has done a part of its writes, or may have. */
-export function asIndeterminate(error: unknown): unknown {
-  if (!(error instanceof RotundaError)) return error
-  const told = amended(error, { isIndeterminate: true })
+/** Flags an error that the program compares by identity, such as the reason of its signal. */
+export function flagIndeterminate(error: unknown): unknown {
+  if (Object(error) === error) Reflect.set(error as object, 'isIndeterminate', true)
+  return error
+}
+
+/** For the failure of a call that has done a part of its writes, or may have. `applied` names what it has certainly written. */
+export function asIndeterminate(error: unknown, applied?: string): unknown {
+  if (!(error instanceof RotundaError)) return flagIndeterminate(error)
+  const message = applied ? `${applied} was applied, and then: ${error.message}` : error.message
+  const told = amended(error, { isIndeterminate: true, message })
   // A subclass keeps its own fields.
   return error.name === told.name
     ? told

@@ -57,9 +57,9 @@ export function isRepeatable({ op, unconditional }: Fields): boolean {
   return op !== 'atomic.increment' && !unconditional
 }
 
-/** It may replace whatever its coordinator reads. Begun after its retry, it would undo the next write. */
-export function isBlind({ op, context }: Fields): boolean {
-  return (op === 'put' || op === 'delete') && !context
+/** It acts on whatever its coordinator reads. Begun after its retry, it would undo the next write. */
+export function isBlind({ op, context, operation }: Fields): boolean {
+  return (op === 'put' || op === 'delete' || (op === 'touch' && !!operation)) && !context
 }
 
 export function meaningOf(reply: Reply | Lost, call: CallState): Meaning {

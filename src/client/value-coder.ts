@@ -1,10 +1,13 @@
 /** The codec and the schema of one bucket. Each failure is a CodecError that names the key. */
 
+import { md5Hex } from '../common/encoding/md5.js'
+import { encoder } from '../common/encoding/msgpack.js'
 import { keepsValue } from '../common/values/same-value.js'
 import type { Caller } from './caller.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
+import { canonicalText } from './merges.js'
 import { checkOption } from './options/arguments.js'
 import { groupOf } from './options/option-places.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
@@ -103,6 +106,12 @@ export class ValueCoder<Value> {
       this.#warnOfInputs(this.codec.decode(new Uint8Array(bytes)), value, [])
       return this.#charged(bytes, deadline)
     })
+  }
+
+  /** A schema may store the same value as other bytes each time. So the node compares repeats by what the caller gave. */
+  digestField(operation: unknown, given: unknown): { operationDigest: string } | undefined {
+    if (this.schema === undefined || operation === undefined) return undefined
+    return { operationDigest: md5Hex(encoder.encode(canonicalText(given))) }
   }
 
   /**

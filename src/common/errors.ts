@@ -94,7 +94,13 @@ export const ERRORS = {
     retry: false,
     mayBeWritten: false,
     sentence:
-      'This repeat was not applied, but the first attempt may have been: the document has changed too much since then to tell.',
+      'This repeat was not applied, but the first attempt may have been: the key has changed too much since then to tell.',
+  },
+  OPERATION_REUSED: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'This key has had a write with the same operation and other content; nothing was written.',
   },
   // Not 503: the node is healthy, so proxies must not avoid it, and no alert counts this.
   FALLBACK_NEEDED: {

@@ -47,10 +47,12 @@ export const limits = {
   changeFields: 20_000,
   /** Levels of objects and arrays in a document, itself included. The code that walks it is recursive. */
   documentDepth: 32,
+  /** Slots in which a replica remembers replaced writes, of 32 bytes each: some seconds of a busy node's writes. */
+  replacedWrites: 65_536,
   /** Named changes that a document remembers, so that a repeat counts once. */
   documentOperations: 256,
   /**
-   * Added to the age of a repeated change, for its way to the node and for the difference of the nodes' clocks. More
+   * Added to the age of a repeated write, for its way to the node and for the difference of the nodes' clocks. More
    * would refuse repeats at busy documents that could be applied.
    */
   repeatClockMarginMs: 250,

@@ -84,7 +84,7 @@ export const OPERATIONS = {
     scope: 'write',
     keys: 'key',
     writes: true,
-    parameters: ['ttl', 'w', 'timeout'],
+    parameters: ['ttl', 'w', 'timeout', 'age'],
   },
   /** Over HTTP it shares the route of `touch`, and is told from it by its body. */
   change: {

@@ -8,7 +8,7 @@ export type WrittenState = 'no' | 'maybe'
 
 const SAYS = {
   no: /nothing was|did nothing/i,
-  maybe: /may (still|or may not|have (been|\w+ed))/,
+  maybe: /may (still|or may not|have (been|\w+ed))|was applied, and then/,
 }
 
 /** Removes the clauses that say so. */

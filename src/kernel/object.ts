@@ -450,13 +450,20 @@ export function emptyObject(clock: Uint8Array): Uint8Array {
 
 const NO_EXTENSIONS: ReadonlyMap<number, Uint8Array> = new Map()
 
-/** The object's own extensions, by type. */
-export function extensionsOf(object: Uint8Array): ReadonlyMap<number, Uint8Array> {
+/** The object's own extensions, by type, as far as they are below `endType`. */
+export function extensionsOf(
+  object: Uint8Array,
+  endType = Number.POSITIVE_INFINITY,
+): ReadonlyMap<number, Uint8Array> {
   if ((object[1]! & OBJECT_EXTENSIONS) === 0) return NO_EXTENSIONS
   const reader = pastClock(object, 0)
   for (let left = countOf(reader); left > 0; left--) reader.skip(reader.varint())
   const extensions = new Map<number, Uint8Array>()
-  for (reader.varint(); reader.left > 0; ) extensions.set(reader.varint(), reader.sized())
+  for (reader.varint(); reader.left > 0; ) {
+    const type = reader.varint()
+    if (type >= endType) break
+    extensions.set(type, reader.sized())
+  }
   return extensions
 }
 
@@ -528,6 +535,41 @@ export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
     reader.skip(next - reader.at)
   }
   return earliest
+}
+
+/** How many writes the object at `at` has seen. The fixed actors, which end in `ff`, number no writes. */
+export function dotCount(bytes: Uint8Array, at: number): number {
+  const reader = sharedReader.over(bytes, at + CLOCK_AT)
+  let count = 0
+  for (let entries = readClockHead(reader); entries > 0; entries--) {
+    const isFixed = bytes[reader.at + ACTOR_BYTES - 6] === 0xff
+    reader.skip(ACTOR_BYTES)
+    let dots = reader.varint()
+    for (let spans = reader.varint(); spans > 0; spans--) {
+      reader.varint()
+      dots += reader.varint() + 1
+    }
+    if (!isFixed) count += dots
+  }
+  return count
+}
+
+/** Gives the time of each sibling of the object at `at`, and where its operation is. `visit` must not read objects. */
+export function forEachSibling(
+  bytes: Uint8Array,
+  at: number,
+  visit: (bytes: Uint8Array, wallMs: number, operationFrom: number, operationTo: number) => void,
+): void {
+  const reader = pastClock(bytes, at)
+  for (let left = countOf(reader); left > 0; left--) {
+    const next = reader.varint() + reader.at
+    reader.skip(1 + ACTOR_BYTES)
+    reader.varint()
+    const wallMs = reader.u48()
+    const length = reader.byte()
+    visit(bytes, wallMs, reader.at, reader.at + length)
+    reader.skip(next - reader.at)
+  }
 }
 
 export interface ValueSummary {

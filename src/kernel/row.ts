@@ -271,7 +271,7 @@ export function setIncomplete(row: Uint8Array, incomplete: boolean): void {
   row[1] = others | (incomplete ? ROW_FLAGS.INCOMPLETE : 0)
 }
 
-function objectAt(row: Uint8Array): number {
+export function objectAt(row: Uint8Array): number {
   const flags = rowFlags(row)
   let at = HEAD_BYTES
   if (flags & ROW_FLAGS.HAS_ACTOR) at += ACTOR_BYTES

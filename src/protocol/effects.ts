@@ -34,6 +34,10 @@ export function holdersOf({ holders, owners }: Pick<Placement, 'holders' | 'owne
 export interface WriteFields extends Write {
   /** With it, the write that is applied depends on the row. */
   readonly deriver?: Deriver
+  /** Of the retry of a blind write: the wall time of its first attempt, which may still be on its way (retry-marks.ts). */
+  readonly firstSentMs?: number | undefined
+  /** A digest of what the caller gave (chosen-names.ts). */
+  readonly content?: number | undefined
 }
 
 export interface DerivedWrite {
@@ -49,6 +53,8 @@ export interface Deriver {
    * Returns CODES.ALREADY if the object has the write, or another negative code to refuse. It must not throw.
    */
   derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number
+  /** For a write of several operations: adds their retry marks and chosen names to the object that has them. */
+  withNames?(object: Uint8Array): Uint8Array
 }
 
 export type Input =

@@ -1,27 +1,19 @@
 /**
- * Operations on whole buckets, for HTTP and WebSocket alike: clearing one, listing them, and cursors. They call the
+ * Operations on whole buckets, for HTTP and WebSocket alike: batches, listing them, and cursors. They call the
  * database many times, in small batches that leave capacity for other clients.
  */
 
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'
-import { writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import type {
-  BucketsFound,
-  Failure,
-  Listed,
-  ListRequest,
-  QuorumChoice,
-  Written,
-} from '../node/1-base/api/requests.js'
+import type { BucketsFound, Failure, Listed, ListRequest } from '../node/1-base/api/requests.js'
 import { afterPrefix, successor } from '../node/1-base/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
 import { badParameter } from './parameter.js'
 import type { Purpose } from './sealed-token.js'
 import type { ServerState } from './state.js'
-import { openToken, writeRequest } from './values.js'
+import { openToken } from './values.js'
 
 /** A call of the database that has not begun yet. */
 export type Start<Outcome> = (done: (outcome: Outcome | Failure) => void) => void
@@ -70,71 +62,7 @@ export async function inBatches<Item, Outcome extends { readonly status: string 
   return outcomes
 }
 
-// Clearing a bucket in steps. A step lists one page of live keys and deletes each like a DELETE without a context.
-// Nothing but the last key is kept between steps, so any node can go on where another one stopped.
-
-export interface ClearStep {
-  readonly bucket: Uint8Array
-  readonly prefix: Uint8Array
-  /** Where the step before ended; undefined at the start. */
-  readonly after: Uint8Array | undefined
-  readonly w: QuorumChoice | undefined
-  readonly deadlineMs: number
-}
-
-export interface Cleared {
-  readonly status: 'ok'
-  /** Deletes that were acknowledged. */
-  readonly deleted: number
-  /** Where the next step begins (exclusive); undefined after the last. */
-  readonly next: Uint8Array | undefined
-}
-
 const NO_BYTES = new Uint8Array(0)
-
-/** Fails only if it deleted nothing. Otherwise it ends before the first key that failed, and the next step tries that again. */
-export async function clearStep(server: ServerState, step: ClearStep): Promise<Cleared | Failure> {
-  const { bucket, prefix, after, deadlineMs } = step
-  // Like the read that each delete begins with.
-  const { database } = server
-  const properties = database.bucket(bucket)
-  const isLocal = (step.w ?? properties?.w) === 'local'
-  const listing = {
-    bucket,
-    prefix,
-    after,
-    limit: limits.clearStepKeys,
-    // Without one, the listing takes a majority, or the bucket's R if that is more.
-    r: isLocal ? 'local' : properties?.r === 'local' ? 'quorum' : undefined,
-    deadlineMs,
-    precedesWrites: true,
-  } as const
-  const page = await call<Listed>((done) => server.database.list(listing, done))
-  if (page.status === 'error') return { ...page, begun: false }
-  const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
-  const atOnce = Math.min(limits.bulkConcurrency, fitting)
-  const outcomes = await inBatches(server, page.keys, deadlineMs, (key) => remove(server, step, key), atOnce)
-  const deleted = outcomes.filter(({ status }) => status === 'ok').length
-  if (deleted === page.keys.length) return { status: 'ok', deleted, next: page.next }
-  if (deleted === 0) {
-    const failures = outcomes as Failure[]
-    return failures.find((failure) => writtenOf(failure) === 'maybe') ?? failures[0]!
-  }
-  const firstLeft = page.keys.findIndex((_, index) => outcomes[index]?.status !== 'ok')
-  return { status: 'ok', deleted, next: page.keys[firstLeft - 1] ?? after ?? NO_BYTES }
-}
-
-function remove(
-  server: ServerState,
-  { bucket, w, deadlineMs }: ClearStep,
-  key: Uint8Array,
-): Promise<Written | Failure> {
-  // After a pause of this process the caller may have finished at another node, and written the key anew.
-  if (server.clock.monotonicMs() >= deadlineMs)
-    return Promise.resolve({ status: 'error', code: 'TIMEOUT', begun: false })
-  const request = writeRequest(server, 'delete', { bucket, key, w, deadlineMs })
-  return call((done) => server.database.write(request, done))
-}
 
 // A page of the buckets that hold keys and that the caller may read, in byte order.
 

@@ -12,4 +12,5 @@ export const FEATURES: readonly string[] = [
   'indexes',
   'groups',
   'if-unchanged',
+  'exact-retries',
 ]

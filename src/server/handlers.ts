@@ -41,18 +41,15 @@ import {
   type Counted,
 } from './atomic.js'
 import {
-  afterCursor,
   type BucketList,
   type BucketQuery,
   bucketList,
-  type ClearStep,
-  clearStep,
-  cursorAt,
   cursorsAround,
   pageStartOf,
   type Start,
   withCallback,
 } from './buckets.js'
+import { boundedClearStep, type ClearStep, clearPosition } from './clear.js'
 import { type QueryTexts, queryOf } from './indexes.js'
 import {
   type LockAcquire,
@@ -270,7 +267,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       (done) => server.database.write(request, done),
       ({ object, sloppy }) => ({
         status: 'ok',
-        isLive: object !== undefined,
+        isLive: object !== undefined && liveCount(object) > 0,
         expiryMs: object && latestExpiryMs(object),
         sloppy,
       }),
@@ -291,6 +288,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       readContext,
       isOrdered: given.isOrdered,
       operation,
+      operationDigest: given.operationDigest,
       ageMs,
       mustExist: given.mustExist,
       wallMs,
@@ -332,10 +330,9 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   /** One step. The client asks for the next one with the cursor. */
   clear(server, caller, { bucket, prefix, cursor, w, deadlineMs }) {
     authorizeClear(server, caller, { bucket, prefix })
-    const after = afterCursor(server, { bucket, prefix }, cursor)
-    return mapped(
-      withCallback(server, 'clear', () => clearStep(server, { bucket, prefix, after, w, deadlineMs })),
-      ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, { bucket, prefix }, next) }),
+    const position = clearPosition(server, { bucket, prefix }, cursor)
+    return withCallback(server, 'clear', () =>
+      boundedClearStep(server, { bucket, prefix, w, deadlineMs }, position),
     )
   },
 

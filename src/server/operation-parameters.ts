@@ -126,7 +126,7 @@ export const PARAMETERS = {
     strict: STRICT,
   },
   delete: { w: W, timeout: TIMEOUT, ordered: ORDERED, age: AGE, strict: STRICT },
-  touch: { ttl: TOUCH_TTL, w: W, timeout: TIMEOUT },
+  touch: { ttl: TOUCH_TTL, w: W, timeout: TIMEOUT, age: AGE },
   change: {
     w: W,
     timeout: TIMEOUT,
@@ -174,7 +174,9 @@ export const PARAMETERS = {
     prefix: keyBound(
       'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
     ),
-    cursor: rawText('Do a single step: empty for the first, then the cursor of the answer before.'),
+    cursor: rawText(
+      'Do a single step: empty for the first, which deletes nothing, then the cursor of the answer before.',
+    ),
     w: quorum('w', 'How many nodes must store each delete.'),
     timeout: { ...TIMEOUT, description: 'How long each step may take, in milliseconds.' },
   },

@@ -267,7 +267,7 @@ export const TOUCH_TTL: SharedParameter<number | undefined, number> = {
 
 export const AGE: SharedParameter<number | undefined> = {
   ...parameter(
-    'For a repeated write: milliseconds since its first attempt. An earlier attempt of a put or delete that arrives late then undoes nothing. If a document cannot tell any more whether a change was applied, the answer is REPEAT_TOO_LATE.',
+    'For a repeated write: milliseconds since its first attempt. Neither it nor an earlier attempt that arrives late then undoes a later write. If the node cannot tell any more whether the write was applied, the answer is REPEAT_TOO_LATE.',
     COUNT,
     'a whole number of milliseconds',
     (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined),

@@ -74,12 +74,14 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly attributes?: Uint8Array | undefined
   readonly context?: TokenContent | undefined
   readonly operation?: Uint8Array | undefined
+  readonly operationDigest?: Uint8Array | undefined
   readonly ttlMs?: number | 'none' | undefined
   readonly expiresAtMs?: number | undefined
   readonly returnObject?: boolean
   readonly isOrdered?: boolean
   readonly ifUnchanged?: boolean
   readonly ageMs?: number | undefined
+  readonly writtenUpToMs?: number | undefined
   readonly isStrict?: boolean
 }
 
@@ -90,7 +92,7 @@ export function writeRequest(
   given: WriteArguments,
 ): WriteRequest {
   if (given.ageMs !== undefined && given.operation === undefined)
-    throw new RotundaError('BAD_PARAM', `A ${kind === 'delete' ? kind : 'put'} ${AGE_WITHOUT_OPERATION}`)
+    throw new RotundaError('BAD_PARAM', `A ${kind === 'replace' ? 'put' : kind} ${AGE_WITHOUT_OPERATION}`)
   const wallMs = clock.wallMs()
   // No spread: V8 would build the object's shape anew for every write.
   return {
@@ -110,7 +112,9 @@ export function writeRequest(
     returnObject: given.returnObject ?? kind === 'touch',
     isOrdered: given.isOrdered,
     ifUnchanged: given.ifUnchanged,
-    isRetry: given.ageMs !== undefined,
+    ageMs: given.ageMs,
+    operationDigest: given.operationDigest,
+    writtenUpToMs: given.writtenUpToMs,
   }
 }
 

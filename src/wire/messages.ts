@@ -304,7 +304,9 @@ export interface ForwardWrite {
   readonly wallMs: number
   /** When the value expires, in wall milliseconds; absent or 0: never. */
   readonly expiryMs?: number
-  /** Of a blind write: empty, or one byte if it is a retry. */
+  /** See protocol/coordinator/chosen-names.ts. Only from `WIRE_NEEDED.contentDigests` on. */
+  readonly content?: number | undefined
+  /** Of a blind write: from `encodeBlindTimes`. */
   readonly context: Uint8Array
   readonly attributes: Uint8Array
   readonly operation: Uint8Array
@@ -642,6 +644,34 @@ function kindIn(flags: number, blind: boolean): WriteKind {
   return blind && (flags & KIND_FLAGS.replace) !== 0 ? 'replace' : 'put'
 }
 
+/** In the length of the operation. */
+const HAS_CONTENT = 128
+
+/** As in `CoordinatedWrite`. A write has at most one of them. */
+interface BlindTimes {
+  readonly firstSentMs?: number | undefined
+  readonly writtenUpToMs?: number | undefined
+}
+
+const [RETRY, BOUNDED] = [1, 2]
+const NO_BYTES = new Uint8Array(0)
+const NO_TIMES: BlindTimes = {}
+
+/** No bytes, or `[which, u8][time, u48]`. Wire version 19 sends a retry without its time, and takes any bytes for a retry. */
+export function encodeBlindTimes({ firstSentMs, writtenUpToMs }: BlindTimes): Uint8Array {
+  const timeMs = firstSentMs ?? writtenUpToMs
+  if (timeMs === undefined) return NO_BYTES
+  const bytes = Buffer.alloc(7, firstSentMs === undefined ? BOUNDED : RETRY)
+  bytes.writeUIntBE(Math.floor(timeMs), 1, 6)
+  return bytes
+}
+
+export function blindTimesOf({ blind, context, wallMs }: ForwardWrite): BlindTimes {
+  if (!blind || context.length === 0) return NO_TIMES
+  const timeMs = context.length < 7 ? wallMs : Buffer.from(context).readUIntBE(1, 6)
+  return context[0] === BOUNDED ? { writtenUpToMs: timeMs } : { firstSentMs: timeMs }
+}
+
 function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
   const { expiryMs = 0 } = message
   writer.u32(message.leftMs)
@@ -658,7 +688,8 @@ function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
   if (expiryMs > 0) writer.u53(expiryMs)
   writer.u53(message.wallMs)
   writeShortBytes(writer, message.rowKey)
-  writer.u8(message.operation.length)
+  writer.u8(message.operation.length | (message.content === undefined ? 0 : HAS_CONTENT))
+  if (message.content !== undefined) writer.u32(message.content)
   writer.raw(message.operation)
   writer.bytes(message.context)
   writer.bytes(message.attributes)
@@ -673,6 +704,10 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const blind = (flags & 2) !== 0
   const kind = kindIn(flags, blind)
   if (kind === 'touch' && expiryMs === 0) throw new WireError('a touch names an expiry')
+  const wallMs = body.u53()
+  const rowKey = readRowKey(body, body.u16())
+  const operationBytes = body.u8()
+  const content = operationBytes & HAS_CONTENT ? body.u32() : undefined
   const write: ForwardWrite = {
     type: 'forwardWrite',
     id,
@@ -682,14 +717,15 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
     blind,
     returnObject: (flags & 4) !== 0,
     strict: (flags & 8) !== 0,
-    wallMs: body.u53(),
-    rowKey: readRowKey(body, body.u16()),
-    operation: bounded(body.raw(body.u8()), limits.operationBytes),
+    wallMs,
+    rowKey,
+    operation: bounded(body.raw(operationBytes & ~HAS_CONTENT), limits.operationBytes),
     context: body.bytes(),
     attributes: bounded(body.bytes(), limits.attributesBytes),
     value: bounded(readRest(body), limits.valueBytesCeiling),
   }
-  const timed = expiryMs === 0 ? write : { ...write, expiryMs }
+  const named = content === undefined ? write : { ...write, content }
+  const timed = expiryMs === 0 ? named : { ...named, expiryMs }
   if (!(flags & ORDERED) || kind === 'replace') return timed
   return flags & RELAYED ? { ...timed, isOrdered: true, isRelayed: true } : { ...timed, isOrdered: true }
 }

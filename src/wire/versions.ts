@@ -23,6 +23,8 @@ export const WIRE_NEEDED = {
   ballots: 20,
   /** A query of an index names several terms. */
   oneOf: 20,
+  /** A forwarded write carries the digest of its content, so that an owner remembers its chosen name. */
+  contentDigests: 20,
 } as const
 
 /** The first release with the lowest wire version of SPEAKS. */

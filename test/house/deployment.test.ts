@@ -55,7 +55,7 @@ test('the proxy examples repeat no write that could count twice', (t) => {
   t.deepEqual(example('haproxy').match(/retry-on.*/g), ['retry-on conn-failure'])
   t.notRegex(example('nginx'), /non_idempotent/)
   t.regex(example('nginx'), /proxy_set_header Rotunda-Operation \$operation;/)
-  const getsKey = new RegExp(/~(\S+) \$request_id;/.exec(example('nginx'))![1]!)
+  const getsKey = new RegExp(/~(\S+) \$request_id~;/.exec(example('nginx'))![1]!)
   for (const request of ['PUT::/v1/atomic/b/k', 'DELETE::/v1/atomic64/Yg/aw']) t.regex(request, getsKey)
   for (const request of ['PUT:own:/v1/atomic/b/k', 'POST::/v1/atomic/b/k', 'PUT::/v1/kv/b/k'])
     t.notRegex(request, getsKey)

@@ -204,9 +204,12 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'A late attempt undoes no later write',
+    words: 'No retry and no late attempt undoes a later write',
     simulated: [],
     tests: {
+      'generated/liveness/repeated-operations.test.ts': [
+        'a chosen operation counts once after many other writes, and is refused with other content',
+      ],
       'unit/node/late-attempts.test.ts': [
         'an object keeps the marks of its last 16 retries, and a merge those of concurrent ones',
       ],

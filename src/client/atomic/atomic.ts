@@ -6,7 +6,7 @@ import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import type { RotundaError } from '../errors.js'
+import { asIndeterminate, type RotundaError } from '../errors.js'
 import {
   type ClearOptions,
   checkClear,
@@ -315,7 +315,10 @@ export class AtomicKeys<Value, Input = never> {
         () => it.read(deadline),
       )
       // The value is gone by now, so a timeout of its check would lose it.
-      return isWritten(reply) ? taken : this.#toRead(key, reply, this.#caller.deadline({}))
+      if (isWritten(reply)) return taken
+      return this.#toRead(key, reply, this.#caller.deadline({})).catch((error) =>
+        Promise.reject(asIndeterminate(error, 'the delete')),
+      )
     })
   }
 
@@ -426,7 +429,9 @@ export class AtomicKeys<Value, Input = never> {
       onProgress?.(deleted)
     }
     // A key that is no text goes to `onError`.
-    await closing.awaits(forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove))
+    await closing
+      .awaits(forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove))
+      .catch((error) => Promise.reject(deleted > 0 ? asIndeterminate(error) : error))
     return deleted
   }
 
@@ -581,7 +586,11 @@ export class AtomicKeys<Value, Input = never> {
   async #toOutcome(key: Key, reply: AtomicReply, deadline: Deadline): Promise<AtomicOutcome<Value>> {
     if (isWritten(reply)) return { written: true, ...versionIn(reply) }
     if (reply.version === undefined) return { written: false }
-    const shown = reply.value && { value: await this.#valueIn(key, reply, deadline) }
+    // A repeat may have been refused because of its own first attempt.
+    const failed = (error: unknown) => Promise.reject(reply.isRepeat ? asIndeterminate(error) : error)
+    const shown = reply.value && {
+      value: await (async () => this.#valueIn(key, reply, deadline))().catch(failed),
+    }
     return { written: false, ...shown, ...versionIn(reply) }
   }
 }

@@ -6,7 +6,7 @@ import { type BucketOptions, type OfClient, PlainBucket, ttlField } from '../buc
 import type { Caller } from '../caller.js'
 import { jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
+import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
 import type { Quorum, RepeatOptions, SetOptions } from '../options/call-options.js'
 import type { DocumentChange } from '../queue/key-work.js'
@@ -131,6 +131,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       return: options.return ? 'body' : undefined,
       // `true` is the node's default. The node checks other values.
       create: create === true ? undefined : create,
+      ...this.reader.coder.digestField(operation, change),
     }
     const given = textOf(change)
     const mayNeedNulls = this.#schema && given.includes(':null')
@@ -157,7 +158,14 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       },
     }
     await this.changeInTurn(key, work, deadline)
-    return how.return ? await this.reader.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
+    if (!how.return) return markedAs(work.reply, {})
+    return await this.reader.readOf(key, work.reply!, deadline).catch((error) => {
+      // A repeat without the change's operation would count twice.
+      throw asIndeterminate(
+        error instanceof RotundaError && error.isRetryable ? amended(error, { isRetryable: false }) : error,
+        'the change',
+      )
+    })
   }
 
   /** The node says whether the document is missing. The first of the `parts` that would then create it decides whether it may. */
@@ -329,12 +337,11 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
         versions: [{ value: encoder.encode('{}') } as RawVersion],
       }
     } catch (error) {
-      if (!(error instanceof RotundaError)) throw error
-      if (error.code === 'FORBIDDEN') this.#isWriteOnly = false
+      if ((error as RotundaError | undefined)?.code === 'FORBIDDEN') this.#isWriteOnly = false
       // The change was applied, and only the read has failed.
       if (reply !== undefined) {
         this.writer.remember(key, text, how, sinceMs)
-        throw asIndeterminate(error)
+        throw asIndeterminate(error, 'the change')
       }
       throw error
     }

@@ -88,7 +88,7 @@ export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
       if (!this.#first) throw error
       if ((error as RotundaError)?.code === 'DOCUMENT_CHANGED') return this.#first
       // The function's edits are written.
-      throw this.holds === 'documents' ? asIndeterminate(error) : error
+      throw this.holds === 'documents' ? asIndeterminate(error, 'the update') : error
     }
   }
 }

@@ -45,9 +45,9 @@ export class UnsettledChanges {
     }
   }
 
-  /** True for a blind write, which is added without a document. */
-  has(operation: string): boolean {
-    return this.#chars > 0 && this.#changes.has(`${operation} `)
+  /** For a blind write, which is added without a document. */
+  sinceMsOf(operation: string): number | undefined {
+    return this.#chars > 0 ? this.#changes.get(`${operation} `)?.sinceMs : undefined
   }
 
   /** Throws REPEAT_TOO_LATE for a combination that this client does not know. */

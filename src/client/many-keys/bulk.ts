@@ -212,12 +212,15 @@ export async function clearKeys(
   let cursor: unknown
   do {
     const fields = { op: 'clear', bucket: name, prefix, cursor, w }
-    const step = await goOn(() => caller.call(fields, true, caller.deadline(options))).catch((error) => {
+    try {
+      const step = await goOn(() => caller.call(fields, true, caller.deadline(options)))
+      deleted += step.deleted as number
+      // The first step only fetches a cursor.
+      if (cursor || deleted > 0 || !step.cursor) onProgress?.(deleted)
+      cursor = step.cursor
+    } catch (error) {
       throw deleted > 0 ? asIndeterminate(error) : error
-    })
-    deleted += step.deleted as number
-    onProgress?.(deleted)
-    cursor = step.cursor
+    }
   } while (cursor)
   return deleted
 }

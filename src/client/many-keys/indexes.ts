@@ -6,7 +6,7 @@ import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
 import type { Deadline } from '../deadline.js'
 import { isObject } from '../documents/document-change.js'
-import { RotundaError } from '../errors.js'
+import { asIndeterminate, RotundaError } from '../errors.js'
 import { badArgument, checkOption, checkOptions, OPTIONS, refuseForeign } from '../options/arguments.js'
 import type { CallOptions, ReadOptions } from '../options/call-options.js'
 import { FOREIGN_TO_INDEXES, type ForeignOption } from '../options/foreign-options.js'
@@ -139,7 +139,9 @@ export function openIndex<Value>(
       refuseForeign(op, options, [...FOREIGN_TO_INDEXES, MISPLACED])
       caller.warnings.checkPlace(op, options)
       const [goOn, deadline] = [caller.closing.steps(), caller.deadline(options)]
-      const done = caller.call({ op, ...fields }, true, deadline).then(() => then?.(goOn))
+      const done = caller
+        .call({ op, ...fields }, true, deadline)
+        .then(() => then?.(goOn).catch((error) => Promise.reject(asIndeterminate(error, 'the definition'))))
       // A build may take hours, and goes on without this client.
       await caller.closing.awaits(done, deadline.timeoutMs)
     })

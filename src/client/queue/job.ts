@@ -12,6 +12,8 @@ export interface Job<Own = Work> {
   readonly deadline: Deadline
   readonly resolve: (written: Written) => void
   readonly reject: (error: unknown) => void
+  /** Its turn has come, so it may have been sent. */
+  hasBegun?: boolean
   /** Enforces the deadline while the job waits. After that, the work enforces it. */
   timer?: Timer
   stopListening?: (() => void) | undefined

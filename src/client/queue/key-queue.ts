@@ -26,7 +26,7 @@
  */
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'
-import { RotundaError } from '../errors.js'
+import { flagIndeterminate, RotundaError } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
 import type { Written } from '../transport/target.js'
 import { CallbackGuard } from './callback-guard.js'
@@ -117,6 +117,7 @@ export class KeyQueue implements TurnHost {
     if (this.#guard?.letsPass(job)) return
     const { signal } = job.deadline
     job.stopListening = onAbort(signal, () => {
+      if (job.hasBegun || job.isReadBack) flagIndeterminate(signal!.reason)
       this.reject(job, signal!.reason)
       this.#aborted?.()
     })
@@ -178,6 +179,7 @@ export class KeyQueue implements TurnHost {
 
   /** False if the job has already ended. */
   begin(job: Job): boolean {
+    job.hasBegun = true
     job.timer?.cancel()
     return this.#jobs.has(job)
   }

@@ -199,11 +199,7 @@ export class Connection implements Target {
     const id = this.#ids++
     const request: Pending = {
       id,
-      // A node of 0.10.0 would refuse the field. It takes the put without its condition, as it does over HTTP.
-      fields:
-        fields.ifUnchanged && !this.hello!.features?.includes('if-unchanged')
-          ? { ...fields, ifUnchanged: undefined }
-          : fields,
+      fields: this.#known(fields),
       done,
       arriving,
       isSent: false,
@@ -322,6 +318,18 @@ export class Connection implements Target {
     if (this.state === 'closed') return
     this.state = 'closing'
     this.#socket.close()
+  }
+
+  /** A node of 0.10.0 would refuse these fields. It takes the request without them, as it does over HTTP. */
+  #known(fields: Fields): Fields {
+    const { op, ifUnchanged, operationDigest } = fields
+    if (
+      !(ifUnchanged || operationDigest || op === 'touch') ||
+      this.hello!.features?.includes('exact-retries')
+    )
+      return fields
+    const ofTouch = op === 'touch' && { operation: undefined, age: undefined }
+    return { ...fields, ifUnchanged: undefined, operationDigest: undefined, ...ofTouch }
   }
 
   #flush(): void {

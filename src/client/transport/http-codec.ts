@@ -89,7 +89,17 @@ function headerOf(text: string): string {
 }
 
 function headersOf(
-  { op, context, ifUnchanged, version, operation, contentType, lastEventId, meta = {} }: Fields,
+  {
+    op,
+    context,
+    ifUnchanged,
+    version,
+    operation,
+    operationDigest,
+    contentType,
+    lastEventId,
+    meta = {},
+  }: Fields,
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
@@ -101,6 +111,7 @@ function headersOf(
   if (op === 'atomic.create') headers.set('If-None-Match', '*')
   if (version !== undefined) headers.set('If-Match', `"${version}"`)
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))
+  if (operationDigest) headers.set('Rotunda-Operation-Digest', String(operationDigest))
   if (contentType !== undefined) headers.set('Content-Type', headerOf(String(contentType)))
   for (const [name, value] of Object.entries(meta as Record<string, string>))
     headers.set(META + name, headerOf(value))

@@ -6,6 +6,7 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { contentOf } from '../../protocol/coordinator/chosen-names.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { type QuorumChoice, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
@@ -131,7 +132,7 @@ export class Coordinator {
     const mayReplace = context === undefined && (newest || request.kind === 'replace')
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    const isRetry = request.isRetry && request.context === undefined && kind !== 'put'
+    const isRetry = request.ageMs !== undefined && request.context === undefined && kind !== 'put'
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
@@ -156,11 +157,14 @@ export class Coordinator {
       deadlineMs: request.deadlineMs,
       forwarded: false,
       isOrdered: request.isOrdered,
-      isRetry,
+      firstSentMs: isRetry ? Math.max(0, wallMs - request.ageMs!) : undefined,
+      writtenUpToMs: request.writtenUpToMs,
+      // A higher ballot may drop an update, and its name must not outlast it.
+      content: ifUnchanged ? undefined : contentOf(request, kind, request.value),
     }
     this.route(
       ifUnchanged
-        ? { ...write, isOrdered: true, ifUnchanged, isRepeat: request.isRetry, preferred: '' }
+        ? { ...write, isOrdered: true, ifUnchanged, isRepeat: request.ageMs !== undefined, preferred: '' }
         : write,
       request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )
@@ -172,9 +176,11 @@ export class Coordinator {
     const set = propertiesOf(membership, request.bucket)
     const rowKey = rowKeyIn(membership, request.bucket, request.key)
     const placement = this.placement(rowKey)
+    const content = contentOf(request, 'change', change)
     const order = {
       change,
       operation,
+      content,
       wallMs,
       expiryMs,
       maxValueBytes,
@@ -211,6 +217,7 @@ export class Coordinator {
         isOrdered: request.isOrdered || change.update?.digest !== undefined,
         isRepeat: ageMs !== undefined,
         order,
+        content,
       },
       (outcome) => done(asVisible(outcome, wallMs, set?.newest === true)),
     )

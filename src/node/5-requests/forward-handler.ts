@@ -10,6 +10,7 @@ import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
+import { blindTimesOf } from '../../wire/messages.js'
 import { isBegun, OVERLOADED } from '../1-base/api/refusals.js'
 import type { Failure } from '../1-base/api/requests.js'
 import type { Peers } from '../2-local/peers/peers.js'
@@ -144,6 +145,7 @@ export class ForwardHandler {
     if (forward === undefined) return
     if (forward.status === 'error')
       return this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(forward, false) })
+    const { firstSentMs, writtenUpToMs } = blindTimesOf(message)
     // Same field order as in `Coordinator.write`, so that V8 gives both one shape.
     const write: CoordinatedWrite = {
       rowKey: message.rowKey,
@@ -166,7 +168,9 @@ export class ForwardHandler {
       deadlineMs: forward.deadlineMs,
       forwarded: true,
       isOrdered: message.isOrdered,
-      isRetry: message.blind && message.context.length > 0,
+      firstSentMs,
+      writtenUpToMs,
+      content: message.content,
     }
     const sent = message.isOrdered
       ? { ...write, sender: from, isRelayed: message.isRelayed, ifUnchanged: message.kind === 'put' }

@@ -18,7 +18,9 @@ import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { Placement } from '../../protocol/effects.js'
 import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
+import { speaksOf, versionsInUse } from '../../protocol/membership/versions.js'
+import { encodeBlindTimes, type ForwardAtomicDone, type ForwardWriteDone } from '../../wire/messages.js'
+import { WIRE_NEEDED } from '../../wire/versions.js'
 import type { Counts } from '../1-base/metrics.js'
 import type { Conversations } from '../2-local/peers/conversations.js'
 import type { Peers } from '../2-local/peers/peers.js'
@@ -36,8 +38,6 @@ export interface ForwarderDeps {
 /** Runs if no owner begins the request. Without one, the request fails. */
 type Fallback = (() => void) | undefined
 
-const NOTHING = new Uint8Array(0)
-const RETRY = Uint8Array.of(1)
 /** An owner that has refused a forwarded write is avoided at least this long. */
 const REFUSED_MS = 1_000
 const OPERATION_BYTES = 8
@@ -59,7 +59,7 @@ export class Forwarder {
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
-    this.#forward(forwardBody(write), withinZone(placement, write.zone), write, done, fallback)
+    this.#forward(this.#bodyOf(write), withinZone(placement, write.zone), write, done, fallback)
   }
 
   /**
@@ -97,7 +97,7 @@ export class Forwarder {
     fallback: Fallback,
     isRelayed = false,
   ): void {
-    const body = { ...forwardBody(this.withOperationId(write)), isRelayed }
+    const body = { ...this.#bodyOf(this.withOperationId(write)), isRelayed }
     this.#forward(body, { owners }, write, done, fallback)
   }
 
@@ -125,6 +125,14 @@ export class Forwarder {
     if (write.operation.length > 0 || write.kind === 'change') return write
     const operation = Buffer.concat([UNNAMED, this.#deps.random.bytes(OPERATION_BYTES)])
     return { ...write, operation, operationIsClients: true }
+  }
+
+  #bodyOf(write: CoordinatedWrite): ForwardedWrite {
+    const { content } = write
+    if (content === undefined) return forwardBody(write)
+    const { state, own } = this.#deps.membership
+    const isKnown = versionsInUse(state, speaksOf(own)).wire >= WIRE_NEEDED.contentDigests
+    return isKnown ? { ...forwardBody(write), content } : forwardBody(write)
   }
 
   /** In the order of the preference list. An owner that stops could close its connection on a write, and leave it in doubt. */
@@ -207,6 +215,6 @@ function forwardBody(write: CoordinatedWrite): ForwardedWrite {
     isExact: write.isExact,
     returnObject,
     strict: !write.sloppy,
-    context: context ?? (write.isRetry ? RETRY : NOTHING),
+    context: context ?? encodeBlindTimes(write),
   }
 }

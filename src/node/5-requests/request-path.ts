@@ -229,6 +229,7 @@ export class RequestPath {
       indexBuilds,
       unusedEntries,
       tombstoneBytes,
+      startedMs: this.#ports.clock.wallMs(),
     }
     const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
     return new Replica(stores, provisional, hasRows, trees, {

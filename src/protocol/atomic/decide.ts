@@ -7,7 +7,16 @@ import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../comm
 import { afterStep, type LockStep, lockIn, lockText } from '../../common/values/lock-value.js'
 import { ByteWriter } from '../../formats/bytes.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
-import { hasVersion, NAME_BYTES, NO_NAMES, versionNamed, withName } from './names.js'
+import { isChosen } from '../coordinator/chosen-names.js'
+import {
+  CHOSEN_BYTES,
+  hasOtherWrite,
+  hasVersion,
+  NAME_BYTES,
+  NO_NAMES,
+  versionNamed,
+  withName,
+} from './names.js'
 import { type Register, type RegisterState, valueIn } from './register.js'
 
 /** A write that was sent for acceptance at this ballot. If the key names the ballot, this is its result. */
@@ -24,8 +33,11 @@ export interface Candidate {
   readonly proposals: readonly Proposal[]
 }
 
-/** `later`: it has to wait for the next decision. `unknown`: the key has forgotten whether a proposal was applied. */
-export type Verdict = AtomicResult | 'later' | 'unknown'
+/**
+ * `later`: it has to wait for the next decision. `unknown`: the key has forgotten whether a proposal was applied.
+ * `reused`: another write has had its name.
+ */
+export type Verdict = AtomicResult | 'later' | 'unknown' | 'reused'
 
 /** Judges a value's expiry. `writtenMs` is when that was set. */
 export interface LeaseClock {
@@ -77,6 +89,13 @@ export function idOf(operation: AtomicOperation): Uint8Array | undefined {
   return digestOf(writer.take()).subarray(0, NAME_BYTES)
 }
 
+/** The id of a write among the chosen names. */
+function chosenIdOf(operation: AtomicOperation, id: Uint8Array | undefined): Uint8Array | undefined {
+  const name = 'name' in operation ? operation.name : undefined
+  if (id === undefined || name === undefined || !isChosen(name)) return undefined
+  return Buffer.concat([digestOf(name).subarray(0, CHOSEN_BYTES), id], NAME_BYTES)
+}
+
 export function decide(register: Register, candidates: readonly Candidate[], moment: Moment): Decision {
   const stored = stateOf(register, moment)
   let state = withoutExpired(stored, moment)
@@ -100,7 +119,7 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
     if (writers.length + counters.length + steppers.length > 0) return 'later'
     writers.push(index)
     const removed = operation.kind === 'delete' && operation.takes ? valueIn(state) : undefined
-    state = written(state, operation, candidate.id, moment)
+    state = withLastingName(written(state, operation, candidate.id, moment), operation, candidate.id)
     if (removed !== undefined) return { result: 'taken', version: state.version, removed }
     return { result: 'written', version: state.version, expiryMs: state.expiryMs }
   })
@@ -155,14 +174,18 @@ function withoutExpired(state: RegisterState, { wallMs, leases }: Moment): Regis
 }
 
 /** The result of an earlier attempt, by this coordinator or another. Undefined if the write is still to be tried. */
-function earlierOutcome({ id, proposals }: Candidate, state: RegisterState): Verdict | undefined {
-  const { names } = state
+function earlierOutcome({ operation, id, proposals }: Candidate, state: RegisterState): Verdict | undefined {
+  const { names, chosen = NO_NAMES, creates = NO_NAMES } = state
   const applied = proposals.find(({ ballot }) => hasVersion(names, ballot))
   if (applied !== undefined) return applied.result
-  const named = id && versionNamed(names, id)
+  const chosenId = chosen.length > 0 ? chosenIdOf(operation, id) : undefined
+  const named =
+    (id && (versionNamed(names, id) ?? versionNamed(creates, id))) ??
+    (chosenId && versionNamed(chosen, chosenId))
   if (named !== undefined)
     return { result: 'written', version: named, expiryMs: named === state.version ? state.expiryMs : 0 }
-  return proposals.length > 0 && state.horizon >= proposals[0]!.ballot ? 'unknown' : undefined
+  if (proposals.length > 0 && state.horizon >= proposals[0]!.ballot) return 'unknown'
+  return chosenId && hasOtherWrite(chosen, chosenId) ? 'reused' : undefined
 }
 
 function holds({ kind, expects }: Conditional, { value, version }: RegisterState): boolean {
@@ -186,6 +209,18 @@ function written(
   return successor(state, { value, attributes, expiryMs }, id, moment)
 }
 
+function withLastingName(
+  state: RegisterState,
+  operation: Conditional,
+  id: Uint8Array | undefined,
+): RegisterState {
+  const { chosen = NO_NAMES, creates = NO_NAMES, version } = state
+  const chosenId = chosenIdOf(operation, id)
+  if (chosenId !== undefined) return { ...state, chosen: withName(chosen, chosenId, version).names }
+  if (id === undefined || operation.expects !== ABSENT) return state
+  return { ...state, creates: withName(creates, id, version).names }
+}
+
 function successor(
   before: RegisterState,
   { value, attributes, expiryMs }: Pick<RegisterState, 'value' | 'attributes' | 'expiryMs'>,
@@ -195,7 +230,7 @@ function successor(
   const wallMs = expiryMs !== 0 && expiryMs === before.expiryMs ? before.wallMs : nowMs
   const { names, dropped } = withName(before.names, id ?? UNNAMED, version)
   const horizon = Math.max(before.horizon, dropped)
-  return { version, value, attributes, expiryMs, wallMs, names, horizon }
+  return { ...before, version, value, attributes, expiryMs, wallMs, names, horizon }
 }
 
 function expiryAfter(ttlMs: number, { wallMs }: Moment): number {

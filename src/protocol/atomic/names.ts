@@ -22,6 +22,19 @@ export function versionNamed(names: Names, id: Uint8Array): number | undefined {
   return undefined
 }
 
+/** Of the id of a chosen name, these bytes stand for the name, and the rest for its write. */
+export const CHOSEN_BYTES = 5
+
+/** True if another write has had the name of this id. */
+export function hasOtherWrite(names: Names, id: Uint8Array): boolean {
+  for (let at = 0; at < names.length; at = after(names, at)) {
+    let same = 0
+    while (same < NAME_BYTES && names[at + same] === id[same]) same++
+    if (same >= CHOSEN_BYTES) return same < NAME_BYTES
+  }
+  return false
+}
+
 export function hasVersion(names: Names, version: number): boolean {
   for (let at = 0; at < names.length; at = after(names, at)) if (versionAt(names, at) === version) return true
   return false

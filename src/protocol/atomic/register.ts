@@ -23,6 +23,10 @@ export interface RegisterState {
   /** When the expiry was set; without one, when the value was written or deleted. */
   readonly wallMs: number
   readonly names: Names
+  /** The latest writes whose names a caller has chosen. Other writes do not displace them. */
+  readonly chosen?: Names | undefined
+  /** The latest creates. Unlike a version, their condition can hold again, so they are remembered for longer. */
+  readonly creates?: Names | undefined
   /** Writes up to this version may be missing from `names`. */
   readonly horizon: number
 }
@@ -52,6 +56,8 @@ const HAS_EXPIRY = 4
 const HAS_EXTENSIONS = 8
 const REGISTER_EXTENSION = 3
 const RECEIPTS_EXTENSION = 4
+const CHOSEN_EXTENSION = 5
+const CREATES_EXTENSION = 6
 const NOTHING = new Uint8Array(0)
 
 /** The value in a register's object, whether or not it has expired. */
@@ -160,7 +166,7 @@ function readSibling(reader: Reader, promised: number, accepted: number): Regist
   const names = readNames(fields)
   const value = flags & TOMBSTONE ? undefined : reader.take(reader.left)
   if (reader.left > 0) notARegister()
-  const state = {
+  const state: { -readonly [Field in keyof RegisterState]: RegisterState[Field] } = {
     version,
     value,
     attributes,
@@ -169,10 +175,15 @@ function readSibling(reader: Reader, promised: number, accepted: number): Regist
     names,
     horizon,
   }
-  const hasReceipts = extensions.left > 0 && extensions.varint() === RECEIPTS_EXTENSION
-  return hasReceipts
-    ? { promised, accepted, state, receipts: extensions.sized() }
-    : { promised, accepted, state }
+  let receipts: Uint8Array | undefined
+  while (extensions.left > 0) {
+    const type = extensions.varint()
+    const bytes = extensions.within(extensions.varint())
+    if (type === RECEIPTS_EXTENSION) receipts = bytes.take(bytes.left)
+    else if (type === CHOSEN_EXTENSION) state.chosen = readNames(bytes)
+    else if (type === CREATES_EXTENSION) state.creates = readNames(bytes)
+  }
+  return receipts === undefined ? { promised, accepted, state } : { promised, accepted, state, receipts }
 }
 
 function notARegister(): never {
@@ -193,9 +204,10 @@ export function encodeRemoved(ballot: number): Uint8Array {
 
 /** The object that accepts `state` at `ballot` when it is merged into a row. */
 export function encodeAccepted(ballot: number, state: RegisterState, receipts?: Uint8Array): Uint8Array {
-  const { value = NOTHING, attributes, expiryMs, names } = state
+  const { value = NOTHING, attributes, expiryMs, names, chosen, creates } = state
   const fields = varintLength(state.version) + varintLength(state.horizon) + names.length
-  const extensions = 1 + sizedBytes(fields) + (receipts === undefined ? 0 : 1 + sizedBytes(receipts.length))
+  const extensions =
+    1 + sizedBytes(fields) + extensionBytes(receipts) + extensionBytes(chosen) + extensionBytes(creates)
   const head = 1 + ACTOR_BYTES + varintLength(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
   const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
   const flags = HAS_EXTENSIONS | (state.value === undefined ? TOMBSTONE : 0) | (expiryMs > 0 ? HAS_EXPIRY : 0)
@@ -208,10 +220,13 @@ export function encodeAccepted(ballot: number, state: RegisterState, receipts?: 
   out.varint(extensions).varint(REGISTER_EXTENSION).varint(fields).varint(state.version).varint(state.horizon)
   out.raw(names)
   if (receipts !== undefined) out.varint(RECEIPTS_EXTENSION).varint(receipts.length).raw(receipts)
+  if (chosen !== undefined) out.varint(CHOSEN_EXTENSION).varint(chosen.length).raw(chosen)
+  if (creates !== undefined) out.varint(CREATES_EXTENSION).varint(creates.length).raw(creates)
   return out.raw(value).bytes
 }
 
 const sizedBytes = (length: number) => varintLength(length) + length
+const extensionBytes = (bytes?: Uint8Array) => (bytes === undefined ? 0 : 1 + sizedBytes(bytes.length))
 const entryBytes = (ballot: number) => ACTOR_BYTES + varintLength(ballot) + 1
 
 /** Fills a buffer of known length with the fields of an object. */

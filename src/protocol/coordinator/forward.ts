@@ -232,10 +232,10 @@ export class ForwardMachine<Body extends ForwardBody>
         ? this.#finish(out, localFailure(failure))
         : this.#tryNext(from, nowMs, out)
     }
-    // An owner that is busy, or has refused a ticket, still leads its atomic key. A second one's rounds would collide.
+    // An owner that is busy, or has refused a ticket or a name, still leads its atomic key. A second one's rounds would collide.
     const isLeading =
       this.#body.type === 'forwardAtomic' &&
-      (failure.code === 'OVERLOADED' || failure.code === 'REPEAT_TOO_LATE')
+      /^(OVERLOADED|REPEAT_TOO_LATE|OPERATION_REUSED)$/.test(failure.code)
     const hasOther = this.#asked.size > 1 || (this.#targets.length > 0 && !isLeading)
     if (!failure.begun && hasOther) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')

@@ -3,6 +3,7 @@
  * conversation, and the result of the read decides what is written.
  */
 import type { Failure } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
 import {
   coveredBy,
   coversContext,
@@ -21,10 +22,12 @@ import { withSharedExpiry } from '../documents/shared-expiry.js'
 import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/updates/stale-reads.js'
 import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
+import { rememberedContent } from './chosen-names.js'
 import { markedIf, type QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
-import { hasRetryMark } from './retry-marks.js'
+import { hasRetryMark, REPEAT_TOO_LATE } from './retry-marks.js'
 import { WriteMachine } from './write.js'
+import { attemptIn } from './write-outcomes.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
 
 const NOTHING = new Uint8Array(0)
@@ -186,13 +189,18 @@ export class DeleteMachine extends ReadThenWriteMachine {
     const { context } = write
     if (object === undefined) {
       if (context !== undefined) return this.#tombstone(context, [])
-      return write.isRetry && this.ownersRead > 0 ? this.#tombstone(NOTHING, []) : undefined
+      return mustBeRemembered(write) && this.ownersRead > 0 ? this.#tombstone(NOTHING, []) : undefined
     }
+    const newer = valuesAfter(object, write.writtenUpToMs)
+    if (newer.length > 0)
+      return { ...REPEAT_TOO_LATE, numbers: { writtenMs: Math.max(...newer.map(({ wallMs }) => wallMs)) } }
     const removes =
-      context === undefined ? liveCount(object) > 0 || write.isRetry : this.#removes(object, context)
+      context === undefined
+        ? liveCount(object) > 0 || mustBeRemembered(write)
+        : this.#removes(object, context)
     // A retry must not remove what a concurrent change has added to a document.
     const attempt = attemptIn(object, write.operation)
-    const isApplied = (attempt !== undefined && hasRemains(attempt)) || hasRetryMark(object, write.operation)
+    const isApplied = (attempt !== undefined && hasRemains(attempt)) || isRemembered(object, write)
     const { newest = false } = this.firstRead
     if (!isApplied && context !== undefined && hasUnseenChanges(object, context, write.wallMs, newest))
       return CHANGED_SINCE_READ
@@ -201,10 +209,10 @@ export class DeleteMachine extends ReadThenWriteMachine {
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     const seen = context ?? readContext(object)
     const endsLife = removed.some(hasLife)
-    return this.#tombstone(endsLife ? withNextLife(seen, clock, removed) : seen, removed)
+    return onTopOf(object, this.#tombstone(endsLife ? withNextLife(seen, clock, removed) : seen, removed))
   }
 
-  #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask {
+  #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask & { kind: 'write' } {
     const deriver = new TombstoneWrite({ write: this.write, context }, removed, true)
     return { kind: 'write', write: { ...this.write, deriver }, context }
   }
@@ -231,9 +239,9 @@ export class ReplaceMachine extends ReadThenWriteMachine {
       this.firstRead.newest && object !== undefined ? stampedAbove(object, this.write) : this.write
     if (object === undefined) return { kind: 'write', write, context: NOTHING }
     const { operation } = write
-    if (attemptIn(object, operation) !== undefined || hasRetryMark(object, operation))
+    if (attemptIn(object, operation) !== undefined || isRemembered(object, write))
       return { kind: 'keep', object, operation }
-    return { kind: 'write', write, context: readContext(object) }
+    return onTopOf(object, { kind: 'write', write, context: readContext(object) })
   }
 }
 
@@ -243,9 +251,23 @@ function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
   return write.wallMs > latestMs ? write : { ...write, wallMs: latestMs + 1 }
 }
 
-function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {
-  if (operation.length === 0) return undefined
-  return decodeObject(object).siblings.find((sibling) => Buffer.compare(sibling.operation, operation) === 0)
+function isRemembered(object: Uint8Array, write: WriteFields): boolean {
+  return hasRetryMark(object, write.operation) || rememberedContent(object, write) !== undefined
+}
+
+/** Another attempt may follow this one, and must find it even if it has changed nothing. */
+function mustBeRemembered({ firstSentMs, content }: WriteFields): boolean {
+  return firstSentMs !== undefined || content !== undefined
+}
+
+/** The replica judges a retry by its own row (replaced-writes.ts), which must therefore have all that was read. */
+function onTopOf(object: Uint8Array, task: WriteTask & { kind: 'write' }): WriteTask {
+  return task.write.firstSentMs === undefined ? task : { ...task, base: object }
+}
+
+function valuesAfter(object: Uint8Array, wallMs: number | undefined): Sibling[] {
+  if (wallMs === undefined) return []
+  return decodeObject(object).siblings.filter((sibling) => !sibling.tombstone && sibling.wallMs > wallMs)
 }
 
 /**
@@ -269,18 +291,30 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
  * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may
  * lack the version that the client means. An expiry that is late enough already is replicated too, since only one node
  * may have it. Only for a document it also writes a record, which concurrent changes do not replace.
+ *
+ * A first attempt leaves no trace. So a retry extends no value that was written since, and is refused if one ends too soon.
  */
 export class TouchMachine extends ReadThenWriteMachine {
-  protected override task(object: Uint8Array | undefined): WriteTask | undefined {
+  protected override task(object: Uint8Array | undefined): WriteTask | Failure | undefined {
     const { newest = false } = this.firstRead
-    const { wallMs, expiryMs = 0 } = this.write
-    if (object === undefined) return undefined
-    const visible = visibleVersions(object, wallMs, newest)
-    if (liveCount(visible) === 0) return undefined
+    const { wallMs, firstSentMs = wallMs } = this.write
+    const visible = object && visibleVersions(object, wallMs, newest)
+    if (object !== undefined && isRemembered(object, this.write)) return { kind: 'keep', object }
+    if (object === undefined || visible === undefined || liveCount(visible) === 0) {
+      if (this.write.firstSentMs === undefined || this.ownersRead === 0) return undefined
+      const tombstone = { ...this.write, tombstone: true, expiryMs: 0, firstSentMs: undefined }
+      return object === undefined
+        ? { kind: 'write', write: tombstone, context: NOTHING }
+        : { kind: 'keep', object }
+    }
+    const newer = valuesAfter(visible, this.write.firstSentMs)
+    const earlierMs = newer.length === 0 ? 0 : wallMs - firstSentMs + limits.repeatClockMarginMs
+    const expiryMs = Math.max(1, this.write.expiryMs! - earlierMs)
+    if (newer.some((sibling) => (sibling.expiryMs ?? expiryMs) < expiryMs)) return REPEAT_TOO_LATE
     const touched = touchObject(withSharedExpiry(object), wallMs, expiryMs)
     const expires = (sibling: Sibling) => sibling.expiryMs !== undefined && isDocument(sibling)
     if (!decodeObject(visible).siblings.some(expires)) return { kind: 'keep', object: touched }
-    const write = { ...this.write, tombstone: true }
+    const write = { ...this.write, tombstone: true, expiryMs, firstSentMs: undefined }
     const deriver = new TombstoneWrite({ write, context: NOTHING }, [])
     return { kind: 'write', write: { ...write, deriver }, context: NOTHING, base: touched }
   }

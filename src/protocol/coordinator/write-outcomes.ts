@@ -6,11 +6,15 @@ import {
   decodeObject,
   earliestExpiryMs,
   readContext,
+  type Sibling,
   siblingCount,
 } from '../../kernel/index.js'
+import { isDocument } from '../documents/origins.js'
 import type { LocalFault } from '../effects.js'
+import { differ, isByClient, isChosen, OPERATION_REUSED, rememberedContent } from './chosen-names.js'
 import type { QuorumTally } from './quorum.js'
-import type { WriteTask } from './write-plan.js'
+import { REPEAT_TOO_LATE, TOO_LATE } from './retry-marks.js'
+import type { CoordinatedWrite, WriteTask } from './write-plan.js'
 
 /** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
 export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
@@ -51,6 +55,34 @@ function ownDot(object: Uint8Array, actor: Uint8Array | undefined, operation: Ui
   return own
 }
 
+/** The sibling that this operation has written. */
+export function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {
+  if (operation.length === 0) return undefined
+  return decodeObject(object).siblings.find((sibling) => Buffer.compare(sibling.operation, operation) === 0)
+}
+
+/** True if the object shows that the operation was given to another write. A document checks each of its changes itself. */
+export function isReused(object: Uint8Array, write: CoordinatedWrite): boolean {
+  if (write.kind === 'change') return false
+  const remembered = rememberedContent(object, write)
+  if (remembered !== undefined) return differ(remembered, write.content)
+  const attempt = attemptIn(object, write.operation)
+  if (attempt === undefined) return false
+  if (attempt.tombstone !== (write.kind === 'delete' || write.kind === 'touch')) return true
+  // A schema, or the put of an update, may turn the same content into other bytes.
+  const isAsGiven = !isByClient(write.content) && !isDocument(attempt) && !isDocument(write)
+  return isAsGiven && Buffer.compare(attempt.value, write.value) !== 0
+}
+
+/** For a write whose name the replica knows. If only the name is left of a chosen one, it may have had other content. */
+export function refusalOfRepeat(object: Uint8Array, write: CoordinatedWrite): Failure | undefined {
+  if (isReused(object, write)) return OPERATION_REUSED
+  if (write.kind === 'change' || write.content === undefined || !isChosen(write.operation)) return undefined
+  return (rememberedContent(object, write) ?? attemptIn(object, write.operation)) === undefined
+    ? REPEAT_TOO_LATE
+    : undefined
+}
+
 /** Too few nodes can store the write. `isDiskFull`: one of them has refused it for lack of space. */
 export function quorumUnmet(tally: QuorumTally, isDiskFull: boolean): Failure {
   const numbers = { needed: tally.needed, got: tally.reachable, n: tally.voters.length }
@@ -67,6 +99,8 @@ export function notApplied(code: number, object: Uint8Array, task: WriteTask): F
       return hasExpiredSibling(object, task)
         ? FULL_OF_EXPIRED
         : { status: 'error', code: 'TOO_MANY_SIBLINGS' }
+    case TOO_LATE:
+      return REPEAT_TOO_LATE
     case CODES.BAD_CONTEXT:
       return { status: 'error', code: 'BAD_CONTEXT' }
     default:

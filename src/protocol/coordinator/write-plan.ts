@@ -60,8 +60,8 @@ export interface CoordinatedWrite extends WriteFields {
   readonly isExact?: boolean | undefined
   /** Of an update: its client has given up on an earlier attempt. */
   readonly isRepeat?: boolean | undefined
-  /** Of a blind write: an earlier attempt may still be on its way (retry-marks.ts). */
-  readonly isRetry?: boolean | undefined
+  /** Of a delete without a context: it is refused if a value was written after this wall time. */
+  readonly writtenUpToMs?: number | undefined
   /** Set when the write begins, since it may wait in a queue first. */
   prunable: WriteFields['prunable']
   /** Only a change has it. */

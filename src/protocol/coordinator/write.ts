@@ -23,13 +23,21 @@ import { CODES, isExtended } from '../../kernel/index.js'
 import { ReplicaStatus, type ReplicaWritten } from '../../wire/messages.js'
 import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 import { sameDigest } from '../membership/ring.js'
+import { OPERATION_REUSED, withChosenName } from './chosen-names.js'
 import { DurableCopy } from './durable-copy.js'
 import { LocalCopy } from './local-copy.js'
 import { OUTBID, promisedIn } from './outbid.js'
 import { markedIf, QuorumTally, quorumOf } from './quorum.js'
 import { repairOf, timedOut } from './read.js'
 import { withRetryMark } from './retry-marks.js'
-import { contextForClient, notApplied, notBegun, quorumUnmet } from './write-outcomes.js'
+import {
+  contextForClient,
+  isReused,
+  notApplied,
+  notBegun,
+  quorumUnmet,
+  refusalOfRepeat,
+} from './write-outcomes.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
 import { WriteSender } from './write-sender.js'
 
@@ -160,7 +168,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     if (this.#task.kind === 'write') {
       const { write, context, base } = this.#task
       out.push({ kind: 'write', conversation, rowKey, write, context, base, hintFor })
-    } else {
+    } else if (isReused(this.#task.object, this.#write)) this.#refuse(OPERATION_REUSED, out)
+    else {
       this.#sender.object = this.#task.object
       out.push({ kind: 'merge', conversation, rowKey, object: this.#task.object, hintFor })
       this.#replicate(nowMs, out)
@@ -172,12 +181,25 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   }
 
   #marked(object: Uint8Array): Uint8Array {
-    return this.#write.isRetry ? withRetryMark(object, this.#write) : object
+    const write = this.#write
+    const deriver = this.#task.kind === 'write' ? this.#task.write.deriver : undefined
+    if (deriver?.withNames !== undefined) return deriver.withNames(object)
+    if (write.kind === 'change') return object
+    return withChosenName(
+      write.firstSentMs !== undefined ? withRetryMark(object, write) : object,
+      write,
+      false,
+    )
   }
 
   #applied({ code, object, actor }: Input & { kind: 'applied' }, nowMs: number, out: Effects): void {
     if (code < 0 && code !== CODES.ALREADY) {
       this.#refuse(notApplied(code, object, this.#task), out)
+      return
+    }
+    const refusal = code === CODES.ALREADY ? refusalOfRepeat(object, this.#write) : undefined
+    if (refusal !== undefined) {
+      this.#refuse(refusal, out)
       return
     }
     const marked = code === CODES.ALREADY ? object : this.#marked(object)

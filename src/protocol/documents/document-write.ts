@@ -16,6 +16,8 @@ import {
   type Prunable,
   type Sibling,
 } from '../../kernel/index.js'
+import { withChosenName } from '../coordinator/chosen-names.js'
+import { withRetryMark } from '../coordinator/retry-marks.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { isSameDot } from '../updates/ballots.js'
 import { applyChange } from './apply.js'
@@ -23,7 +25,7 @@ import { type Change, hasReadDocument, parseExpiry, tooLarge } from './change.js
 import { withCreatorsOfRead } from './deletes/deletes.js'
 import { purged } from './deletes/hidden-values.js'
 import { withExpiredAsRemains } from './deletes/missed-deletes.js'
-import { withSkips } from './deletes/tombstone.js'
+import { bareTombstone, withSkips } from './deletes/tombstone.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
@@ -103,6 +105,7 @@ export class DocumentWrite implements Deriver {
   bug: unknown
   readonly #orders: () => readonly ChangeOrder[]
   readonly #rules: DocumentRules
+  #judged: readonly ChangeOrder[] = []
 
   /** `orders` gives those that are still wanted when the row is at hand. */
   constructor(orders: () => readonly ChangeOrder[], rules: DocumentRules) {
@@ -112,6 +115,7 @@ export class DocumentWrite implements Deriver {
 
   derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
     const orders = this.#orders()
+    this.#judged = orders
     try {
       return this.#derive(orders, object, actor)
     } catch (error) {
@@ -121,6 +125,13 @@ export class DocumentWrite implements Deriver {
       } else this.bug = error
       return CODES.BAD_WRITE
     }
+  }
+
+  withNames(object: Uint8Array): Uint8Array {
+    return this.#judged.reduce((named, order) => {
+      if (this.refusals.has(order)) return named
+      return withChosenName(order.ageMs === undefined ? named : withRetryMark(named, order), order, true)
+    }, object)
   }
 
   #derive(orders: readonly ChangeOrder[], object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
@@ -170,6 +181,10 @@ export class DocumentWrite implements Deriver {
     const keepsExpiry = !base.isNew || applied.length === 0 || (exists && !applied.some(resetsExpiry))
     this.expiryMs = this.#expiryAfter(applied, keepsExpiry ? base.versions : [])
     if (this.written.length === 0) {
+      // A retry that has nothing to do still needs a row for its mark.
+      const isRetry = (order: ChangeOrder) => order.ageMs !== undefined && !this.refusals.has(order)
+      if (object.length === 0 && (this.unread ?? this.#rules.ballot) === undefined && orders.some(isRetry))
+        return { context: NOTHING, write: bareTombstone(nowMs) }
       this.staysUnknown = object.length === 0 && orders.length > 0
       return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
     }

@@ -13,6 +13,8 @@ export interface ChangeOrder {
   readonly change: Change
   /** The client's name of the change; empty if it has none. */
   readonly operation: Uint8Array
+  /** A digest of what the caller gave (chosen-names.ts). */
+  readonly content?: number | undefined
   readonly wallMs: number
   /** In wall milliseconds; 0: never. Undefined keeps the document's. */
   readonly expiryMs: number | undefined
@@ -55,9 +57,9 @@ export function encodeOrder(order: ChangeOrder): Uint8Array {
 
 /** Throws WireError. */
 export function decodeOrder(
-  write: Pick<ForwardWrite, 'value' | 'operation' | 'wallMs' | 'expiryMs'>,
+  write: Pick<ForwardWrite, 'value' | 'operation' | 'wallMs' | 'expiryMs' | 'content'>,
 ): ChangeOrder {
-  const { operation, wallMs } = write
+  const { operation, wallMs, content } = write
   const body = new ByteReader(write.value)
   const flags = body.u8()
   const expiryMs = flags & KEEPS_EXPIRY ? undefined : (write.expiryMs ?? 0)
@@ -73,6 +75,7 @@ export function decodeOrder(
       wallMs,
       expiryMs,
       maxValueBytes,
+      ...(content === undefined ? undefined : { content }),
       ...age,
       ...read,
       ...(flags & MUST_EXIST ? { mustExist: true } : undefined),

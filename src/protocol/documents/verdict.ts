@@ -4,13 +4,15 @@ import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { isRemoval } from '../../common/values/removals.js'
 import type { Sibling } from '../../kernel/index.js'
+import { differ, OPERATION_REUSED, rememberedContent } from '../coordinator/chosen-names.js'
+import { hasRetryMark, REPEAT_TOO_LATE } from '../coordinator/retry-marks.js'
 import { removesAnything } from './change.js'
 import { versionsToPurge } from './deletes/hidden-values.js'
 import { isTouch } from './deletes/tombstone.js'
 import type { Document } from './document.js'
 import { hasNameBefore, knowsName, mayHaveForgotten, nameOf } from './names.js'
 import type { ChangeOrder } from './order.js'
-import { hasRemains } from './origins.js'
+import { hasRemains, isDocument } from './origins.js'
 import { GONE_SINCE_READ, refusalForLife, STALE_READ, type Stored } from './updates/stale-reads.js'
 import { isGoneSinceRead, losesNothing } from './updates/without-context.js'
 
@@ -52,6 +54,8 @@ export interface Draft {
 export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): Verdict {
   const { change, operation, readContext } = order
   if (grounds.applied.includes(order)) return ofRepeat(grounds)
+  const content = rememberedContent(grounds.object, order)
+  if (content !== undefined) return differ(content, order.content) ? OPERATION_REUSED : ofRepeat(grounds)
   if (isTooLate(order, grounds)) return REPEAT_TOO_LATE
   if (operation.length > 0 && knowsName(draft.document, nameOf(operation))) return ofRepeat(grounds)
   if (order.mustExist && !grounds.exists && !draft.isChanged)
@@ -88,12 +92,14 @@ function unmetCondition(
   return refusal ?? (digest === undefined || draft.isAsRead({ digest, seen }) ? undefined : STALE_READ)
 }
 
-/** True for a repeat whose first attempt may be part of the document, or deleted, although its name is not there. */
+/** True for an attempt of a change that may be part of the document, or deleted, although its name is not there. */
 function isTooLate(
   { ageMs, wallMs, operation }: ChangeOrder,
-  { document, versions, siblings, keptNames }: Grounds,
+  { object, document, versions, siblings, keptNames }: Grounds,
 ): boolean {
-  if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
+  const isOvertaken = object.length > 0 && hasRetryMark(object, operation)
+  if ((ageMs === undefined && !isOvertaken) || knowsName(document, nameOf(operation))) return false
+  if (isOvertaken || ageMs === undefined) return true
   const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
   if (mayHaveForgotten(document, sinceMs, keptNames)) return true
   // A delete may drop names too. The repeat would bring back what it removed.
@@ -101,10 +107,9 @@ function isTooLate(
   if (siblings.some((sibling) => isDelete(sibling) && sibling.wallMs >= sinceMs)) return true
   // A put drops all names, and may keep the counts that its writer had read.
   const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
-  return document.origin !== 0 && !isOlder
+  const wasPut = document.origin !== 0 || document.puts.length > 0 || !versions.every(isDocument)
+  return wasPut && !isOlder
 }
-
-const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
 
 const NO_DOCUMENT: Failure = {
   status: 'error',

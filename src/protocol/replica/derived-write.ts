@@ -1,4 +1,5 @@
-import { rowActor, rowObject } from '../../kernel/index.js'
+import { CODES, rowActor, rowObject } from '../../kernel/index.js'
+import { rememberedContent } from '../coordinator/chosen-names.js'
 import type { DerivedWrite } from '../effects.js'
 
 const INCARNATION_BYTES = 8
@@ -9,7 +10,9 @@ export function writeFor(
   row: Uint8Array,
   freshActor: Uint8Array,
 ): DerivedWrite | number {
-  const { deriver } = asked.write
+  const { deriver, content } = asked.write
+  if (content !== undefined && rememberedContent(rowObject(row), asked.write) !== undefined)
+    return CODES.ALREADY
   if (deriver === undefined) return asked
   // The same choice as in `applyWrite`.
   const own = rowActor(row)

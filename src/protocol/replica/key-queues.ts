@@ -25,10 +25,12 @@ import {
 import { rowForPut } from '../documents/lives.js'
 import { shareExpiry, withTouchOfPut } from '../documents/shared-expiry.js'
 import { isDeleted } from '../documents/versions.js'
+import type { LocalFault } from '../effects.js'
 import type { ActorSource } from './actor-source.js'
 import { writeFor } from './derived-write.js'
 import type { KeyDrop, KeyMerge, KeyOperation, KeyWrite, RowBefore } from './key-operation.js'
 import { type Committed, QueueOfKey, QueuesByKey } from './queues-by-key.js'
+import { ReplacedWrites } from './replaced-writes.js'
 import type { RowMemory } from './row-memory.js'
 
 interface CommitFields {
@@ -91,18 +93,21 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   readonly #digest = new Uint8Array(16)
   readonly #memory: RowMemory
   readonly #isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean
+  readonly #replaced: ReplacedWrites
   #actors: ActorSource
 
   /**
    * `isCollected` tells whether tombstone GC has collected this state of the key, so that a merge need not bring it
-   * back.
+   * back. `startedMs` is the wall time.
    */
   constructor(
     actors: ActorSource,
     memory: RowMemory,
     isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean = () => false,
+    startedMs = 0,
   ) {
     super()
+    this.#replaced = new ReplacedWrites(startedMs)
     this.#actors = actors
     this.#memory = memory
     this.#isCollected = isCollected
@@ -215,9 +220,15 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   #open(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable'): void {
     queue.ready = true
     queue.unreadable = row === 'unreadable'
+    if (queue.unreadable) this.#replaced.forget()
     queue.base = row
     queue.row = row === 'unreadable' ? undefined : row
     queue.isNew = queue.row === undefined
+  }
+
+  protected override fail(queue: KeyQueue, fault: LocalFault, out: KeyEffect[]): void {
+    if (queue.ready) this.#replaced.forget()
+    super.fail(queue, fault, out)
   }
 
   protected override apply(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
@@ -234,7 +245,8 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   }
 
   #write(queue: KeyQueue, operation: KeyWrite, out: KeyEffect[]): void {
-    const planned = writeFor(operation, queue.row ?? NOTHING, this.#actors.next)
+    const repeat = this.#replaced.check(queue.rowKey, queue.row ?? NOTHING, operation.write)
+    const planned = repeat || writeFor(operation, queue.row ?? NOTHING, this.#actors.next)
     if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
     const { write, context, dot } = planned
     const row = rowForPut(queue.row ?? NOTHING, write)
@@ -345,6 +357,8 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   #replaceRow(queue: KeyQueue, row: Uint8Array | undefined, operation: KeyOperation, out: KeyEffect[]): void {
     if (queue.unreadable) out.push({ kind: 'suspect', rowKey: queue.rowKey })
     queue.unreadable = false
+    if (operation.kind !== 'merge' || operation.vote === undefined)
+      this.#replaced.note(queue.rowKey, queue.row, row)
     queue.row = row
     this.changed(queue, operation)
   }

@@ -190,6 +190,7 @@ export class HeadFields {
   'rotunda-context': string | undefined = undefined
   'rotunda-operation': string | undefined = undefined
   'rotunda-if-unchanged': string | undefined = undefined
+  'rotunda-operation-digest': string | undefined = undefined
   'sec-fetch-site': string | undefined = undefined
   'last-event-id': string | undefined = undefined
   origin: string | undefined = undefined
@@ -277,6 +278,8 @@ export class Head {
       fields['rotunda-operation'] = joined(fields['rotunda-operation'], value)
     else if (is(name, 'Rotunda-If-Unchanged', 'rotunda-if-unchanged'))
       fields['rotunda-if-unchanged'] = joined(fields['rotunda-if-unchanged'], value)
+    else if (is(name, 'Rotunda-Operation-Digest', 'rotunda-operation-digest'))
+      fields['rotunda-operation-digest'] = joined(fields['rotunda-operation-digest'], value)
     else if (is(name, 'If-None-Match', 'if-none-match'))
       fields['if-none-match'] = joined(fields['if-none-match'], value)
     else if (is(name, 'If-Modified-Since', 'if-modified-since')) fields['if-modified-since'] ??= value

@@ -134,12 +134,12 @@ export function textField(fields: Fields, name: string): string | undefined {
 
 const VISIBLE = /^[\x21-\x7e]+$/
 
-/** The client's operation id for a write. */
-export function operationField(fields: Fields): Uint8Array | undefined {
-  const text = textField(fields, 'operation')
+/** The client's operation id for a write, or its digest of the content. */
+export function operationField(fields: Fields, name = 'operation'): Uint8Array | undefined {
+  const text = textField(fields, name)
   if (text === undefined) return undefined
   if (text.length > limits.operationBytes || !VISIBLE.test(text))
-    refuseField('operation', `1 to ${limits.operationBytes} visible ASCII characters`)
+    refuseField(name, `1 to ${limits.operationBytes} visible ASCII characters`)
   return Buffer.from(text, 'latin1')
 }
 

@@ -74,9 +74,9 @@ const OF_VALUE = ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'm
 const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   get: ['bucket', 'key', 'values'],
   // Programs copy a version by spreading it into a put, which ignores its `document`.
-  put: [...OF_VALUE, 'context', 'ifUnchanged', 'operation', 'return', 'document'],
+  put: [...OF_VALUE, 'context', 'ifUnchanged', 'operation', 'operationDigest', 'return', 'document'],
   delete: ['bucket', 'key', 'context', 'operation'],
-  touch: ['bucket', 'key'],
+  touch: ['bucket', 'key', 'operation'],
   change: [
     'bucket',
     'key',
@@ -90,6 +90,7 @@ const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
     'value',
     'contentType',
     'operation',
+    'operationDigest',
   ],
   list: ['bucket', 'atomic', 'brief'],
   clear: ['bucket'],
@@ -278,6 +279,7 @@ function put(call: OpContext): void {
     ttlMs: READ.put.ttl(fields),
     expiresAtMs: READ.put.expiresAt(fields),
     operation: operationField(fields),
+    operationDigest: operationField(fields, 'operationDigest'),
     ageMs: READ.put.age(fields),
     isStrict: READ.put.strict(fields),
     deadlineMs: startMs + READ.put.timeout(fields),
@@ -321,6 +323,8 @@ function touch(call: OpContext): void {
     w: READ.touch.w(fields),
     deadlineMs: startMs + READ.touch.timeout(fields),
     ttlMs: READ.touch.ttl(fields),
+    operation: operationField(fields),
+    ageMs: READ.touch.age(fields),
   }
   ask(call, 'touch', given, ({ isLive, expiryMs }) =>
     isLive ? { status: 'written', expiresAt: expiresAt(expiryMs) } : { status: 'missing' },
@@ -338,6 +342,7 @@ function change(call: OpContext): void {
     ttlMs: READ.change.ttl(fields),
     operation: operationField(fields),
     deadlineMs: startMs + READ.change.timeout(fields),
+    operationDigest: operationField(fields, 'operationDigest'),
     ageMs: READ.change.age(fields),
     isOrdered: READ.change.ordered(fields),
     mustExist: !READ.change.create(fields),

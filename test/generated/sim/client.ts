@@ -25,6 +25,7 @@ export interface HeldContext extends Knowledge {
 interface Way {
   readonly context: HeldContext | undefined
   readonly withOperation: boolean
+  readonly firstSentMs: number
   /** How often a proxy has repeated it. */
   readonly repeats: number
   /** It is sent again, just as it was, until one attempt is acknowledged. */
@@ -181,7 +182,13 @@ export class Client {
     const withOperation = this.#prng.chance(0.5) || insists
     if (!withOperation) entry.copiesStay = 'repeat without a name'
     else if (replacesAll) entry.copiesStay = 'repeat without a context'
-    this.#attempt(entry, host, { context, withOperation, repeats: 0, insists })
+    this.#attempt(entry, host, {
+      context,
+      withOperation,
+      firstSentMs: world.timeline.nowMs,
+      repeats: 0,
+      insists,
+    })
   }
 
   #delete(key: string, host: SimHost): void {
@@ -200,7 +207,12 @@ export class Client {
       () =>
         `${this.name} deletes ${key} (${entry.id}) at ${host.name} w=${w}, having seen [${[...entry.covers]}]`,
     )
-    this.#attempt(entry, host, { context, withOperation: true, repeats: 0 })
+    this.#attempt(entry, host, {
+      context,
+      withOperation: true,
+      firstSentMs: world.timeline.nowMs,
+      repeats: 0,
+    })
   }
 
   #attempt(entry: WriteEntry, host: SimHost, way: Way): void {
@@ -217,7 +229,7 @@ export class Client {
       value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,
-      isRetry: withOperation && entry.attempts > 1,
+      ageMs: withOperation && entry.attempts > 1 ? Math.ceil(begunAtMs - way.firstSentMs) : undefined,
       w: entry.w,
       sloppy: entry.sloppy,
       preferred: context?.fastest ?? '',

@@ -185,6 +185,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'forwardsRemembered',
     'prunableBytes',
     'remainsBytes',
+    'replacedWrites',
     'savedChangeLogBytes',
     'seenChars',
     'startsRemembered',

@@ -288,12 +288,12 @@ export function idInValue(value: Uint8Array): number | undefined {
   return match === null ? undefined : Number(match[1])
 }
 
-/** The operation id that a client sends along, the same for every attempt. */
+/** The operation id that a client sends along, the same for every attempt. Two of three are made up, not chosen. */
 export function operationOf(id: number): Uint8Array {
-  return Buffer.from(`o${id}`)
+  return Buffer.from(id % 3 === 0 ? `o${id}` : `o${id}~`)
 }
 
 export function idInOperation(operation: string): number | undefined {
-  const match = /^o(\d{1,7})$/.exec(operation)
+  const match = /^o(\d{1,7})~?$/.exec(operation)
   return match === null ? undefined : Number(match[1])
 }

@@ -81,7 +81,7 @@ test('a failed condition shows the present version, expiry and value', async (t)
 test('a repeated write counts once, and its refusal says when the key has forgotten it', async (t) => {
   const server = await TestServer.during(t)
   let { etag } = (await server.put(KEY, '0', CREATE)).headers
-  const named = { 'if-match': etag!, 'rotunda-operation': 'first' }
+  const named = { 'if-match': etag!, 'rotunda-operation': 'first~' }
   ;({ etag } = (await server.put(KEY, '1', named)).headers)
   t.like(await server.put(KEY, '1', named), { status: 204, headers: { etag } })
   for (let write = 0; write < limits.atomicNames; write++) await server.send('POST', `${KEY}?increment=1`)

@@ -525,7 +525,7 @@ test.serial('return: true reads the document if the answer of the node lacks it'
   t.deepEqual((await documents.change('k', MILK, { return: true })).value, { items: { milk: 1 } })
   refusesReads = true
   t.like(await rejection(documents.change('k', MILK, { return: true })), {
-    message: 'no reads; the write may or may not have happened',
+    message: 'the change was applied, and then: no reads',
     isIndeterminate: true,
   })
 })

@@ -1,11 +1,11 @@
 /** The first attempt of a blind write arrives after its retry and later writes, at a node that has seen none of them. */
 import test from 'ava'
 import { decodeObject, extensionsOf, joinObjects, readContext } from '../../../src/kernel/index.js'
-import type { Found, WriteRequest } from '../../../src/node/1-base/api/requests.js'
+import type { Found, WriteRequest, Written } from '../../../src/node/1-base/api/requests.js'
 import { hasRetryMark, withRetryMark } from '../../../src/protocol/coordinator/retry-marks.js'
 import type { SimHost } from '../../generated/sim/host.js'
 import { Prng } from '../../generated/sim/prng.js'
-import { BUCKET, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 
 function read(cluster: ScriptedCluster, host: SimHost, key: string): Uint8Array | undefined {
   const found = cluster.ask<Found>(host, (node, deadlineMs, done) =>
@@ -53,7 +53,7 @@ for (const members of [3, 5] as const)
         cluster.write(at, 'put', key + late.name, 'quorum', {
           kind: value === undefined ? 'delete' : more.context ? 'put' : 'replace',
           value: Buffer.from(value ?? ''),
-          operation: Buffer.from(`${operations++}`),
+          operation: Buffer.from(`${operations++}~`),
           wallMs: at.timeMs(),
           ...more,
         })
@@ -61,7 +61,7 @@ for (const members of [3, 5] as const)
         write(
           key,
           first.startsWith('set') ? 'first' : undefined,
-          { operation: Buffer.from(key), isRetry },
+          { operation: Buffer.from(`${key}~`), ageMs: isRetry ? 0 : undefined },
           at,
         )
       cluster.cut([late], others)
@@ -100,7 +100,7 @@ for (const kind of ['replace', 'delete'] as const)
     write('before', {})
     write(mine, { kind })
     write('theirs', {})
-    const { context } = write(mine, { kind, isRetry: true })
+    const { context } = write(mine, { kind, ageMs: 0 })
     t.deepEqual(valuesIn(read(cluster, host, 'key')), ['theirs'])
     write('next', { kind: 'put', context })
     t.deepEqual(valuesIn(read(cluster, host, 'key')).sort(), ['next', 'theirs'])
@@ -127,3 +127,43 @@ test('an object keeps the marks of its last 16 retries, and a merge those of con
     names.slice(0, 2),
   )
 })
+
+for (const kind of ['replace', 'delete'] as const)
+  test(`a retried blind ${kind} is refused by an owner that may have missed its first attempt`, (t) => {
+    const cluster = ScriptedCluster.formed(3, { gcAfterMs: 15_000 })
+    const [first, second, away] = cluster.hosts as [SimHost, SimHost, SimHost]
+    const request = (at: SimHost, value: string, more: Partial<WriteRequest> = {}) =>
+      ({
+        ...{
+          bucket: BUCKET,
+          key: Buffer.from('key'),
+          kind: 'replace' as const,
+          context: undefined,
+          preferred: '',
+        },
+        ...{ value: Buffer.from(value), attributes: NO_ATTRIBUTES, operation: Buffer.from(`${value}~`) },
+        ...{ wallMs: at.timeMs(), returnObject: false, ...more },
+      }) as const
+    const write = (at: SimHost, value: string, more?: Partial<WriteRequest>) => {
+      const outcome = cluster.ask<Written>(at, (node, deadlineMs, done) =>
+        node.write({ ...request(at, value, more), deadlineMs }, done),
+      )
+      return outcome.status === 'ok' ? 'ok' : outcome.code
+    }
+    const mine = kind === 'delete' ? '' : 'mine'
+    write(first, 'before')
+    cluster.cut([away], [first, second])
+    cluster.wait(3_000)
+    const sentMs = first.timeMs()
+    write(first, mine, { kind })
+    cluster.wait(100)
+    for (let later = 0; later < 20; later++) write(second, `later ${later}`)
+    cluster.cut([away], [first, second], false)
+    cluster.settle()
+    const retry = (at: SimHost, more = {}) => write(at, mine, { kind, ageMs: at.timeMs() - sentMs, ...more })
+    t.is(retry(away), 'REPEAT_TOO_LATE')
+    t.is(retry(second), 'ok')
+    t.deepEqual(valuesIn(read(cluster, first, 'key')), ['later 19'])
+    t.is(retry(second, { operation: Buffer.from('never arrived~') }), 'ok')
+    t.deepEqual(valuesIn(read(cluster, first, 'key')), mine ? [mine] : [])
+  })

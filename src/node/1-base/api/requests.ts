@@ -64,8 +64,12 @@ export interface WriteRequest {
   readonly ifUnchanged?: boolean | undefined
   /** Of a delete or a change: the key's first reachable owner coordinates it, in turn with the document's changes. */
   readonly isOrdered?: boolean | undefined
-  /** An earlier attempt with the same operation id may still be on its way. */
-  readonly isRetry?: boolean | undefined
+  /** Set on a retry: how long ago the client first sent this operation. That attempt may still be on its way. */
+  readonly ageMs?: number | undefined
+  /** The client's digest of what its caller gave, if it may turn that into other bytes each time. */
+  readonly operationDigest?: Uint8Array | undefined
+  /** Of a delete without a context: if a value was written after this wall time, it fails with REPEAT_TOO_LATE and `writtenMs`. */
+  readonly writtenUpToMs?: number | undefined
   /** Also give the merged object as this coordinator now sees it. */
   readonly returnObject: boolean
 }
@@ -93,7 +97,16 @@ export interface Written {
 export interface DocumentRequest
   extends Pick<
     WriteRequest,
-    'bucket' | 'key' | 'wallMs' | 'operation' | 'w' | 'sloppy' | 'deadlineMs' | 'returnObject' | 'isOrdered'
+    | 'bucket'
+    | 'key'
+    | 'wallMs'
+    | 'operation'
+    | 'operationDigest'
+    | 'w'
+    | 'sloppy'
+    | 'deadlineMs'
+    | 'returnObject'
+    | 'isOrdered'
   > {
   /** From `checkChange`. */
   readonly change: Change

@@ -52,6 +52,8 @@ interface ReplicaDeps extends Omit<HintsDeps, 'touched'> {
   readonly unusedEntries: number
   /** The memory budget for tracking tombstones. */
   readonly tombstoneBytes: number
+  /** The wall time. */
+  readonly startedMs?: number
   /** Default: those of an empty database. */
   readonly bucketCounts?: BucketCounts
   readonly indexBuilds?: IndexBuilds
@@ -109,8 +111,11 @@ export class Replica {
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
-    this.#queues = new KeyQueues(actors, guard.rowMemory, (rowKey, object) =>
-      gcWatchList.isCollected(rowKey, object),
+    this.#queues = new KeyQueues(
+      actors,
+      guard.rowMemory,
+      (rowKey, object) => gcWatchList.isCollected(rowKey, object),
+      deps.startedMs,
     )
     this.#listener = listener
     this.#hasRows = hasRows

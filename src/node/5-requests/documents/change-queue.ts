@@ -116,6 +116,7 @@ export abstract class ChangeQueue {
 /**
  * How many of the first changes can share a write: they ask for the same quorum, are no larger than one may be, and all
  * or none of them replace the whole document. The same goes for exact updates, whose write a higher ballot may drop.
+ * A chosen name that comes twice waits, so that its content is compared.
  */
 function shareable(waiting: readonly Queued[]): number {
   let bytes = 0
@@ -124,6 +125,8 @@ function shareable(waiting: readonly Queued[]): number {
     if (order === undefined || firstOrder === undefined) return at > 0
     if (write.isExact !== first.isExact) return true
     if (!order.change.replaceAll !== !firstOrder.change.replaceAll) return true
+    const hasName = (other: Queued) => Buffer.compare(other.write.operation, write.operation) === 0
+    if (order.content !== undefined && waiting.findIndex(hasName) < at) return true
     bytes += write.value.length
     const fits = at < limits.changesInWrite && bytes <= limits.changeBytes
     return (

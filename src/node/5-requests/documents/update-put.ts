@@ -1,6 +1,7 @@
 /** Reads the key for the put of an update, and turns that into an ordinary put (protocol/documents/conditional-put.ts). */
 
 import { coversContext } from '../../../kernel/index.js'
+import { isChosen } from '../../../protocol/coordinator/chosen-names.js'
 import { markedIf } from '../../../protocol/coordinator/quorum.js'
 import { conditionalContent } from '../../../protocol/documents/conditional-put.js'
 import type { Failure, Found, GetRequest, WriteRequest, Written } from '../../1-base/api/requests.js'
@@ -18,12 +19,15 @@ export function putUpdate(
 ): void {
   const { bucket, key, w, sloppy, deadlineMs } = put
   const context = put.context!
+  // Each attempt may store other bytes.
+  const operationDigest =
+    put.operationDigest ?? (put.operation && isChosen(put.operation) ? put.value : undefined)
   // If the read of a majority has failed, a refusal would be a guess: the nodes that answered may only be behind.
   const write = (found: Found, unread?: Failure): void => {
     const content = conditionalContent({ ...put, ...update!, context }, found.object, found.sloppy === true)
     if ('status' in content) return done(unread ?? content)
     const { value, attributes } = content
-    keys.write({ ...put, value, attributes }, (outcome) =>
+    keys.write({ ...put, value, attributes, operationDigest }, (outcome) =>
       done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
     )
   }

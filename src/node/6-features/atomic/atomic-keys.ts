@@ -21,6 +21,7 @@ import {
   type RoundRequest,
 } from '../../../protocol/atomic/round.js'
 import { Streaks } from '../../../protocol/atomic/streak.js'
+import { OPERATION_REUSED } from '../../../protocol/coordinator/chosen-names.js'
 import { ForwardMachine, remoteFailure } from '../../../protocol/coordinator/forward.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../../protocol/groups/layout.js'
@@ -412,6 +413,7 @@ export class AtomicKeys implements Service {
         const request = outcome.requests[index] as Waiting
         if (verdict === 'later') later.add(request)
         else if (verdict === 'unknown') this.#fail(request, FORGOTTEN)
+        else if (verdict === 'reused') this.#answer(request, { ...OPERATION_REUSED, begun: false })
         else if (verdict === 'fenced') this.#answer(request, FENCED)
         else this.#answer(request, { status: 'ok', ...verdict })
       })

@@ -35,6 +35,20 @@ export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
   return tombstone && expiryMs !== undefined
 }
 
+/** Makes a row for a key that has none. */
+export function bareTombstone(wallMs: number): DerivedWrite['write'] {
+  const none = new Uint8Array(0)
+  return {
+    tombstone: true,
+    incomplete: false,
+    wallMs,
+    operation: none,
+    operationIsClients: false,
+    attributes: none,
+    value: none,
+  }
+}
+
 /** The write of a tombstone. The kernel drops all other tombstones of the row, so this one takes over what they carry. */
 export class TombstoneWrite implements Deriver {
   readonly #asked: DerivedWrite

@@ -103,7 +103,13 @@ const IF_MATCH = { description: 'The version that the key must have, as its ETag
 
 const REFUSED = { 412: { headers: VERSIONED } }
 
-const WRITE_ERRORS = ['CONDITION_FAILED', 'CONDITION_REQUIRED', 'QUORUM_UNMET', 'STORAGE_FULL'] as const
+const WRITE_ERRORS = [
+  'CONDITION_FAILED',
+  'CONDITION_REQUIRED',
+  'QUORUM_UNMET',
+  'STORAGE_FULL',
+  'OPERATION_REUSED',
+] as const
 
 export const getAtomic = defineRoute({
   ...ofOperation('atomic.get'),

@@ -14,6 +14,8 @@ import { bucketOf, keyOf } from '../url.js'
 import {
   answerBody,
   answerWritten,
+  OPERATION_DIGEST,
+  operationDigestOf,
   operationOf,
   refuseAllConditions,
   refuseIdempotencyKey,
@@ -62,7 +64,10 @@ const changeDocument: Route = {
   description:
     'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document, unless it only removes or has `create=false`.',
   query: CHANGE_QUERY,
-  headers: { 'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'] },
+  headers: {
+    'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'],
+    'Rotunda-Operation-Digest': OPERATION_DIGEST,
+  },
   body: {
     isOptional: true,
     description: `Operators, which are applied in the order ${OPERATORS.join(', ')}; or a merge patch alone, which is a JSON object. At most ${limits.changeBytes} bytes, ${limits.changeFields} fields and members, and ${limits.documentDepth} levels.`,
@@ -92,6 +97,7 @@ const changeDocument: Route = {
     'DOCUMENT_CHANGED',
     'STALE_READ',
     'REPEAT_TOO_LATE',
+    'OPERATION_REUSED',
   ],
   answer: change,
 }
@@ -141,6 +147,7 @@ function change(exchange: Exchange): void {
       key,
       change: parse(body),
       operation,
+      operationDigest: operationDigestOf(exchange),
       ageMs: age,
       isOrdered: ordered,
       mustExist: !create,

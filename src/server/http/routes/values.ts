@@ -33,8 +33,14 @@ const NO_META: Meta = []
 
 export const OPERATION = {
   description:
-    'A name for this write, chosen by the client: the same operation twice is one write, so a retry is safe.',
+    'A name for this write, chosen by the client: the same operation twice is one write, so a retry is safe. With other content it fails with OPERATION_REUSED.',
   schema: { ...TEXT, minLength: 1, maxLength: limits.operationBytes, pattern: '^[!-~]+$' },
+}
+
+export const OPERATION_DIGEST = {
+  description:
+    'Stands for the content of a write with Rotunda-Operation. For clients that add to what their caller gave, so that a true repeat may have another body.',
+  schema: TEXT,
 }
 
 /** For the OpenAPI document. */
@@ -126,6 +132,11 @@ export function operationOf(exchange: Exchange): Uint8Array | undefined {
     )
   }
   return Buffer.from(text, 'latin1')
+}
+
+export function operationDigestOf({ request }: Exchange): Uint8Array | undefined {
+  const text = request.fields['rotunda-operation-digest']
+  return text === undefined ? undefined : Buffer.from(text, 'latin1')
 }
 
 /** The Rotunda-Meta-* headers in order of first appearance, lowercased and without the prefix. Repeats are joined. */
@@ -288,6 +299,7 @@ export const putValue: Route = {
   headers: {
     ...WRITE_HEADERS,
     'Rotunda-If-Unchanged': IF_UNCHANGED,
+    'Rotunda-Operation-Digest': OPERATION_DIGEST,
     'Content-Encoding': CONTENT_ENCODING,
     Accept: ACCEPT,
   },
@@ -308,6 +320,8 @@ export const putValue: Route = {
     'DOCUMENT_CHANGED',
     'STALE_READ',
     'FALLBACK_NEEDED',
+    'REPEAT_TOO_LATE',
+    'OPERATION_REUSED',
   ],
   answer: writeValue,
 }
@@ -347,6 +361,7 @@ function writeValue(exchange: Exchange): void {
       attributes,
       context,
       operation,
+      operationDigest: operationDigestOf(exchange),
       ageMs: age,
       isStrict: strict,
       ttlMs: ttl,
@@ -383,12 +398,13 @@ function touch(exchange: Exchange): void {
   const { target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { ttl, w, timeout } = TOUCH_QUERY.read(target)
+  const { ttl, w, timeout, age } = TOUCH_QUERY.read(target)
   if (ttl === undefined) throw badParameter(`A touch needs the parameter ttl: ${TTL_SYNTAX}`)
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const deadlineMs = exchange.startMs + timeout
-  exchange.carryOut('touch', { bucket, key, ttlMs: ttl, w, deadlineMs }, ({ isLive, expiryMs }) => {
+  const given = { bucket, key, ttlMs: ttl, operation: operationOf(exchange), ageMs: age, w, deadlineMs }
+  exchange.carryOut('touch', given, ({ isLive, expiryMs }) => {
     if (isLive) exchange.send(NO_CONTENT, withExpires([], expiryMs))
     else exchange.fail('NOT_FOUND')
   })
@@ -401,11 +417,19 @@ export const deleteValue: Route = {
   ...DELETE,
   summary: 'Delete a key',
   description:
-    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing, unless it is a retry with age. If a document has changes that the context has not seen, it fails with DOCUMENT_CHANGED.',
+    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing, unless it has Rotunda-Operation. If a document has changes that the context has not seen, it fails with DOCUMENT_CHANGED.',
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
   answers: { 204: WRITTEN },
-  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'DOCUMENT_CHANGED', 'FALLBACK_NEEDED'],
+  errors: [
+    'BAD_CONTEXT',
+    'QUORUM_UNMET',
+    'STORAGE_FULL',
+    'DOCUMENT_CHANGED',
+    'FALLBACK_NEEDED',
+    'REPEAT_TOO_LATE',
+    'OPERATION_REUSED',
+  ],
   answer: removeValue,
 }
 

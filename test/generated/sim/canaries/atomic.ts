@@ -149,7 +149,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'no-names',
     'The repeat of a write is not recognised by its name.',
     RIVALS,
-    patch(DECIDE, 'const named = id && ', 'const named = undefined && '),
+    patch(DECIDE, 'const named = ', 'const named = undefined, unused = '),
   ),
   canary(
     'no-horizon',
@@ -246,8 +246,8 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     HOT,
     patch(
       DECIDE,
-      'state = written(state, operation, candidate.id, moment);',
-      'state = written(state, removed ? { ...removed, ttlMs: 0 } : operation, candidate.id, moment);',
+      'written(state, operation, candidate.id, moment)',
+      'written(state, removed ? { ...removed, ttlMs: 0 } : operation, candidate.id, moment)',
     ),
   ),
   {

@@ -92,7 +92,11 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'delete-trusts-fallbacks',
     'A delete succeeds because fallbacks know nothing of the key.',
     'deletes without a context and touches work as the table says',
-    { file: 'src/protocol/coordinator/read-then-write.js', find: 'this.ownersRead === 0', replace: 'false' },
+    {
+      file: 'src/protocol/coordinator/read-then-write.js',
+      find: '&& this.ownersRead === 0',
+      replace: '&& false',
+    },
   ),
   'a `change` that removes fields or elements': unavailable(
     'removal-trusts-fallbacks',
@@ -267,7 +271,11 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         title: 'a late attempt of a blind write undoes no later write, among 3 members',
       },
       patches: [
-        { file: 'src/protocol/coordinator/write.js', find: 'this.#write.isRetry ?', replace: 'false ?' },
+        {
+          file: 'src/protocol/coordinator/write.js',
+          find: 'write.firstSentMs !== undefined ?',
+          replace: 'false ?',
+        },
       ],
     },
     {
@@ -277,7 +285,13 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         file: 'unit/node/late-attempts',
         title: 'a late attempt of a blind write undoes no later write, among 5 members',
       },
-      patches: [{ file: 'src/node/5-requests/forwarder.js', find: 'write.isRetry ?', replace: 'false ?' }],
+      patches: [
+        {
+          file: 'src/node/5-requests/forwarder.js',
+          find: 'encodeBlindTimes(write)',
+          replace: 'encodeBlindTimes({})',
+        },
+      ],
     },
   ],
   '`fsync` (default)': [

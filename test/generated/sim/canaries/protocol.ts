@@ -229,8 +229,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
-        find: "return { kind: 'keep', object };",
-        replace: 'return undefined;',
+        find: 'if (!removes || isApplied)',
+        replace: 'if (!removes || isApplied) return undefined; else if (false)',
       },
     ],
   },
@@ -242,8 +242,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
-        find: 'context: readContext(object) };',
-        replace: 'context: NOTHING };',
+        find: 'context: readContext(object) })',
+        replace: 'context: NOTHING })',
       },
     ],
   },

@@ -329,7 +329,9 @@ export class DocumentScenario {
   ): void {
     const { world, counters } = this.#deps
     // A document that begins anew counts from 0 again, and its tombstone may still know the old names.
-    const operation = isNamed ? Buffer.from(`change-${change.id}-${change.begunMs}`) : undefined
+    // Two of three are made up, not chosen.
+    const name = `change-${change.id}-${change.begunMs}${change.id % 3 === 0 ? '' : '~'}`
+    const operation = isNamed ? Buffer.from(name) : undefined
     const fields = {
       ...quorum,
       change: operatorsOf(change),

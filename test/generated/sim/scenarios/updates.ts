@@ -154,7 +154,7 @@ export class UpdateScenario {
       if (key.kind !== 'document') {
         const value = Buffer.from(JSON.stringify([...read, id]))
         const put = { kind: 'put', value, attributes: NOTHING, preferred: '', ifUnchanged: true } as const
-        const more = { context: context.length > 0 ? context : undefined, isRetry: ageMs !== undefined }
+        const more = { context: context.length > 0 ? context : undefined, ageMs }
         return (host, deadlineMs, answer) =>
           host.node?.write({ ...timed(host, deadlineMs), ...put, ...more }, answer)
       }

@@ -62,7 +62,7 @@ function world(
     const { name, w, isRepeat, withinMs = 5_000 } = how
     const more = { w, operation: name && Buffer.from(name), deadlineMs: host.clock.monotonicMs() + withinMs }
     if (kind === 'plain')
-      return said(put(host, to, { ...more, context, ifUnchanged: true, isRetry: isRepeat }))
+      return said(put(host, to, { ...more, context, ifUnchanged: true, ageMs: isRepeat ? 1 : undefined }))
     const value = Buffer.from(live[0]?.value ?? '')
     const edit = { from: JSON.parse(`${value}` || '{}'), to, seen: live[0]?.seen, digest: md5Hex(value) }
     return said(
@@ -232,7 +232,7 @@ test('an update without a name goes on under a higher ballot if its write is out
         attributes: NO_ATTRIBUTES,
         preferred: '',
       } as const
-      const rival = { ...KEY, ...fields, wallMs: 1, returnObject: false, operation: undefined, isRetry: true }
+      const rival = { ...KEY, ...fields, wallMs: 1, returnObject: false, operation: undefined, ageMs: 1 }
       const { context } = versionsOf(stale.object)
       const deadlineMs = b.clock.monotonicMs() + 100
       b.process!.enter('request', () =>

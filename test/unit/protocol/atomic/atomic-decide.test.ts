@@ -115,19 +115,24 @@ test('an expired value is deleted, and a count begins again with a new expiry', 
   t.like(key.at(7, [add(1, 50)]).verdicts, [{ count: 1, expiryMs: 1_150 }])
 })
 
-test('a name counts once for one write, and is no repeat of another', (t) => {
+test('a name counts once for one write, and is refused for another', (t) => {
   const key = new Key()
   const name = Buffer.from('once')
   key.at(5, [put(ABSENT, 'a', { name })])
   t.like(key.at(6, [put(ABSENT, 'a', { name }), put(ABSENT, 'b', { name })]), {
     isChanged: false,
-    verdicts: [{ result: 'written', version: 5 }, { result: 'refused' }],
+    verdicts: [{ result: 'written', version: 5 }, 'reused'],
+  })
+  key.churn(10)
+  t.like(key.at(99, [put(ABSENT, 'a', { name }), put(ANY, 'a', { name })]), {
+    isChanged: false,
+    verdicts: [{ result: 'written', version: 5 }, 'reused'],
   })
 })
 
 test('a refusal says when the key has forgotten whether the write happened', (t) => {
   const key = new Key()
-  const replace = put(5, 'b', { name: Buffer.from('once') })
+  const replace = put(5, 'b', { name: Buffer.from('once~') })
   key.at(5, [put(ABSENT, 'a')])
   key.at(6, [replace])
   t.like(key.at(7, [put(5, 'c')]).verdicts, [{ forgotten: false }])

@@ -1,0 +1,155 @@
+/** What a caller is told of a repeat, and of a failure that comes after its write. The real client and server, in virtual time. */
+import test, { type ExecutionContext } from 'ava'
+import { z } from 'zod'
+import type { Client } from '../../../src/client/client.js'
+import { openOn } from '../../../src/client/open.js'
+import { limits } from '../../../src/common/limits.js'
+import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
+import { Prng } from '../sim/prng.js'
+import { ClientNetwork } from './client-network.js'
+
+interface World {
+  readonly cluster: ScriptedCluster
+  readonly network: ClientNetwork
+  /** One for each of five members, of which two own no given key and forward its writes. */
+  readonly clients: readonly Client[]
+}
+
+function inWorld(
+  title: string,
+  play: (t: ExecutionContext, db: Client, world: World) => Promise<void>,
+): void {
+  test.serial(title, async (t) => {
+    const cluster = ScriptedCluster.formed(5, { gcAfterMs: 15_000, documentOperations: 8 })
+    const network = new ClientNetwork(cluster, new Prng(title))
+    const clients = cluster.hosts.map(({ identity }, at) =>
+      openOn(network.platform(), true, identity.address, {
+        direct: false,
+        ...(at % 2 === 1 && { transport: 'http' }),
+      }),
+    )
+    await network.run(play(t, clients[0]!, { cluster, network, clients }))
+  })
+}
+
+const outcomeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'resolved',
+    ({ code, isIndeterminate }) => `${code ?? 'own error'}${isIndeterminate ? ', indeterminate' : ''}`,
+  )
+
+inWorld(
+  'a chosen operation counts once after many other writes, and is refused with other content',
+  async (t, db, { clients }) => {
+    const named = { operation: 'evt_1' }
+    type Write = (db: Client, key: string, n: number) => Promise<unknown>
+    const writes: Record<string, Write> = {
+      set: (db, key, n) => db.bucket('b').set(key, { n }, named),
+      put: (db, key, n) => db.bucket('b').put(key, { n }, { context: null, ...named }),
+      'set of a document': (db, key, n) => db.documents('b').set(key, { n }, named),
+      change: (db, key, n) => db.documents('b').change(key, { increment: { n } }, named),
+      delete: (db, key, n) =>
+        n === 1 ? db.bucket('b').delete(key, named) : db.bucket('b').set(key, { n }, named),
+    }
+    const play = async ([key, write]: [string, Write]) => {
+      const check = async (expected: unknown) => {
+        for (const client of clients) {
+          t.is(await outcomeOf(write(client, key, 1)), 'resolved', key)
+          t.is(await outcomeOf(write(client, key, 2)), 'OPERATION_REUSED', key)
+        }
+        t.deepEqual((await db.documents('b').get(key)).value, expected, key)
+      }
+      await write(db, key, 1)
+      await check(key === 'delete' ? undefined : { n: 1 })
+      for (let n = 10; n <= 50; n++) await (n % 20 === 0 ? db.bucket('b') : db.documents('b')).set(key, { n })
+      await check({ n: 50 })
+    }
+    await Promise.all(Object.entries(writes).map(play))
+  },
+)
+
+inWorld(
+  'two changes with one operation that arrive together are not both acknowledged',
+  async (t, _, { clients }) => {
+    const change = (at: number, operation?: string) =>
+      outcomeOf(clients[at]!.documents('b').change('k', { set: { [`by${at}`]: true } }, { operation }))
+    await Promise.all(clients.map((client) => client.bucket('b').get('k')))
+    const [, ...outcomes] = await Promise.all([change(0), change(2, 'evt_1'), change(4, 'evt_1')])
+    t.deepEqual(outcomes.sort(), ['OPERATION_REUSED', 'resolved'])
+  },
+)
+
+inWorld('a document remembers its last 256 chosen operations', async (t, db) => {
+  const credit = (event: number) =>
+    db.documents('b').change('k', { increment: { n: 1 } }, { operation: `evt_${event}` })
+  const events = Array.from({ length: limits.documentOperations + 60 }, (_, at) => at)
+  await Promise.all(events.map(credit))
+  await Promise.all(events.slice(60, 70).map(credit))
+  t.deepEqual((await db.documents('b').get('k')).value, { n: events.length })
+})
+
+inWorld('what a schema adds to a write is not its content', async (t, _, { clients }) => {
+  let ids = 0
+  const schema = z.object({ n: z.number(), id: z.number().default(() => ids++) })
+  for (const kind of ['bucket', 'documents'] as const) {
+    const set = (at: number, n: number) =>
+      outcomeOf(clients[at]![kind as 'bucket'](kind, { schema }).set('k', { n }, { operation: 'evt_1' }))
+    t.deepEqual(
+      [await set(0, 1), await set(1, 1), await set(2, 1), await set(3, 2)],
+      ['resolved', 'resolved', 'resolved', 'OPERATION_REUSED'],
+    )
+  }
+})
+
+inWorld('a clear deletes values from a clock that is ahead', async (t, db, { cluster }) => {
+  const host = cluster.hosts[0]!
+  for (const key of ['a', 'b', 'c'])
+    cluster.write(host, 'put', key, 'all', { wallMs: host.timeMs() + (key === 'b' ? 0 : 60_000) })
+  t.deepEqual([await db.bucket('b').clear(), await db.bucket('b').count()], [3, 0])
+})
+
+inWorld('an error that comes after a write has isIndeterminate', async (t, db, { network }) => {
+  const fail = (): never => {
+    throw new Error('mine')
+  }
+  const vote = (key: string, options: object) =>
+    db.documents('cards', options).change(key, { increment: { votes: 1 } }, { return: true })
+  await db.documents('cards').setMany([
+    ['old', { votes: 0 }],
+    ['twins', { votes: 0 }],
+  ])
+  await db.bucket('cards').put('twins', { votes: 5 }, { context: null })
+  const schema = z.object({ title: z.string(), votes: z.number() })
+  const error = await vote('old', { schema }).catch((error) => error)
+  t.like(error, { name: 'CodecError', isIndeterminate: true, isRetryable: false })
+  t.regex(error.message, /^the change was applied, and then: /)
+  t.is(await outcomeOf(vote('twins', {})), 'SIBLINGS, indeterminate')
+
+  async function* entries() {
+    yield ['k', 1] as const
+    fail()
+  }
+  const aborted = (write: (signal: AbortSignal) => Promise<unknown>) => {
+    const aborter = new AbortController()
+    network.later(0.1, () => aborter.abort(new Error('mine')))
+    return write(aborter.signal)
+  }
+  for (const call of [
+    () => vote('twins', { merge: fail }),
+    () => db.bucket('b').setMany(entries()),
+    () => db.bucket('b').clear({ onProgress: fail }),
+    () =>
+      db
+        .atomic('b')
+        .set('k', 1)
+        .then(() => db.atomic('b').clear({ onProgress: fail })),
+    () => aborted((signal) => db.bucket('b').set('k', 1, { signal })),
+    () => aborted((signal) => db.documents('b').change('d', { increment: { n: 1 } }, { signal })),
+    () => aborted((signal) => db.atomic('b').increment('n', 1, { signal })),
+  ])
+    t.is(await outcomeOf(call()), 'own error, indeterminate', `${call}`)
+  t.is(
+    await outcomeOf(db.bucket('b').set('k', 1, { signal: AbortSignal.abort(new Error('mine')) })),
+    'own error',
+  )
+})
