@@ -36,17 +36,7 @@ import {
   type PageOptions,
 } from './many-keys/listing.js'
 import type { Merge } from './merges.js'
-import {
-  badArgument,
-  checkFields,
-  checkOption,
-  checkOptions,
-  checkWrite,
-  only,
-  ownKey,
-  refuseForeign,
-  WATCH_OPTIONS,
-} from './options/arguments.js'
+import { badArgument, checkFields, checkOption, only, ownKey } from './options/arguments.js'
 import type {
   PutOptions,
   Quorum,
@@ -57,7 +47,7 @@ import type {
   TouchOptions,
   WriteOptions,
 } from './options/call-options.js'
-import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './options/foreign-options.js'
+import { checkOptions, TAKES } from './options/option-check.js'
 import type { KeyQueue } from './queue/key-queue.js'
 import type { DocumentChange, Get, Work } from './queue/key-work.js'
 import type { Read, Updated, Versions } from './results.js'
@@ -128,8 +118,6 @@ export async function asOneCall<Result>(
 
 /** The fields of the op `watch`, without the bucket. */
 export function watchFields(options: WatchOptions<Key>): Fields {
-  refuseForeign('watch', options, FOREIGN_TO_WATCHES)
-  checkOptions(options, WATCH_OPTIONS, 'watch')
   const { key, prefix, initial, cursor } = options
   checkOption('prefix', prefix, key === undefined, 'left out with a key')
   // A key that is undefined by mistake must not widen the watch to the whole bucket.
@@ -182,12 +170,9 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     ofClient: OfClient,
     documentWriter?: (reader: KeyReader<Value>) => Writer,
   ) {
-    checkOptions(options)
-    refuseForeign('a bucket', options, [...FOREIGN_SCOPES, ...FOREIGN_TO_PLAIN])
     const { merge, r, w } = options
     this.#quorums = { r, w }
     checkOption('merge', merge, typeof merge === 'function', 'a function')
-    checkOption('ttlMs', (options as SetOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
     this.reader = new KeyReader(caller, name, options, !!documentWriter)
@@ -195,11 +180,10 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     const { rerun } = options
     checkOption('rerun', rerun, typeof rerun === 'boolean', 'true or false')
     this.#reruns = rerun ?? (ofClient.rerun !== false && (!!documentWriter || merge === undefined))
-    caller.warnings.checkPlace(documentWriter ? 'db.documents' : 'db.bucket', options)
   }
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
-    this.checkPlace('get', options)
+    checkOptions(TAKES.bucket.get, options)
     const deadline = this.#caller.deadline(options)
     return this.reader.toRead(
       key,
@@ -216,7 +200,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     keys: readonly Key[],
     options: ReadOptions & GetManyOptions = {},
   ): Promise<(Read<Value> & MaybeUnreadable)[]> {
-    this.checkPlace('getMany', options)
+    checkOptions(TAKES.bucket.getMany, options)
     const { r } = this.withQuorums(options)
     const read = async (key: Key, deadline: Deadline) =>
       this.reader.toRead(
@@ -228,8 +212,8 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
+    checkOptions(TAKES.bucket.versions, options)
     const deadline = this.#caller.deadline(options)
-    this.checkPlace('versions', options)
     const reply = await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline, false)
     const all = await this.reader.versions(key, reply, deadline)
     return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones }
@@ -241,8 +225,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     value: Writable<Value, Input>,
     options: SetOptions & RepeatOptions = {},
   ): Promise<Written> {
-    checkWrite('set', options, ['operation'])
-    this.checkPlace('set', options)
+    checkOptions(TAKES.bucket.set, options)
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs, operation } = this.withQuorums(options)
     const how = { w, operation, ...ttlField(ttlMs) }
@@ -251,13 +234,12 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /** Replaces what `context` has seen, and nothing else. */
   async put(key: Key, value: Writable<Value, Input>, options: PutOptions): Promise<Written> {
+    checkOptions(TAKES.bucket.put, options ?? {})
     const { context, w, ttlMs, operation, ...rest } = this.withQuorums(options ?? {})
     if (context === undefined)
       throw new TypeError(
         'put takes { context }: the context of the value that it replaces, or null; use set to replace the current value',
       )
-    checkWrite('put', options, ['context', 'operation'])
-    this.checkPlace('put', options)
     const how = { context: context ?? undefined, w, operation, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)
     return await this.#putInTurn('put', ownKey(key), value, how, deadline)
@@ -286,13 +268,18 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     options: ReadOptions & SetOptions & NormalizeOptions & RerunOptions = {},
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
-    checkWrite('update', options)
+    checkOptions(TAKES.bucket.update, options)
     const reruns = options.rerun ?? this.#reruns
     checkOption('rerun', reruns, typeof reruns === 'boolean', 'true or false')
-    this.checkPlace('update', options)
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = this.withQuorums(options)
-    const how = { r, w, ttl: ttlField(ttlMs), reruns, normalize: namedFields(options) }
+    const how = {
+      r,
+      w,
+      ttl: ttlField(ttlMs),
+      reruns,
+      normalize: namedFields(options, this.reader.coder.schema),
+    }
     return await this.#admitted(key, deadline, () => {
       const call = { key: ownKey(key), change, deadline, ...how }
       const update = new (how.normalize ? NormalizingUpdate : KeyUpdate)(this.reader, this.writer, call)
@@ -305,10 +292,9 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
    * It never shortens a life, makes a sibling or undoes a delete. A value that never expires stays so.
    */
   async touch(key: Key, options: TouchOptions): Promise<boolean> {
+    checkOptions(TAKES.bucket.touch, options ?? {})
     const { ttlMs, w, ...rest } = this.withQuorums(options ?? {})
     const fields = { op: 'touch', bucket: this.#name, key: ownKey(key), ttl: ttlOf(ttlMs), w }
-    checkWrite('touch', options)
-    this.checkPlace('touch', options)
     const deadline = this.#caller.deadline(rest)
     const send = (operation?: string) => this.#callInTurn('touch', key, { ...fields, operation }, deadline)
     const reply = await send(this.#caller.operation()).catch((error) => {
@@ -324,8 +310,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     key: Key,
     options: WriteOptions & RepeatOptions & { readonly context?: string } = {},
   ): Promise<Written> {
-    checkWrite('delete', options, ['context', 'operation'])
-    this.checkPlace('delete', options)
+    checkOptions(TAKES.bucket.delete, options)
     const deadline = this.#caller.deadline(options)
     const { context, w, operation = this.#caller.operation() } = this.withQuorums(options)
     if (context === null) throw new RotundaError({ code: 'BAD_PARAM', message: NULL_CONTEXT })
@@ -354,7 +339,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /** Iterates over the live keys of a range in byte order, fetching pages as needed. */
   keys(options: EntriesOptions = {}): AsyncGenerator<string, void, undefined> {
-    this.checkPlace('keys', options)
+    checkOptions(TAKES.bucket.keys, options)
     return this.#listing().keys(options)
   }
 
@@ -362,20 +347,20 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
   entries(
     options: EntriesOptions & PageOptions = {},
   ): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    this.checkPlace('entries', options)
+    checkOptions(TAKES.bucket.entries, options)
     return this.#listing().entries(options)
   }
 
   /** The next `limit` of `entries`, and the cursor to go on with. It costs the same anywhere in the range. */
-  page(options: PageOptions & ReadOptions = {}): Promise<Page<Value>> {
-    this.checkPlace('page', options)
-    return this.#listing().page(options)
+  async page(options: PageOptions & ReadOptions = {}): Promise<Page<Value>> {
+    checkOptions(TAKES.bucket.page, options)
+    return await this.#listing().page(options)
   }
 
   /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
-  count(options: CountOptions & ReadOptions = {}): Promise<number> {
-    this.checkPlace('count', options)
-    return this.#listing().count(options)
+  async count(options: CountOptions & ReadOptions = {}): Promise<number> {
+    checkOptions(TAKES.bucket.count, options)
+    return await this.#listing().count(options)
   }
 
   /** The index on a field of the values, such as `address.city`. */
@@ -385,7 +370,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     options?: IndexOptions,
   ): Index<Of, TermAt<Of, Path>>
   index(field: string, options?: IndexOptions): unknown {
-    this.checkPlace('index', options ?? {})
+    checkOptions(TAKES.bucket.index, options ?? {})
     return openIndex(this.#caller, this.#listable(), field, options)
   }
 
@@ -413,10 +398,9 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
   watch<Watched extends Key = string>(
     options: WatchOptions<Watched> = {},
   ): Watch<WatchEvent<Value, Watched>> {
+    checkOptions(TAKES.bucket.watch, options)
     const fields = { bucket: this.#name, ...watchFields(options) }
-    refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
     const { key, prefix, initial, cursor, ...rest } = options
-    this.checkPlace('watch', options)
     return this.#watch(fields, rest)
   }
 
@@ -448,8 +432,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
    * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
-    refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
-    this.checkPlace('mirror', options)
+    checkOptions(TAKES.bucket.mirror, options)
     return await openMirror(this.#caller, this.#listable(), options)
   }
 
@@ -458,8 +441,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     entries: Many<readonly [key: Key, value: Writable<Value, Input>]>,
     options: SetOptions = {},
   ): Promise<void> {
-    checkWrite('setMany', options)
-    this.checkPlace('setMany', options)
+    checkOptions(TAKES.bucket.setMany, options)
     const each = only(this.withQuorums(options), 'w', 'ttlMs')
     await forMany(this.#caller, options, entries, async (entry) => {
       if (!Array.isArray(entry)) throw badArgument('setMany takes [key, value] pairs')
@@ -471,8 +453,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /** A `delete` for each key, of any number. Not atomic: after a failure, some are deleted. */
   async deleteMany(keys: Many<Key>, options: WriteOptions = {}): Promise<void> {
-    checkWrite('deleteMany', options)
-    this.checkPlace('deleteMany', options)
+    checkOptions(TAKES.bucket.deleteMany, options)
     const each = only(this.withQuorums(options), 'w')
     await forMany(this.#caller, options, keys, (key) => this.delete(key, each))
   }
@@ -487,16 +468,8 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     return this.#caller.closing
   }
 
-  protected checkPlace(method: string, options: object): void {
-    this.#caller.warnings.checkPlace(
-      `${this.writer.holds === 'documents' ? 'documents' : 'bucket'}.${method}`,
-      options,
-    )
-  }
-
-  /** The options of a call with the bucket's `r` and `w`. Refuses other stores' ways to ask for consistency. */
+  /** The options of a call with the bucket's `r` and `w`. */
   protected withQuorums<Options extends ReadOptions & WriteOptions>(options: Options): Options {
-    refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
     const { r, w } = this.#quorums
     return (r ?? w) === undefined ? options : { ...options, r: options.r ?? r, w: options.w ?? w }
   }

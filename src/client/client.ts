@@ -17,8 +17,9 @@ import { flagIndeterminate, RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
 import { type BucketsOptions, bucketNames } from './many-keys/bulk.js'
 import { askForToken } from './narrow-request.js'
-import { checkFields, checkOptions } from './options/arguments.js'
+import { checkFields } from './options/arguments.js'
 import type { CallOptions, Quorum } from './options/call-options.js'
+import { checkOptions, TAKES } from './options/option-check.js'
 import { Warnings } from './options/option-places.js'
 import type { Platform } from './platform.js'
 import { KeyQueue } from './queue/key-queue.js'
@@ -137,6 +138,7 @@ export class Client implements Caller {
     name: string | Uint8Array,
     options: BucketOptions<Value, Input> = {},
   ): Bucket<Value, Declared<Input>> {
+    checkOptions(TAKES.db.bucket, options)
     return new PlainBucket(this, name, options, this.#options)
   }
 
@@ -150,6 +152,9 @@ export class Client implements Caller {
     options?: DocumentsOptions<Document, Input>,
   ): Documents<Document, Declared<Input>>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
+    // Documents are JSON, so that codec asks for nothing else.
+    const isJson = (options as ValueOptions<object>)?.codec === 'json'
+    checkOptions(TAKES.db.documents, isJson ? { ...options, codec: undefined } : options)
     return new DocumentBucket(this, name, options, this.#options)
   }
 
@@ -158,6 +163,7 @@ export class Client implements Caller {
     name: string | Uint8Array,
     options: ValueOptions<Value, Input> = {},
   ): AtomicBucket<Value, Declared<Input>> {
+    checkOptions(TAKES.db.atomic, options)
     return new AtomicKeys(this, name, options)
   }
 
@@ -168,8 +174,8 @@ export class Client implements Caller {
 
   /** Makes a short-lived token for some keys, to give to a browser. It ends with this client's token at the latest. */
   async narrowToken(options: NarrowTokenOptions): Promise<{ token: string; expiresAt: Date }> {
+    checkOptions(TAKES.db.narrowToken, options)
     const deadline = this.deadline(options)
-    this.warnings.checkPlace('db.narrowToken', options)
     const { subject, ttlMs, allow } = options
     const fields = { op: 'narrow', subject, ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000 }
     const ask = (entries: readonly object[]) => this.call({ ...fields, allow: entries }, false, deadline)
@@ -187,7 +193,6 @@ export class Client implements Caller {
   }
 
   deadline(options: CallOptions): Deadline {
-    checkOptions(options)
     const { timeoutMs = this.#timeoutMs, signal } = options
     return new Deadline(this.#platform, timeoutMs, signal)
   }

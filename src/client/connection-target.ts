@@ -2,7 +2,8 @@
 import { isConnectionString, parseConnectionString } from '../common/network/connection-string.js'
 import type { ClientOptions } from './client.js'
 import { type ClientTls, checkTls } from './node-platform.js'
-import { badArgument, checkOptions } from './options/arguments.js'
+import { badArgument } from './options/arguments.js'
+import { checkOptions, TAKES } from './options/option-check.js'
 
 type Options = ClientOptions & { readonly tls?: ClientTls | (() => ClientTls) | undefined }
 
@@ -16,7 +17,7 @@ export function targetOf(given: string | readonly string[], options: Options = {
   if (texts.length > 1) throw badArgument('a connection string must be the only address: it names its nodes')
   const parsed = parseConnectionString(text)
   if (typeof parsed === 'string') throw badArgument(`the connection string ${parsed}`)
-  checkOptions(options)
+  checkOptions(TAKES.client.connect, options)
   if (options.token) throw badArgument('the connection string has a token: leave out the option token')
   const { urls, token, ca } = parsed
   return {

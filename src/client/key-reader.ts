@@ -2,7 +2,7 @@
 import type { Caller } from './caller.js'
 import type { Deadline } from './deadline.js'
 import { SiblingsError, type Version } from './errors.js'
-import type { Merge } from './merges.js'
+import { type Merge, UnmergedField } from './merges.js'
 import type { Quorum } from './options/call-options.js'
 import type { Read, Versions } from './results.js'
 import { type CallReply, type KeyState, markedAs, type RawVersion, versionsOf } from './transport/target.js'
@@ -82,17 +82,17 @@ export class KeyReader<Value> {
     if (first === undefined) return { found: false, context }
     let { value } = first
     if (second !== undefined) {
-      if (this.#merge === undefined)
-        throw new SiblingsError(
-          this.coder.nameOf(key),
+      const unmerged = (advice?: string) =>
+        new SiblingsError(this.coder.nameOf(key), versions, context!, advice)
+      if (this.#merge === undefined) throw unmerged(this.#holdsDocuments ? BESIDE_DOCUMENT : undefined)
+      try {
+        value = this.#merge(
+          versions.map((version) => version.value),
           versions,
-          context!,
-          this.#holdsDocuments ? BESIDE_DOCUMENT : undefined,
         )
-      value = this.#merge(
-        versions.map((version) => version.value),
-        versions,
-      )
+      } catch (error) {
+        throw error instanceof UnmergedField ? unmerged(error.message) : error
+      }
     }
     const expiry = lastExpiry(versions)
     if (etag === undefined) return { found: true, value, context: context!, ...expiry }

@@ -6,7 +6,6 @@
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../common/values/realms.js'
 import { jsonText } from './codecs.js'
 import type { Version } from './errors.js'
-import { Warnings } from './options/option-places.js'
 
 /** Merges two or more siblings. `versions` has the same values with their time, content type and meta. */
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value
@@ -61,8 +60,8 @@ function ascending([name, one]: [string, unknown], [otherName, other]: [string, 
   return name < otherName ? -1 : 1
 }
 
-/** A merge function belongs to no client. */
-const warnings = new Warnings()
+/** Thrown by `perField`. A read turns it into a SiblingsError, with this message as its advice. */
+export class UnmergedField extends Error {}
 
 type FieldMerges<Value extends object> = {
   readonly [Name in keyof Value]?: (values: Exclude<Value[Name], undefined>[]) => Value[Name]
@@ -70,8 +69,8 @@ type FieldMerges<Value extends object> = {
 
 /**
  * Merges objects field by field: `perField({ items: union, seenAt: maximum })`. A field that is equal in all siblings
- * stays. Otherwise its function merges it, or the greatest value wins if it has none (numbers and dates by size,
- * others as text). A field that some siblings lack is kept.
+ * stays. Otherwise its function merges the values of the siblings that have it. If it has no function, the read rejects
+ * with a SiblingsError.
  */
 export function perField<Value extends object>(merges: FieldMerges<Value> = {}): (values: Value[]) => Value {
   return (values) => {
@@ -81,16 +80,14 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       const found = values.filter((value) => value[name] !== undefined).map((value) => value[name])
       const distinct = [...new Map(found.map((one) => [canonicalText(one), one])).entries()].sort(ascending)
       const alternatives = distinct.map(([, one]) => one)
-      const merge = merges[name]
-      if (merge === undefined && alternatives[0] === false && alternatives.at(-1) === true)
-        warnings.warn(
-          `perField lets true beat false in the field ${JSON.stringify(name)}, even if false is newer; give that field a function, such as (values) => values.every(Boolean), or use a document`,
-          'perField',
+      const merge = Object.hasOwn(merges, name) ? merges[name] : undefined
+      // Where some siblings lack the field, it may have been added or removed.
+      const differs = alternatives.length > 1 || (found.length > 0 && found.length < values.length)
+      if (differs && merge === undefined)
+        throw new UnmergedField(
+          `the field ${JSON.stringify(name)} differs, and perField has no function for it: give it one, or use a document`,
         )
-      return [
-        name,
-        alternatives.length > 1 && merge !== undefined ? merge(alternatives as never) : alternatives.at(-1),
-      ]
+      return [name, alternatives.length > 1 ? merge!(alternatives as never) : alternatives[0]]
     })
     return Object.fromEntries(merged) as Value
   }

@@ -5,8 +5,8 @@ import { bound } from './async-context.js'
 import { Client, type ClientOptions, type Transport } from './client.js'
 import { DEFAULT_TIMEOUT_MS } from './deadline.js'
 import type { ClientEvent } from './events.js'
-import { badArgument, checkOption, checkOptions, refuseForeign } from './options/arguments.js'
-import { FOREIGN_SCOPES } from './options/foreign-options.js'
+import { badArgument, checkOption } from './options/arguments.js'
+import { checkOptions, TAKES } from './options/option-check.js'
 import type { Platform } from './platform.js'
 import { ConnectionPool } from './transport/connection-pool.js'
 import { HttpTargets } from './transport/http-targets.js'
@@ -46,9 +46,8 @@ function tokenOf(platform: Platform, { token, transport }: ClientOptions): Token
 }
 
 function checkClientOptions(options: ClientOptions): void {
-  checkOptions(options)
-  refuseForeign('a client', options, FOREIGN_SCOPES)
-  const { token, transport, maxPending, onEvent, zone } = options
+  checkOptions(TAKES.client.connect, options)
+  const { token, transport, maxPending, onEvent, zone, rerun, direct } = options
   checkOption('zone', zone, typeof zone === 'string' && zone !== '', 'the name of a zone')
   for (const name of ['r', 'w'] as const) {
     const choice = options[name]
@@ -61,18 +60,10 @@ function checkClientOptions(options: ClientOptions): void {
   }
   checkOption('token', token, /string|function/.test(typeof token), 'a string or a function')
   checkOption('transport', transport, /^(websocket|http)$/.test(transport!), "'websocket' or 'http'")
-  checkOption('ttlMs', (options as { ttlMs?: unknown }).ttlMs, false, 'given to each write')
+  checkOption('direct', direct, !direct || transport !== 'http', "left out with transport: 'http'")
+  checkOption('rerun', rerun, typeof rerun === 'boolean', 'true or false')
   checkOption('maxPending', maxPending, maxPending! >= 1, 'a number above 0')
   checkOption('onEvent', onEvent, !onEvent || typeof onEvent === 'function', 'a function')
-}
-
-/** Earlier releases took any value of `rerun` here, so a wrong one must not throw. */
-function warnOfIgnored({ warnings }: Client, options: ClientOptions): void {
-  warnings.checkPlace('connect', options)
-  if (typeof (options.rerun ?? false) !== 'boolean')
-    warnings.warn('connect ignores the option rerun unless it is true or false')
-  if (options.direct && options.transport === 'http')
-    warnings.warn("connect ignores the option direct with transport: 'http'; it needs 'websocket'")
 }
 
 export function openOn(
@@ -98,7 +89,6 @@ export function openOn(
           emit: bound(platform, (event: ClientEvent) => client?.tell(event)),
         })
   client = new Client(platform, transport, options, token)
-  warnOfIgnored(client, options)
   return client
 }
 

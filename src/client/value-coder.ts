@@ -37,7 +37,8 @@ export interface NormalizeOptions {
 }
 
 /** The fields that `normalize` may overwrite. Undefined without that option. */
-export function namedFields({ normalize }: NormalizeOptions): readonly string[] | undefined {
+export function namedFields({ normalize }: NormalizeOptions, schema: unknown): readonly string[] | undefined {
+  checkOption('normalize', normalize, !normalize || !!schema, 'left out in a bucket without a schema')
   if (!Array.isArray(normalize)) return normalize ? [] : undefined
   checkOption(
     'normalize',
@@ -141,8 +142,6 @@ export class ValueCoder<Value> {
         return { bytes, value: encoded.value as Value }
       }
       if (!schema) {
-        if (normalize)
-          this.#caller.warnings.warn('update ignores the option normalize in a bucket without a schema')
         return { defaults: undefined, ...finished({ bytes: this.#bytesOf(key, returned), value: returned }) }
       }
       const write = new SchemaWrite(schema, codec, classes)

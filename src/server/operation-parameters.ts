@@ -5,6 +5,7 @@ import { limits } from '../common/limits.js'
 import type { OPERATIONS, OperationName } from '../common/operations.js'
 import {
   AGE,
+  badParameter,
   EXPIRES_AT,
   flag,
   INCREMENT,
@@ -53,6 +54,27 @@ const OF_KEYS = {
   ),
   start: keyBound('The lowest key to list, also in reverse. Encoded like prefix.'),
   end: keyBound('Only keys below this one, also in reverse. Encoded like prefix. Empty: no bound.'),
+}
+
+/** A prefix that is empty by mistake must not widen a clear to the whole bucket. */
+function clearPrefix(): SharedParameter<Uint8Array> {
+  const { read, readField, description } = keyBound(
+    'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path. Not empty: leave it out for all keys.',
+  )
+  const checked = (prefix: Uint8Array, isGiven: boolean): Uint8Array => {
+    if (!isGiven || prefix.length > 0) return prefix
+    throw badParameter('The prefix is empty; leave it out to delete all keys of the bucket')
+  }
+  return {
+    description,
+    schema: TEXT,
+    read(raw, name, texts, isBase64) {
+      // The client of 0.10.0 asks for all keys in this form.
+      const meansAll = isBase64 && texts.has('cursor')
+      return checked(read(raw, name, texts, isBase64), raw !== undefined && !meansAll)
+    },
+    readField: (fields, name) => checked(readField(fields, name), fields[name] !== undefined),
+  }
 }
 
 const OF_QUERY = {
@@ -171,9 +193,7 @@ export const PARAMETERS = {
     timeout: TIMEOUT,
   },
   clear: {
-    prefix: keyBound(
-      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
-    ),
+    prefix: clearPrefix(),
     cursor: rawText(
       'Do a single step: empty for the first, which deletes nothing, then the cursor of the answer before.',
     ),

@@ -3,17 +3,16 @@ const ALONE = { r: 'one', w: 'one' }
 
 /** Each call resolves with the cart in `value`. */
 export function cartOf(db, user) {
-  const carts = db.documents('carts')
-  const change = (operators) => carts.change(user, operators, { ...ALONE, return: true })
-  const read = () => carts.get(user, ALONE)
+  const carts = db.documents('carts', ALONE)
+  const change = (operators) => carts.change(user, operators, { return: true })
+  const read = () => carts.get(user)
   // The cart was deleted while the update read it, so there is nothing left to take out.
   const readIfGone = (error) => (error.code === 'DOCUMENT_CHANGED' ? read() : Promise.reject(error))
   return {
     read,
     putIn: (product) => change({ increment: { items: { [product]: 1 } } }),
     // With `increment: -1`, a double click on the last piece would leave -1, which swallows the next add.
-    takeOneOut: (product) =>
-      carts.update(user, (cart) => withOneLess(cart, product), ALONE).catch(readIfGone),
+    takeOneOut: (product) => carts.update(user, (cart) => withOneLess(cart, product)).catch(readIfGone),
     takeOut: (product) => change({ set: { items: { [product]: null } } }),
     takeAllOut: () => change({ set: { items: null } }),
   }

@@ -114,7 +114,7 @@ export class Entries {
   }
 
   async clear(prefix: string): Promise<void> {
-    await this.bucket.clear({ prefix: prefix || undefined })
+    await this.bucket.clear(prefix ? { prefix } : {})
     if (prefix && prefix.length <= PREFIX_CHARACTERS) await this.bucket.clear({ prefix: PARTS + prefix })
   }
 

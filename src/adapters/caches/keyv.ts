@@ -12,10 +12,10 @@
  *   failed reads     the store emits the error                    Keyv emits it
  */
 import type { Client } from '../../client/client.js'
-import { Warnings } from '../../client/options/option-places.js'
 import { isExpired } from '../expiring.js'
 import { storedKey } from '../keys.js'
 import { StoreCalls } from '../store-calls.js'
+import { checkStoreOptions } from '../store-options.js'
 import { Turns } from '../turns.js'
 import { Entries, type Entry } from './keyv-entries.js'
 import { Outage } from './outage.js'
@@ -55,8 +55,8 @@ const AT_ONCE = 100
 const YEAR_MS = 365 * 24 * 60 * 60 * 1_000
 const METHODS = 'get getMany has hasMany set setMany delete deleteMany clear iterator disconnect'.split(' ')
 
-/** For all stores, since a program may make one for each request. */
-const warnings = new Warnings()
+/** The buckets that have had their warning. For all stores, since a program may make one for each request. */
+const warned = new Set<string>()
 
 /** Keyv passes on whatever it was given. Text counts as its number; 0 and anything that is no number mean that none was given. */
 function ttlMsOf(ttl: unknown): number | undefined {
@@ -111,6 +111,7 @@ export class KeyvRotunda {
   readonly #earlierNamespaces = new Set<string | undefined>()
 
   constructor(db: Pick<Client, 'bucket'>, options: KeyvRotundaOptions = {}) {
+    checkStoreOptions('KeyvRotunda', options)
     this.opts = { ...options, dialect: 'redis', url: '' }
     this.#calls = new StoreCalls(db)
     this.#entries = new Entries(this.#calls.db, options.bucket ?? 'keyv', (error) => this.#report(error))
@@ -243,9 +244,10 @@ export class KeyvRotunda {
     const { bucket = 'keyv', namespaceSeparator } = this.opts
     const separator = namespaceSeparator || '::'
     const mayBe = this.#version === 6 && key.includes(separator, 1)
-    if (mayBe && entry && !isExpired(entry))
-      warnings.warn(
-        `clear() and iterator() of a Keyv without a namespace skip values in ${bucket} that a store up to 0.8.0 wrote with "${separator}" in their keys, since they may be another cache's. If they are its own, set or delete them, or empty the whole bucket once: await db.bucket(${JSON.stringify(bucket)}).clear()`,
+    if (mayBe && entry && !isExpired(entry) && !warned.has(bucket) && warned.add(bucket))
+      // biome-ignore lint/suspicious/noConsole: an error event would fail a call that may well be right
+      console.warn(
+        `rotunda: clear() and iterator() of a Keyv without a namespace skip values in ${bucket} that a store up to 0.8.0 wrote with "${separator}" in their keys, since they may be another cache's. If they are its own, set or delete them, or empty the whole bucket once: await db.bucket(${JSON.stringify(bucket)}).clear()`,
       )
     return mayBe
   }

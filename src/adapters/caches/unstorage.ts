@@ -15,6 +15,7 @@ import { ttlMsOfSeconds } from '../durations.js'
 import { storedKey } from '../keys.js'
 import { type ReportOptions, reporter } from '../report.js'
 import { StoreCalls } from '../store-calls.js'
+import { checkStoreOptions } from '../store-options.js'
 import { timeoutMsOf } from '../turns.js'
 import { Outage } from './outage.js'
 import { type ItemFacts, Items, isPart } from './unstorage-items.js'
@@ -92,25 +93,39 @@ function ttlMsOf(ttl: unknown): number | undefined {
   })
 }
 
-/** Resolves once changes are shown: the caller may write next, and expects to hear of it. Later errors are reported. */
+/**
+ * Resolves once changes are shown: the caller may write next, and expects to hear of it. Later errors are reported.
+ * It keeps the keys that exist, because after a `restart` a removal shows only as a key that does not come again.
+ */
 function follow(changes: Changes, listener: Listener, report: (error: unknown) => void): Promise<void> {
   const tell = async (found: boolean, key: string) => listener(found ? 'update' : 'remove', key)
   return new Promise((resolve, reject) => {
-    let fail: (error: unknown) => void = reject
+    let isStarted = false
     const started = (): void => {
       clearTimeout(timer)
-      fail = report
+      isStarted = true
       resolve()
     }
     const timer = setTimeout(started, WATCH_START_MS)
     const run = async (): Promise<void> => {
+      const keys = new Set<string>()
+      let unconfirmed = new Set<string>()
       for await (const change of changes)
-        if (change.type === 'ready') started()
-        else if (change.type === 'change' && typeof change.key === 'string' && !isPart(change.key))
-          tell(change.found, change.key).catch(report)
+        if (change.type === 'restart') unconfirmed = new Set(keys)
+        else if (change.type === 'ready') {
+          for (const key of unconfirmed) if (keys.delete(key) && isStarted) tell(false, key).catch(report)
+          unconfirmed.clear()
+          started()
+        } else if (typeof change.key === 'string' && !isPart(change.key)) {
+          unconfirmed.delete(change.key)
+          const found = change.type === 'error' || change.found
+          if (found) keys.add(change.key)
+          else keys.delete(change.key)
+          if (isStarted) tell(found, change.key).catch(report)
+        }
     }
     run()
-      .catch((error: unknown) => fail(error))
+      .catch((error: unknown) => (isStarted ? report(error) : reject(error)))
       .finally(started)
   })
 }
@@ -122,9 +137,17 @@ function metaOf(facts: ItemFacts | undefined) {
   return { mtime: writtenAt, size, ...ttl }
 }
 
+/** `config` stands in place of a client. */
+function checkedOptions(config: RotundaDriverConfig | undefined, given: RotundaDriverOptions): RotundaDriverConfig {
+  if (config !== undefined && Object.keys(given).length > 0)
+    throw new TypeError('without a client, rotundaDriver takes all its options in one object')
+  checkStoreOptions(config === undefined ? 'rotundaDriver with a client' : 'rotundaDriver', config ?? given)
+  return config ?? given
+}
+
 export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: RotundaDriverOptions = {}) {
   const db = typeof from.bucket === 'function' ? (from as Database) : undefined
-  const options: RotundaDriverConfig = db ? given : (from as RotundaDriverConfig)
+  const options = checkedOptions(db ? undefined : (from as RotundaDriverConfig), given)
   const base = options.base ? `${options.base.replace(/:$/, '')}:` : ''
   const watches = new Set<Changes>()
   const report = reporter(options)
@@ -164,7 +187,7 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
     const changes = items()
       .bucket()
       // Nobody would begin it again, so it waits for as long as the nodes have no room.
-      .watch({ ...under(), initial: false, timeoutMs: 2 ** 31 - 1 })
+      .watch({ ...under(), timeoutMs: 2 ** 31 - 1 })
     const unwatch = async (): Promise<void> => {
       watches.delete(changes)
       await changes.return()

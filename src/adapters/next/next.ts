@@ -7,6 +7,7 @@
  */
 import { boundedTtlMs } from '../durations.js'
 import { type ReportOptions, reporter } from '../report.js'
+import { checkStoreOptions } from '../store-options.js'
 import { Entries } from './next-entries.js'
 import { type Database, Line } from './next-line.js'
 import { type Handler, type HandlerContext, Pages, type Shared } from './next-pages.js'
@@ -51,6 +52,7 @@ export function createCacheHandler(
   db: Database | (() => Database),
   options: CacheHandlerOptions = {},
 ): CacheHandlerClass {
+  checkStoreOptions('createCacheHandler', options)
   const givenMs = Number(options.ttlMs ?? WEEK_MS)
   if (!(givenMs > 0))
     throw new TypeError(`ttlMs must be a number of milliseconds above 0, not ${options.ttlMs}`)

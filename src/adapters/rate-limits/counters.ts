@@ -7,7 +7,6 @@
 import type { AtomicBucket, AtomicValue } from '../../client/atomic/atomic.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'
-import { Warnings } from '../../client/options/option-places.js'
 import { limits } from '../../common/limits.js'
 import { boundedTtlMs } from '../durations.js'
 import { pagesOf } from '../expiring.js'
@@ -46,16 +45,8 @@ const MAX_ATTEMPTS = 3
 /** A refund treats a window as open if at least this much of it is left. */
 const OPEN_MARGIN_MS = 1_000
 
-/** Limiters with one bucket and prefix. */
-interface Peers {
-  count: number
-  readonly firstKeyGenerator: unknown
-  /** For recent keys, the number of the limiter that has counted each. */
-  readonly hitBy: Map<string, number>
-}
-
-/** The limiters of each client, to find two that count together. */
-const limiters = new WeakMap<object, { readonly byPrefix: Map<string, Peers>; readonly warnings: Warnings }>()
+/** By owner, the buckets and prefixes that limiters have claimed. */
+const claims = new WeakMap<object, Set<string>>()
 
 export class Counters {
   readonly #db: object
@@ -78,26 +69,17 @@ export class Counters {
   }
 
   /**
-   * Warns if an earlier limiter has this prefix and this very `keyGenerator`. Two functions with the same code may make
-   * different keys, so the returned function takes the key of each hit, and warns if another limiter has counted it.
+   * For a limiter whose prefix is made from its settings. Throws if another of the same owner has that prefix. To number
+   * them would be a guess: another process may create them in another order.
    */
-  addLimiter(prefix: string, keyGenerator: unknown, advice: string): (key: string) => void {
-    if (!limiters.has(this.#db)) limiters.set(this.#db, { byPrefix: new Map(), warnings: new Warnings() })
-    const { byPrefix, warnings } = limiters.get(this.#db)!
+  claim(prefix: string, advice: string, owner = this.#db): void {
+    const claimed = claims.get(owner) ?? new Set()
     const id = `${this.#bucketName}\n${prefix}`
-    const peers: Peers = byPrefix.get(id) ?? { count: 0, firstKeyGenerator: keyGenerator, hitBy: new Map() }
-    if (byPrefix.size < limits.storeWindows) byPrefix.set(id, peers)
-    const warn = () =>
-      warnings.warn(`two rate limiters with equal settings share the counters "${prefix}"; ${advice}`)
-    const own = ++peers.count
-    if (own > 1 && keyGenerator === peers.firstKeyGenerator) warn()
-    return (name) => {
-      if (peers.count === 1) return
-      const key = anyKey(`${name}`)
-      if ((peers.hitBy.get(key) ?? own) !== own) warn()
-      if (peers.hitBy.size >= limits.storeWindows) peers.hitBy.clear()
-      peers.hitBy.set(key, own)
-    }
+    if (claimed.has(id))
+      throw new TypeError(
+        `two rate limiters with equal settings would share the counters "${prefix}": ${advice}`,
+      )
+    if (claimed.size < limits.storeWindows) claims.set(owner, claimed.add(id))
   }
 
   /** Counts a hit. The first one begins a window. */

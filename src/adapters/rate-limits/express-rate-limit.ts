@@ -4,16 +4,23 @@
  */
 import type { Client } from '../../client/client.js'
 import { type ReportOptions, reported, reporter } from '../report.js'
+import { checkStoreOptions } from '../store-options.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
-  /** Limiters with the same prefix share their counters. Default: the limiter's limit and window, as in `5/60000:`. */
+  /** Limiters with the same prefix share their counters. Default: the limit and the window, as in `5/60000:`, for only one limiter of a client. */
   readonly prefix?: string | undefined
 }
 
 export interface ClientRateLimitInfo {
   totalHits: number
   resetTime: Date
+}
+
+interface LimiterOptions {
+  readonly windowMs: number
+  readonly limit?: unknown
+  readonly passOnStoreError?: boolean
 }
 
 function infoOf({ hits, resetAt }: Count): ClientRateLimitInfo {
@@ -28,39 +35,38 @@ export class RotundaStore {
   readonly #report: (error: unknown) => void
   readonly #hasPrefix: boolean
   #windowMs = 60_000
-  #noteHit: ((key: string) => void) | undefined
+  #isTaken = false
+  /** Why `init` has failed, and whether the middleware would let a request pass if its hit failed. */
+  #refusal: { readonly error: unknown; readonly passes: boolean } | undefined
 
   constructor(db: Pick<Client, 'atomic'>, options: RotundaStoreOptions = {}) {
+    checkStoreOptions('a store for rate limits', options)
     this.#counters = new Counters(db, options)
     this.#report = reporter(options)
     this.#hasPrefix = options.prefix !== undefined
     this.prefix = options.prefix ?? ''
   }
 
-  /** The middleware calls this with its options. */
-  init({
-    windowMs,
-    limit,
-    keyGenerator,
-  }: {
-    windowMs: number
-    limit?: unknown
-    keyGenerator?: unknown
-  }): void {
-    this.#windowMs = windowMs
-    if (this.#hasPrefix) return
-    this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
-    // The middleware makes its default function anew for each limiter. If it is not recognised, the warning comes with a hit.
-    const isDefault = `${keyGenerator}`.includes('.xForwardedForHeader(')
-    this.#noteHit = this.#counters.addLimiter(
-      this.prefix,
-      isDefault ? undefined : keyGenerator,
-      'give each store a prefix',
-    )
+  /** The middleware calls this with its options. Throws if the limiter would share its counters by accident. */
+  init({ windowMs, limit, passOnStoreError = false }: LimiterOptions): void {
+    try {
+      if (this.#isTaken && !(this.#hasPrefix && windowMs === this.#windowMs))
+        throw new TypeError('two rate limiters have one store: give each its own, with a prefix')
+      this.#isTaken = true
+      this.#windowMs = windowMs
+      if (this.#hasPrefix) return
+      this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
+      this.#counters.claim(this.prefix, 'give each store a prefix')
+    } catch (error) {
+      this.#refusal = { error, passes: passOnStoreError }
+      throw error
+    }
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
-    this.#noteHit?.(key)
+    // Version 8 of the middleware only logs what `init` throws. The route must not be left without a limit.
+    if (this.#refusal?.passes) return { totalHits: Number.MAX_SAFE_INTEGER, resetTime: new Date() }
+    if (this.#refusal) throw this.#refusal.error
     return infoOf(await this.#counters.hit(this.prefix + key, this.#windowMs))
   }
 
@@ -71,7 +77,7 @@ export class RotundaStore {
 
   /** Never goes below 0, and never rejects: version 7 of the middleware calls it from an event, and catches nothing. */
   async decrement(key: string): Promise<void> {
-    await this.#counters.refund(this.prefix + key).catch(this.#report)
+    if (!this.#refusal) await this.#counters.refund(this.prefix + key).catch(this.#report)
   }
 
   resetKey(key: string): Promise<void> {

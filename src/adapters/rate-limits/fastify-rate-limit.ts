@@ -4,6 +4,7 @@
  */
 import type { Client } from '../../client/client.js'
 import { type ReportOptions, reported, reporter } from '../report.js'
+import { checkStoreOptions } from '../store-options.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
@@ -39,14 +40,18 @@ interface Target {
 /** The plugin's options, or those of a route. */
 interface Settings {
   readonly global?: boolean
-  readonly keyGenerator?: unknown
+  readonly skipOnError?: boolean
   readonly max?: unknown
   readonly timeWindow?: unknown
   readonly continueExceeding?: boolean
   readonly exponentialBackoff?: boolean
   readonly groupId?: string
   /** Absent for the global limit, and empty for one that belongs to no route. */
-  readonly routeInfo?: { readonly method?: string | string[]; readonly url?: string }
+  readonly routeInfo?: {
+    readonly method?: string | string[]
+    readonly url?: string
+    readonly constraints?: object
+  }
 }
 
 /** A global limit, or that of a route. */
@@ -67,9 +72,12 @@ function scopeOf({ groupId, routeInfo, max, timeWindow }: Settings): string {
   if (routeInfo.url === undefined) return groupId ? `group ${groupId}` : rate
   const count = (registrations.get(routeInfo) ?? 0) + 1
   registrations.set(routeInfo, count)
-  return (
-    (groupId ? `group ${groupId}` : `${routeInfo.method} ${routeInfo.url}`) + (count > 1 ? `#${count}` : '')
+  // Routes with one method and URL differ in their constraints, such as a host or a version.
+  const constraints = Object.entries(routeInfo.constraints ?? {}).map(
+    (pair) => `#${encodeURI(pair.join('='))}`,
   )
+  const route = `${routeInfo.method} ${routeInfo.url}${constraints.sort().join('')}`
+  return (groupId ? `group ${groupId}` : route) + (count > 1 ? `#${count}` : '')
 }
 
 /** True if `route` has the URL of `asked`, and its methods among others. */
@@ -90,7 +98,25 @@ async function storedLimits(counters: Counters, prefix: string): Promise<Limit[]
   const scopes = new Set<string>()
   for await (const name of counters.keys(prefix))
     scopes.add(name.slice(prefix.length).split(' ', 2).join(' '))
-  return [...scopes].map((scope) => ({ scope, route: scope.replace(/(?<=^global) .*|#\d+$/, '') }))
+  return [...scopes].map((scope) => ({ scope, route: scope.replace(/(?<=^global) .*|#.*/, '') }))
+}
+
+/** `registered`: the limits that the plugin has made in this process. */
+async function reset(
+  counters: Counters,
+  prefix: string,
+  registered: readonly Limit[],
+  key: string,
+  { route = 'global', groupId }: Target = {},
+): Promise<void> {
+  const known = registered.length > 0 || groupId ? registered : await storedLimits(counters, prefix)
+  const meant = known.filter((limit) => (groupId ? limit.groupId === groupId : covers(limit.route, route)))
+  if (registered.length > 0 && meant.length === 0 && !groupId)
+    throw new TypeError(`there is no limit for the route "${route}"; name one with its own, as in "POST /login"`)
+  // The plugin appends the group to the key for a route, but not for `rateLimit()` and `createRateLimit()`.
+  const names = meant.map((limit) => `${limit.scope} ${key}${limit.groupId ?? ''}`)
+  if (groupId) names.push(`group ${groupId} ${key}`, `group ${groupId} ${key}${groupId}`)
+  await Promise.all([...new Set(names)].map((name) => counters.reset(prefix + name)))
 }
 
 /** The plugin takes a class, and makes the stores itself. */
@@ -98,44 +124,35 @@ export function rotundaStore(
   db: Pick<Client, 'atomic'>,
   options: RotundaStoreOptions = {},
 ): RateLimitStoreClass {
+  checkStoreOptions('a store for rate limits', options)
   const counters = new Counters(db, options)
   const nameOf = (scope: string, key: string) => `${options.prefix ?? ''}${scope} ${key}`
   const report = reporter(options)
   /** The limits that the plugin has made of this class. */
   const registered = new Map<string, Limit>()
 
-  async function reset(key: string, { route = 'global', groupId }: Target = {}): Promise<void> {
-    const known =
-      registered.size > 0 || groupId
-        ? [...registered.values()]
-        : await storedLimits(counters, options.prefix ?? '')
-    const meant = known.filter((limit) => (groupId ? limit.groupId === groupId : covers(limit.route, route)))
-    if (registered.size > 0 && meant.length === 0 && !groupId)
-      throw new TypeError(
-        `there is no limit for the route "${route}"; name one with its own, as in "POST /login"`,
-      )
-    // The plugin appends the group to the key for a route, but not for `rateLimit()` and `createRateLimit()`.
-    const names = meant.map((limit) => nameOf(limit.scope, key + (limit.groupId ?? '')))
-    if (groupId) names.push(nameOf(`group ${groupId}`, key), nameOf(`group ${groupId}`, key + groupId))
-    await Promise.all([...new Set(names)].map((name) => counters.reset(name)))
-  }
-
   return class RotundaStore implements RateLimitStore {
     static reset: RateLimitStoreClass['reset'] = (key, to) =>
-      reported(counters.calls.awaited(reset(key, to)), report)
+      reported(counters.calls.awaited(reset(counters, options.prefix ?? '', [...registered.values()], key, to)), report)
 
     readonly #settings: Settings
     readonly #scope: string
-    readonly #noteHit: ((key: string) => void) | undefined
+    /** With `global: false`, the plugin's own limit may never be used, so its first hit claims the counters. */
+    #mustClaim = false
 
-    constructor(settings: Settings) {
+    /** Throws if the limit would share its counters by accident. `parent` is the store of the plugin's registration. */
+    constructor(settings: Settings, parent?: object) {
       this.#settings = settings
       this.#scope = scopeOf(settings)
-      const { routeInfo, groupId, keyGenerator } = settings
-      const advice = routeInfo ? 'give each a groupId' : 'give each store a prefix'
-      if (routeInfo ? !routeInfo.url && !groupId : settings.global !== false && options.prefix === undefined)
-        this.#noteHit = counters.addLimiter(nameOf(this.#scope, ''), keyGenerator, advice)
-      if (routeInfo !== undefined && routeInfo.url === undefined) return
+      const { routeInfo, groupId } = settings
+      const hasPrefix = options.prefix !== undefined
+      if (routeInfo !== undefined && routeInfo.url === undefined) {
+        // Registrations with one prefix are meant to count together.
+        if (!groupId) counters.claim(nameOf(this.#scope, ''), 'give each a groupId', hasPrefix ? parent : db)
+        return
+      }
+      this.#mustClaim = routeInfo === undefined && !hasPrefix
+      if (settings.global !== false) this.#claim()
       const route = routeInfo ? `${routeInfo.method} ${routeInfo.url}` : 'global'
       registered.set(`${route} ${this.#scope}`, { scope: this.#scope, route, groupId })
     }
@@ -147,7 +164,15 @@ export function rotundaStore(
       timeWindow = Number(this.#settings.timeWindow),
       max = Number(this.#settings.max),
     ): void {
-      this.#noteHit?.(key)
+      try {
+        this.#claim()
+      } catch (error) {
+        if (!this.#settings.skipOnError) throw error
+        // The route must not be left without a limit.
+        report(error)
+        done(null, { current: Number.MAX_SAFE_INTEGER, ttl: 0 })
+        return
+      }
       settle(counters.calls.awaited(this.#hit(nameOf(this.#scope, key), timeWindow, max)), done)
     }
 
@@ -160,7 +185,12 @@ export function rotundaStore(
     }
 
     child(settings: Settings): RateLimitStore {
-      return new RotundaStore(settings)
+      return new RotundaStore(settings, this)
+    }
+
+    #claim(): void {
+      if (this.#mustClaim) counters.claim(nameOf(this.#scope, ''), 'give each store a prefix')
+      this.#mustClaim = false
     }
 
     async #hit(name: string, windowMs: number, max: number): Promise<Count> {

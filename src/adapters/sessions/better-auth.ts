@@ -15,6 +15,7 @@ import { newest } from '../../client/merges.js'
 import { ttlMsOfSeconds } from '../durations.js'
 import { anyKey } from '../keys.js'
 import { Counters } from '../rate-limits/counters.js'
+import { checkStoreOptions } from '../store-options.js'
 import type { TimeLeft } from '../turns.js'
 
 export interface RotundaStorageOptions {
@@ -54,8 +55,10 @@ function isSession(name: string, text: string | null): boolean {
 
 export function rotundaStorage(
   db: Pick<Client, 'atomic' | 'bucket'>,
-  { bucket = 'better-auth' }: RotundaStorageOptions = {},
+  given: RotundaStorageOptions = {},
 ): SecondaryStorage {
+  checkStoreOptions('rotundaStorage', given)
+  const { bucket = 'better-auth' } = given
   const counters = new Counters(db, { bucket })
   const { calls } = counters
   const values = calls.db.atomic<Stored>(bucket)

@@ -7,6 +7,7 @@ import type { Merge } from '../../client/merges.js'
 import type { Quorum } from '../../client/options/call-options.js'
 import { canExpire, type Expiring } from '../expiring.js'
 import { StoreCalls } from '../store-calls.js'
+import { checkStoreOptions } from '../store-options.js'
 import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
@@ -152,6 +153,7 @@ export function openSessions<Data extends SessionData>(
   db: SessionDatabase,
   options: SessionOptions<Data>,
 ): Sessions<Data> {
+  checkStoreOptions('a session store', options)
   const calls = new StoreCalls(db)
   return calls.around(new Sessions(calls.db, options))
 }
@@ -226,7 +228,9 @@ export class Sessions<Data extends SessionData> {
     return all
   }
 
-  async destroyAllOf(user: User, { except }: DestroyAllOptions = {}): Promise<number> {
+  async destroyAllOf(user: User, options: DestroyAllOptions = {}): Promise<number> {
+    checkStoreOptions('destroyAllOf', options)
+    const { except } = options
     const name = this.#named(user)
     // If an earlier call has ended this session, the load removes it before it is excepted.
     if (except !== undefined) await this.get(except)

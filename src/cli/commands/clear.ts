@@ -27,7 +27,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   process.once('SIGINT', interrupt)
   try {
     await (settings.atomic ? client.atomic(bucket) : client.bucket(bucket))
-      .clear({ prefix, onProgress, signal: interrupted.signal })
+      .clear({ ...(prefix && { prefix }), onProgress, signal: interrupted.signal })
       .finally(() => line.end())
   } catch (error) {
     const stopped = `stopped after at least ${amount()}; the same command deletes the rest`

@@ -32,16 +32,9 @@ import {
   type Page,
   type PageOptions,
 } from '../many-keys/listing.js'
-import {
-  badArgument,
-  checkOption,
-  checkOptions,
-  checkWrite,
-  LOCK_OPTIONS,
-  refuseForeign,
-} from '../options/arguments.js'
+import { badArgument } from '../options/arguments.js'
 import type { CallOptions } from '../options/call-options.js'
-import { FOREIGN_SCOPES } from '../options/foreign-options.js'
+import { checkOptions, TAKES } from '../options/option-check.js'
 import { asCheck } from '../queue/running-callbacks.js'
 import type { Writable } from '../schemas/types.js'
 import type { Skip, Skipped, Updater } from '../skip.js'
@@ -109,16 +102,6 @@ type Checked = <Result>(check: Promise<Result>) => Promise<Result>
 /** The longest time that a timer accepts. An endless wait is a series of such waits. */
 const LONGEST_WAIT_MS = 2e9
 
-function refuseQuorums(options: CallOptions): void {
-  const { r, w, context } = options as Fields
-  checkOption(
-    'r, w and context',
-    r ?? w ?? context,
-    false,
-    'left out: an atomic key has a majority and a version',
-  )
-}
-
 function checkedVersion(version: unknown): number {
   if (Number.isSafeInteger(version) && (version as number) > 0) return version as number
   throw badArgument('version must be that of an earlier read or write')
@@ -167,19 +150,15 @@ export class AtomicKeys<Value, Input = never> {
   }
 
   constructor(caller: Caller, name: Key, options: ValueOptions<Value>) {
-    checkOptions(options)
-    refuseForeign('a bucket', options, FOREIGN_SCOPES)
-    checkOption('ttlMs', (options as LockOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
     this.#coder = new ValueCoder(caller, name, options)
-    caller.warnings.checkPlace('db.atomic', options)
   }
 
   /** Shows every write that has finished before this call, through whichever client. */
-  get(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
-    this.#checkPlace('get', options)
-    return this.#call(key, options, async (it, deadline) =>
+  async get(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
+    checkOptions(TAKES.atomic.get, options)
+    return await this.#call(key, options, async (it, deadline) =>
       this.#toRead(key, await it.get(deadline), deadline),
     )
   }
@@ -189,8 +168,7 @@ export class AtomicKeys<Value, Input = never> {
     keys: readonly Key[],
     options: GetManyOptions = {},
   ): Promise<(AtomicRead<Value> & MaybeUnreadable)[]> {
-    refuseQuorums(options)
-    this.#checkPlace('getMany', options)
+    checkOptions(TAKES.atomic.getMany, options)
     const read = async (key: Key, deadline: Deadline) =>
       this.#toRead(key, await new AtomicKey(this.#caller, this.#name, key).get(deadline), deadline)
     return await readMany(this.#caller, keys, options, read, { found: false })
@@ -202,8 +180,7 @@ export class AtomicKeys<Value, Input = never> {
     value: Writable<Value, Input>,
     options: AtomicWriteOptions = {},
   ): Promise<AtomicCreated<Value>> {
-    checkWrite('create', options)
-    this.#checkPlace('create', options)
+    checkOptions(TAKES.atomic.create, options)
     return (await this.#writeIf(key, undefined, value, options)) as AtomicCreated<Value>
   }
 
@@ -214,8 +191,7 @@ export class AtomicKeys<Value, Input = never> {
     options: AtomicWriteOptions & { readonly version: number },
   ): Promise<AtomicOutcome<Value>> {
     const version = checkedVersion(options?.version)
-    checkWrite('replace', options, ['version'])
-    this.#checkPlace('replace', options)
+    checkOptions(TAKES.atomic.replace, options)
     return await this.#writeIf(key, version, value, options)
   }
 
@@ -224,8 +200,7 @@ export class AtomicKeys<Value, Input = never> {
     key: Key,
     options: CallOptions & { readonly version?: number } = {},
   ): Promise<AtomicOutcome<Value>> {
-    checkWrite('atomic delete', options, ['version'])
-    this.#checkPlace('delete', options)
+    checkOptions(TAKES.atomic.delete, options)
     // A version that is undefined by mistake must not make the delete unconditional.
     const version = 'version' in options ? checkedVersion(options.version) : undefined
     return await this.#call(key, options, async (it, deadline) => {
@@ -247,8 +222,7 @@ export class AtomicKeys<Value, Input = never> {
     value: Writable<Value, Input>,
     options: AtomicWriteOptions = {},
   ): Promise<AtomicWritten> {
-    checkWrite('atomic set', options)
-    this.#checkPlace('set', options)
+    checkOptions(TAKES.atomic.set, options)
     return await this.#call(key, options, async (it, deadline) => {
       const ttl = ttlField(options.ttlMs)
       // The call takes its turn now, while a schema may still be checking the value.
@@ -287,10 +261,14 @@ export class AtomicKeys<Value, Input = never> {
     options: AtomicWriteOptions & NormalizeOptions = {},
   ): Promise<AtomicUpdated<Value> | Skipped<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
-    checkWrite('atomic update', options)
-    this.#checkPlace('update', options)
+    checkOptions(TAKES.atomic.update, options)
     return await this.#call(key, options, async (it, deadline) => {
-      const call = { change, deadline, ttl: ttlField(options.ttlMs), normalize: namedFields(options) }
+      const call = {
+        change,
+        deadline,
+        ttl: ttlField(options.ttlMs),
+        normalize: namedFields(options, this.#coder.schema),
+      }
       const update = new AtomicUpdate(it, this.#coder, call)
       return update.resultOf(it.update(update, deadline))
     })
@@ -298,8 +276,7 @@ export class AtomicKeys<Value, Input = never> {
 
   /** Deletes the key and resolves with what it held. Of any number of callers, one finds it. */
   async take(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
-    checkWrite('take', options)
-    this.#checkPlace('take', options)
+    checkOptions(TAKES.atomic.take, options)
     return await this.#call(key, options, async (it, deadline) => {
       let taken!: AtomicRead<Value>
       const remove = async (state: AtomicReply, checked: Checked): Promise<AtomicReply> => {
@@ -327,8 +304,7 @@ export class AtomicKeys<Value, Input = never> {
    * increment that may have counted is never repeated: its error has `isIndeterminate`.
    */
   async increment(key: Key, by = 1, options: AtomicWriteOptions = {}): Promise<AtomicValue<number>> {
-    checkWrite('increment', options)
-    this.#checkPlace('increment', options)
+    checkOptions(TAKES.atomic.increment, options)
     return await this.#call(key, options, async (it, deadline) => {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
@@ -345,8 +321,7 @@ export class AtomicKeys<Value, Input = never> {
    * the options ends only the wait. The key's value belongs to the lock, whichever codec and schema the bucket has.
    */
   async lock(key: Key, options: LockOptions = {}): Promise<Lock> {
-    checkWrite('lock', options, [], LOCK_OPTIONS)
-    this.#checkPlace('lock', options)
+    checkOptions(TAKES.atomic.lock, options)
     const isEndless = options.timeoutMs === Number.POSITIVE_INFINITY
     const given = { ...options, ...(isEndless && { timeoutMs: LONGEST_WAIT_MS }) }
     for (;;) {
@@ -367,17 +342,16 @@ export class AtomicKeys<Value, Input = never> {
 
   /** Like `lock`, but resolves with undefined at once if another holds the lock. */
   async tryLock(key: Key, options: LockOptions = {}): Promise<Lock | undefined> {
-    checkWrite('tryLock', options, [], LOCK_OPTIONS)
-    this.#checkPlace('tryLock', options)
+    checkOptions(TAKES.atomic.tryLock, options)
     return await this.#call(key, options, (it, deadline) =>
       it.inOrder(deadline, () => acquireLock(it, options, false, deadline)),
     )
   }
 
   /** Who holds the lock; undefined if it is free. */
-  holder(key: Key, options: CallOptions = {}): Promise<LockHolder | undefined> {
-    this.#checkPlace('holder', options)
-    return this.#call(key, options, async (it, deadline) => {
+  async holder(key: Key, options: CallOptions = {}): Promise<LockHolder | undefined> {
+    checkOptions(TAKES.atomic.holder, options)
+    return await this.#call(key, options, async (it, deadline) => {
       const reply = await it.get(deadline)
       const holder = lockIn(reply.value)?.holder
       return (
@@ -391,26 +365,26 @@ export class AtomicKeys<Value, Input = never> {
 
   /** Iterates over the live keys of a range in byte order. A listing is not linearizable. */
   keys(options: ListOptions = {}): AsyncGenerator<string, void, undefined> {
-    this.#checkPlace('keys', options)
+    checkOptions(TAKES.atomic.keys, options)
     return this.#listing().keys(options)
   }
 
   /** Keys with their values, in the order of `keys`. Each value is one that `get` could have given. */
   entries(options: PageOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    this.#checkPlace('entries', options)
+    checkOptions(TAKES.atomic.entries, options)
     return this.#listing().entries(options)
   }
 
   /** The next `limit` of `entries`, and the cursor to go on with. */
-  page(options: PageOptions = {}): Promise<Page<Value>> {
-    this.#checkPlace('page', options)
-    return this.#listing().page(options)
+  async page(options: PageOptions = {}): Promise<Page<Value>> {
+    checkOptions(TAKES.atomic.page, options)
+    return await this.#listing().page(options)
   }
 
   /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
-  count(options: CountOptions = {}): Promise<number> {
-    this.#checkPlace('count', options)
-    return this.#listing().count(options)
+  async count(options: CountOptions = {}): Promise<number> {
+    checkOptions(TAKES.atomic.count, options)
+    return await this.#listing().count(options)
   }
 
   /**
@@ -418,7 +392,7 @@ export class AtomicKeys<Value, Input = never> {
    * stay or go. Locks are deleted too, even while they are held.
    */
   async clear(options: Omit<ClearOptions, 'w'> = {}): Promise<number> {
-    checkClear(options, ['onProgress', 'timeoutMs', 'signal'])
+    checkClear(TAKES.atomic.clear, options)
     const { prefix, onProgress, ...rest } = options
     const { closing } = this.#caller
     const goOn = closing.steps()
@@ -442,7 +416,7 @@ export class AtomicKeys<Value, Input = never> {
     options?: IndexOptions,
   ): Index<Of, TermAt<Of, Path>>
   index(field: string, options?: IndexOptions): unknown {
-    this.#checkPlace('index', options ?? {})
+    checkOptions(TAKES.atomic.index, options ?? {})
     return openIndex(this.#caller, this.#listable(), field, options)
   }
 
@@ -463,15 +437,15 @@ export class AtomicKeys<Value, Input = never> {
   watch<Watched extends Key = string>(
     options: WatchOptions<Watched> = {},
   ): Watch<AtomicWatchEvent<Value, Watched>> {
+    checkOptions(TAKES.atomic.watch, options)
     const fields = { bucket: this.#name, atomic: true, ...watchFields(options) }
     const { key, prefix, initial, cursor, ...rest } = options
-    this.#checkPlace('watch', options)
     return this.#watch(fields, rest)
   }
 
   /** As the mirror of a plain bucket. */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
-    this.#checkPlace('mirror', options)
+    checkOptions(TAKES.atomic.mirror, options)
     return await openMirror(this.#caller, this.#listable(), options)
   }
 
@@ -497,17 +471,12 @@ export class AtomicKeys<Value, Input = never> {
     return this.#caller.closing
   }
 
-  #checkPlace(method: string, options: object): void {
-    this.#caller.warnings.checkPlace(`atomic.${method}`, options)
-  }
-
   async #call<Result>(
     key: Key,
     options: CallOptions,
     work: (it: AtomicKey, deadline: Deadline) => Promise<Result>,
   ): Promise<Result> {
     const deadline = this.#caller.deadline(options)
-    refuseQuorums(options)
     const it = new AtomicKey(this.#caller, this.#name, key)
     return await asOneCall(this.#caller, deadline, () => work(it, deadline))
   }

@@ -7,8 +7,9 @@ import type { Caller } from '../caller.js'
 import { jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
-import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
+import { ownKey } from '../options/arguments.js'
 import type { Quorum, RepeatOptions, SetOptions } from '../options/call-options.js'
+import { checkOptions, TAKES } from '../options/option-check.js'
 import type { DocumentChange } from '../queue/key-work.js'
 import type { Present } from '../results.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
@@ -93,9 +94,6 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   }
 
   constructor(caller: Caller, name: Key, options: DocumentsOptions<Document>, ofClient: OfClient) {
-    checkOptions(options)
-    const { codec } = options as BucketOptions<Document>
-    checkOption('codec', codec, codec === 'json', 'left out: documents are JSON')
     const isOrdered = (options.rerun ?? ofClient.rerun) === true
     super(caller, name, options, ofClient, (reader) => new DocumentWriter(reader, isOrdered))
     this.#caller = caller
@@ -121,8 +119,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     options: ChangeOptions = {},
   ): Promise<unknown> {
     const key = ownKey(givenKey)
-    checkWrite('change', options, ['operation'])
-    this.checkPlace('change', options)
+    checkOptions(TAKES.documents.change, options)
     const { w, ttlMs, operation, create } = this.withQuorums(options)
     const deadline = this.#caller.deadline(options)
     const how = {

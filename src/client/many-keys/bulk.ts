@@ -3,13 +3,14 @@
 import type { Caller } from '../caller.js'
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
-import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from '../options/arguments.js'
+import { badArgument, checkOption, ownKey } from '../options/arguments.js'
 import type { CallOptions, WriteOptions } from '../options/call-options.js'
+import { checkOptions, type OptionRow, TAKES } from '../options/option-check.js'
 import { traced } from '../tracing.js'
 
 export interface ClearOptions extends WriteOptions {
-  /** Only keys that begin with this. */
-  readonly prefix?: string | undefined
+  /** Only keys that begin with this. Leave it out for all keys: an empty or undefined prefix is refused. */
+  readonly prefix?: string
   /** Called after each step with the number of keys deleted so far. */
   readonly onProgress?: ((deleted: number) => void) | undefined
 }
@@ -171,8 +172,7 @@ export async function* bucketNames(
   caller: Caller,
   options: BucketsOptions,
 ): AsyncGenerator<string, void, undefined> {
-  checkOptions(options, OPTIONS, 'buckets')
-  caller.warnings.checkPlace('db.buckets', options)
+  checkOptions(TAKES.db.buckets, options)
   let cursor: unknown
   do {
     const fields = { op: 'buckets', prefix: options.prefix, cursor, ...(options.atomic && { atomic: true }) }
@@ -188,14 +188,13 @@ export async function* bucketNames(
   } while (cursor)
 }
 
-/** `clear('a')`, `clear([])` or a mistyped prefix must not empty the whole bucket. */
-export function checkClear(given: ClearOptions, others: readonly string[]): void {
-  if (
-    Object.prototype.toString.call(given) !== '[object Object]' ||
-    typeof (given.prefix ?? '') !== 'string' ||
-    Object.keys(given).some((name) => name !== 'prefix' && !others.includes(name))
-  )
-    throw badArgument(`clear takes { prefix: text, ${others.join(', ')} }`)
+/** A prefix that is undefined or empty by mistake must not widen the clear to the whole bucket. */
+export function checkClear(row: OptionRow, options: ClearOptions): void {
+  checkOptions(row, options)
+  if ('prefix' in options && !(typeof options.prefix === 'string' && options.prefix !== ''))
+    throw badArgument(
+      'prefix must be a text that is not empty; leave it out to delete all keys of the bucket',
+    )
 }
 
 export async function clearKeys(
@@ -204,7 +203,7 @@ export async function clearKeys(
   given: ClearOptions,
   bucketW: WriteOptions['w'],
 ): Promise<number> {
-  checkClear(given, ['onProgress', 'w', 'timeoutMs', 'signal'])
+  checkClear(TAKES.bucket.clear, given)
   const { prefix, onProgress, ...options } = given
   const { w = bucketW } = options
   const goOn = caller.closing.steps()

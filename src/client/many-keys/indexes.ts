@@ -5,17 +5,15 @@ import { isDate } from '../../common/values/realms.js'
 import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
 import type { Deadline } from '../deadline.js'
-import { isObject } from '../documents/document-change.js'
 import { asIndeterminate, RotundaError } from '../errors.js'
-import { badArgument, checkOption, checkOptions, OPTIONS, refuseForeign } from '../options/arguments.js'
+import { badArgument, checkOption } from '../options/arguments.js'
 import type { CallOptions, ReadOptions } from '../options/call-options.js'
-import { FOREIGN_TO_INDEXES, type ForeignOption } from '../options/foreign-options.js'
+import { checkOptions, type OptionRow, TAKES } from '../options/option-check.js'
 import { traced } from '../tracing.js'
 import type { Fields, Reply } from '../transport/target.js'
 import { type Mirror, type MirrorOptions, openMirror } from '../watch/mirror.js'
 import { TimeField } from './date-terms.js'
 import {
-  CONDITIONS,
   type CountOptions,
   type Listable,
   Listing,
@@ -104,22 +102,11 @@ export interface Indexable<Value> {
   page(): Promise<Page<Value>>
 }
 
-const MISPLACED: ForeignOption = [/^grouped$/, () => true, 'use index(field, { grouped: true })']
-
+const CONDITIONS = ['equals', 'oneOf', 'from', 'below', 'startsWith'] as const
 const MAX_TERMS = 100
 const POLL_MS = { first: 10, longest: 1_000 }
 /** How long `create` waits for the last members once queries work. Until they finish, no other owner may fail. */
 const LAST_MEMBERS_MS = 5_000
-const KNOWN_OPTIONS = new Set([
-  ...OPTIONS,
-  ...CONDITIONS,
-  'start',
-  'end',
-  'reverse',
-  'limit',
-  'onError',
-  'cursor',
-])
 
 export function openIndex<Value>(
   caller: Caller,
@@ -127,29 +114,31 @@ export function openIndex<Value>(
   index: string,
   how: IndexOptions = {},
 ): Index<Value> {
-  if (typeof index !== 'string' || !isObject(how))
+  if (typeof index !== 'string')
     throw badArgument(
       'index takes the path of a field, such as "address.city"; for two fields, store a combined one',
     )
-  refuseForeign('index', how, [...FOREIGN_TO_INDEXES, [/^(?!grouped$)/, Boolean, 'it takes only grouped']])
   checkOption('grouped', how.grouped, typeof how.grouped === 'boolean', 'true or false')
   const fields = { ...bucket.fields, index, ...(how.grouped === true && { grouped: true }) }
-  const change = (op: string, options: CallOptions, then?: (goOn: GoOn) => Promise<void>) =>
-    traced(caller.platform, { op, bucket: bucket.fields.bucket as string, key: undefined }, async () => {
-      refuseForeign(op, options, [...FOREIGN_TO_INDEXES, MISPLACED])
-      caller.warnings.checkPlace(op, options)
-      const [goOn, deadline] = [caller.closing.steps(), caller.deadline(options)]
-      const done = caller
-        .call({ op, ...fields }, true, deadline)
-        .then(() => then?.(goOn).catch((error) => Promise.reject(asIndeterminate(error, 'the definition'))))
-      // A build may take hours, and goes on without this client.
-      await caller.closing.awaits(done, deadline.timeoutMs)
-    })
+  const change = (row: OptionRow, options: CallOptions, then?: (goOn: GoOn) => Promise<void>) =>
+    traced(
+      caller.platform,
+      { op: row.place, bucket: bucket.fields.bucket as string, key: undefined },
+      async () => {
+        checkOptions(row, options)
+        const [goOn, deadline] = [caller.closing.steps(), caller.deadline(options)]
+        const done = caller
+          .call({ op: row.place, ...fields }, true, deadline)
+          .then(() => then?.(goOn).catch((error) => Promise.reject(asIndeterminate(error, 'the definition'))))
+        // A build may take hours, and goes on without this client.
+        await caller.closing.awaits(done, deadline.timeoutMs)
+      },
+    )
   const query =
-    <Result>(method: string, run: (matches: Listable<Value>, options: PageOptions) => Result) =>
+    <Result>(method: keyof Index<Value>, run: (matches: Listable<Value>, options: PageOptions) => Result) =>
     (options: Condition & PageOptions = {}): Result => {
+      checkOptions(TAKES.index[method], options)
       const terms = termsOf(options)
-      caller.warnings.checkPlace(`index.${method}`, options)
       const { equals, oneOf, from, below, startsWith, ...rest } = options
       const dates = terms.flatMap(([name, each]) =>
         name === 'startsWith'
@@ -170,8 +159,8 @@ export function openIndex<Value>(
     }
   return {
     create: (options = {}) =>
-      change('index.create', options, (goOn) => untilBuilt(caller, fields, options, goOn)),
-    drop: (options = {}) => change('index.drop', options),
+      change(TAKES.index.create, options, (goOn) => untilBuilt(caller, fields, options, goOn)),
+    drop: (options = {}) => change(TAKES.index.drop, options),
     keys: query('keys', (matches, rest) => new Listing(caller, matches).keys(rest)),
     entries: query('entries', (matches, rest) => new Listing(caller, matches).entries(rest)),
     page: async (options) =>
@@ -194,16 +183,8 @@ function fieldsOf(terms: Terms, stored: unknown[]): Fields {
   )
 }
 
-/** Copies the conditions. One that is mistyped, or undefined by mistake, must not match every key. */
+/** Copies the conditions. One that is undefined by mistake must not match every key. */
 function termsOf(options: Condition): Terms {
-  const foreign = Object.keys(options ?? {}).find((name) =>
-    /^\$?(eq|is|ne|not|in|any(Of)?|gte?|lte?|to|min|max|above|after|before|between|value|term|contains|includes|like|beginsWith|endsWith)$/.test(
-      name,
-    ),
-  )
-  if (foreign) throw badArgument(`a query has no condition ${foreign}; it takes ${CONDITIONS.join(', ')}`)
-  refuseForeign('a query', options, [MISPLACED])
-  checkOptions(options, KNOWN_OPTIONS, 'a query')
   const terms: Terms = []
   for (const name of CONDITIONS) {
     const given = options[name]

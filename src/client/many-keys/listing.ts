@@ -5,9 +5,8 @@ import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { CodecError } from '../errors.js'
-import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
+import { checkOption } from '../options/arguments.js'
 import type { CallOptions } from '../options/call-options.js'
-import { isFields } from '../schemas/trees.js'
 import { traced } from '../tracing.js'
 import { type CallReply, type Fields, type RawVersion, valueBytesIn } from '../transport/target.js'
 import type { ValueCoder } from '../value-coder.js'
@@ -115,12 +114,6 @@ interface Walk {
   unreadable: number
 }
 
-const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse', 'limit'])
-const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'onError'])
-const PAGE_OPTIONS = new Set([...LIST_OPTIONS, 'cursor'])
-
-export const CONDITIONS = ['equals', 'oneOf', 'from', 'below', 'startsWith'] as const
-
 /** Begins each cursor that leads back. Alone it stands for the `previous` that 0.10.0 does not give, and nodes refuse it. */
 const BACK = 'B'
 
@@ -131,20 +124,16 @@ const PAGE_BYTES = 1024 * 1024
 /** Nor is one that has left out this many entries: each may cost a further request. */
 const PAGE_UNREADABLE = 16
 
-export function checkListing(call: string, options: Options, known: Set<string>): void {
-  checkOptions(options, known, call)
-  for (const name of ['index', 'grouped', ...CONDITIONS])
-    if ((options as Fields)[name] !== undefined)
-      throw badArgument(`${call} has no option ${name}: use index(field).${call}`)
-  const { limit, reverse, onError } = options
+export function checkListing({ limit, reverse, onError }: Options): void {
   checkOption('onError', onError, typeof onError === 'function', 'a function')
   checkOption('limit', limit, limit! >= 1 && Math.floor(limit!) === limit, 'a whole number above 0')
   checkOption('reverse', reverse, typeof reverse === 'boolean', 'true or false')
 }
 
-/** The options as they are now, since a listing reads them for each request. */
+/** The options, checked and as they are now, since a listing reads them for each request. */
 function ownOptions(options: Options): Options {
-  return isFields(options) ? { ...options } : options
+  checkListing(options)
+  return { ...options }
 }
 
 /** An iteration gives each request its own timeout, and a `page` has one for all. */
@@ -160,7 +149,6 @@ export class Listing<Value> {
   }
 
   keys(options: Options): AsyncGenerator<string, void, undefined> {
-    checkListing('keys', options, LIST_OPTIONS)
     return this.#keys(ownOptions(options))
   }
 
@@ -177,7 +165,6 @@ export class Listing<Value> {
   }
 
   async *#entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    checkListing('entries', options, PAGE_OPTIONS)
     const walk = { options, unreadable: 0 }
     for await (const part of this.#parts(walk, true))
       yield* this.#decodedAtOnce(part) ?? this.#entriesOf(part, walk)
@@ -188,7 +175,6 @@ export class Listing<Value> {
   }
 
   async #count(options: Options): Promise<number> {
-    checkListing('count', options, COUNT_OPTIONS)
     let count = 0
     for await (const { keys } of this.#parts({ options: ownOptions(options), unreadable: 0 }, false))
       count += keys.length
@@ -196,7 +182,6 @@ export class Listing<Value> {
   }
 
   async page(given: Options): Promise<Page<Value>> {
-    checkListing('page', given, PAGE_OPTIONS)
     const options = ownOptions(given)
     const deadline = this.#caller.deadline(options)
     // `onError` may be waiting for `close`.
@@ -338,8 +323,7 @@ export class Listing<Value> {
     earlier?: Page<Value>['entries'],
   ): AsyncGenerator<[string, Value], void, undefined> {
     const { keys, entries } = part
-    // Each read would search these for typos again.
-    const { start, end, reverse, limit, cursor, onError, ...options } = walk.options
+    const { options } = walk
     const [caller, bucket] = [this.#caller, this.#bucket]
     const read = async (at: number) => {
       const [key, entry] = [keys[at]!, entries![at]!]

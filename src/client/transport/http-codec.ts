@@ -56,7 +56,7 @@ export function pathOf(fields: Fields): string {
   if (key !== undefined) return `${keys}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
   // With a cursor, also an empty one, a clear does one step.
-  return path === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : keys + query
+  return path === 'clear' ? `/v1/buckets64/${name}/clear${prefix ? `${query}&` : '?'}cursor=` : keys + query
 }
 
 export function urlOf(address: string, fields: Fields): string {

@@ -12,12 +12,11 @@ import { closedError } from '../closing.js'
 import { answerTimer } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 import { checkListing, type Listable, type RangeOptions } from '../many-keys/listing.js'
-import { checkOption, only, refuseForeign, WATCH_OPTIONS } from '../options/arguments.js'
-import { FOREIGN_TO_WATCHES } from '../options/foreign-options.js'
+import { checkOption, only } from '../options/arguments.js'
 import type { Platform, Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
 import { ExpiryQueue } from './expiry-queue.js'
-import type { EndlessWatch, WatchChange, WatchError, WatchEvent, WatchOptions } from './watch.js'
+import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
 
 /** With `start`, `end`, `reverse` or `limit`, a mirror is a live window: it has the keys of that listing, in its order. */
 export interface MirrorOptions extends RangeOptions {
@@ -54,27 +53,22 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
 /** Timers stand still while a machine sleeps, and its clock may be set. */
 const LONGEST_EXPIRY_WAIT_MS = 10_000
 
-const MIRROR_OPTIONS = new Set([...WATCH_OPTIONS, 'start', 'end', 'reverse', 'limit'])
-
 /** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. */
 export async function openMirror<Value>(
   caller: Caller,
   source: Listable<Value>,
   options: MirrorOptions,
 ): Promise<Mirror<Value>> {
-  refuseForeign('mirror', options, FOREIGN_TO_WATCHES)
-  checkListing('mirror', options, MIRROR_OPTIONS)
-  const { initial, cursor, ...rest } = options as MirrorOptions & WatchOptions
-  const { key, prefix, start, end, reverse, limit, wait } = rest
+  checkListing(options)
+  const { key, prefix, start, end, reverse, limit, wait } = options
   const isWindow = (source.fields.index ?? start ?? end ?? reverse ?? limit ?? null) !== null
-  checkOption('initial and cursor', initial ?? cursor, false, 'left out: a mirror takes a key or a prefix')
   checkOption('key', key, typeof key === 'string', 'a text in a mirror')
   checkOption('key', key, prefix === undefined && !isWindow, 'left out with a prefix, a range or a query')
-  const deadline = caller.deadline(rest)
+  const deadline = caller.deadline(options)
   const fields = {
     ...source.fields,
     // A key that is undefined by mistake must not widen the copy to the whole bucket.
-    ...(prefix === undefined && 'key' in rest ? { key } : { prefix }),
+    ...(prefix === undefined && 'key' in options ? { key } : { prefix }),
     initial: true,
     // A node of 0.10.0 refuses `reverse`, so it never takes a window for a whole prefix.
     ...(isWindow && {
@@ -85,7 +79,7 @@ export async function openMirror<Value>(
     }),
     ...(source.lateFields && (await source.lateFields(deadline))),
   }
-  const watch = source.watch(fields, only(rest)) as EndlessWatch<WatchEvent<Value>>
+  const watch = source.watch(fields, only(options)) as EndlessWatch<WatchEvent<Value>>
   const direction = isWindow ? (reverse ? -1 : 1) : 0
   return new Promise((resolve, reject) => {
     const copy = new LiveCopy(

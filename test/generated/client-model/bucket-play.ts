@@ -104,9 +104,9 @@ export class BucketPlay {
       readCheck(entry)(await this.#bucket.get(key))
     }
     await dice.pick([this.#watch, this.#query, this.#ofKind]).call(this)
-    for (const prefix of ['k/', undefined]) {
-      const live = this.#live({ prefix })
-      same('clear', await spoiling(this.#bucket, 'clear', { prefix }), live.length)
+    for (const range of [{ prefix: 'k/' }, {}]) {
+      const live = this.#live(range)
+      same('clear', await spoiling(this.#bucket, 'clear', range), live.length)
       for (const [key] of live) this.#entries.get(key)!.write(undefined)
     }
   }

@@ -52,21 +52,27 @@ holds('maximum of dates', fc.date({ noInvalidDate: true }), maximum)
 holds(
   'perField',
   profiles,
-  perField<Profile>({ tags: (lists) => union(lists as string[][]), seen: (all) => maximum(all as number[]) }),
+  perField<Profile>({
+    tags: (lists) => union(lists as string[][]),
+    seen: (all) => maximum(all as number[]),
+    name: (all) => all[0]!,
+  }),
 )
 
 holds(
-  'perField without a merge for the field',
+  'perField with the last of its sorted values',
   fc.record({
     n: fc.constantFrom<unknown>(-2, -1, 9, 10, Number.NaN, 9n, 10n, '9', null, new Date(9), new Date(10)),
   }),
-  perField(),
+  perField<{ n: unknown }>({ n: (all) => all.at(-1) }),
 )
 
-test('perField takes the greatest number, bigint or date by size', (t) => {
-  const small = { count: 9, debt: -2, id: 9n, at: new Date(9) }
-  const large = { count: 10, debt: -1, id: 10n, at: new Date(10) }
-  t.deepEqual(perField()([small, large]), large)
+test('perField refuses siblings that differ in a field without a function', (t) => {
+  const merge = perField<Record<string, unknown>>({ tags: () => [] })
+  for (const other of [{ limit: 100 }, {}])
+    t.throws(() => merge([{ limit: 500 }, other]), { message: /the field "limit" differs/ })
+  t.throws(() => merge([{ toString: 1 }, { toString: 2 }] as never), { message: /"toString" differs/ })
+  t.deepEqual(merge([{ limit: 1, tags: ['a'] }, { limit: 1 }]), { limit: 1, tags: ['a'] })
 })
 
 test('union takes readonly lists', (t) => {

@@ -51,48 +51,28 @@ test('a write refuses each condition that it does not honour, and sends nothing'
   }
 })
 
-test('options of other stores are refused with advice where ignoring them would do harm', async (t) => {
+test('a list, a pattern or a range in place of a prefix or a pair is refused', async (t) => {
   const client = new Client(nodePlatform, new LocalTargets(() => t.fail('it was sent')), {})
-  const [plain, documents, atomic] = [client.bucket('b'), client.documents('b'), client.atomic('b')]
-  const refused = (call: () => unknown, message: RegExp) =>
-    t.throwsAsync(async () => call(), { instanceOf: TypeError, message }, `${call}`)
-  const habits = [
-    [{ NX: true }, /use create/],
-    [{ overwrite: false }, /use create/],
-    [{ XX: true }, /SKIP/],
-    [{ upsert: false }, /SKIP/],
-    [{ ConditionExpression: 'a = b' }, /use version/],
-    [{ merge: true }, /use update/],
-    [{ KEEPTTL: true }, /update keeps/],
-    [{ expireIn: 5 }, /ttlMs/],
-    [{ GET: true }, /old value/],
-    [{ metadata: { a: 1 } }, /part of the value/],
-    [{ dry_run: true }, /carried out/],
-  ] as const
-  for (const bucket of [plain, documents, atomic]) {
-    for (const [options, advice] of habits) await refused(() => bucket.set('k', {}, options as never), advice)
-    await refused(() => bucket.delete('k', { recursive: true } as never), /clear/)
+  for (const bucket of [client.bucket('b'), client.documents('b'), client.atomic('b')])
     for (const keys of [[], new Set(['a']), /a/, { start: 'a' }])
-      await refused(() => bucket.clear(keys as never), /clear takes/)
-  }
-  const wrongKind = { atomic: true } as never
-  await refused(() => plain.get('k', wrongKind), /db\.atomic/)
-  await refused(() => plain.count(wrongKind), /db\.atomic/)
-  await refused(() => plain.watch(wrongKind), /db\.atomic/)
-  await refused(() => documents.change('k', {}, wrongKind), /db\.atomic/)
-  await refused(() => client.bucket('b', wrongKind), /db\.atomic/)
-  await refused(() => plain.get('k', { ConsistentRead: true } as never), /use r and w/)
-  await refused(() => client.atomic('b', { keyPrefix: 'tenant/' } as never), /name of the bucket/)
-  await refused(() => plain.setMany([['k', 1, { ttlMs: 5 }] as never]), /pairs/)
+      await t.throwsAsync(async () => bucket.clear(keys as never), { instanceOf: TypeError })
+  await t.throwsAsync(client.bucket('b').setMany([['k', 1, { ttlMs: 5 }] as never]), { message: /pairs/ })
 })
 
-test('harmless extra options pass', async (t) => {
+test('HTTP and WebSocket refuse a clear with an empty prefix', async (t) => {
   const name = await newBucket()
-  const options = { requestId: 7, nx: false, upsert: true, overwrite: true, merge: () => 1 } as never
-  for (const bucket of [db.bucket(name), db.documents(name), db.atomic(name)]) {
-    await bucket.set('k', { a: 1 }, options)
-    t.deepEqual((await bucket.get('k', options)).value, { a: 1 })
+  const bucket = overHttp.bucket(name)
+  await bucket.set('k', 1)
+  for (const query of ['prefix=', 'prefix', 'prefix=&cursor=']) {
+    const answer = await fetch(`${node.url}/v1/buckets/${name}/clear?${query}`, { method: 'POST' })
+    t.regex(`${answer.status} ${await answer.text()}`, /^400 .*leave it out/)
   }
+  const sent = db.call({ op: 'clear', bucket: name, prefix: '' }, true, db.deadline({}))
+  t.regex((await rejection(sent)).message, /leave it out/)
+  // As the client of 0.10.0 asks for all keys.
+  const older = `${node.url}/v1/buckets64/${Buffer.from('none').toString('base64url')}/clear?prefix=&cursor=`
+  t.is((await fetch(older, { method: 'POST' })).status, 200)
+  t.is(await bucket.clear(), 1)
 })
 
 test('r and w of a bucket object apply to its calls that name none', async (t) => {
@@ -174,6 +154,8 @@ test('the result of a read can be passed on as the options of the write that tak
   await Promise.all([plain.set('k', 1, { ttlMs: 60_000 }), atomic.set('k', 1, { ttlMs: 60_000 })])
   await plain.put('k', 2, await plain.get('k'))
   await plain.put('k', 3, await plain.versions('k'))
+  await plain.put('k', 4, { context: null })
+  await plain.put('k', 3, (await rejection(plain.get('k'))) as never)
   t.is((await plain.get('k')).value, 3)
   t.true((await atomic.replace('k', 2, (await atomic.get('k')) as never)).written)
 })

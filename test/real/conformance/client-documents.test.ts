@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { Client } from '../../../src/client/client.js'
 import { MAX_CHANGE_BYTES } from '../../../src/client/documents/document-writer.js'
-import { type Change, open, perField, type RotundaError } from '../../../src/client/node.js'
+import { type Change, maximum, newest, open, perField, type RotundaError } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
@@ -326,7 +326,7 @@ test.serial('an update of a long list or text is a change, and merges', async (t
 
 test.serial('an update that must be a put does not bring back a deleted document', async (t) => {
   const name = await newBucket()
-  const documents = db.documents(name, { merge: perField(), rerun: false })
+  const documents = db.documents(name, { merge: newest, rerun: false })
   for (const key of ['siblings', 'large']) {
     await documents.set(key, { n: 1 })
     if (key === 'siblings') await documents.put(key, { n: 5 }, { context: null })
@@ -364,7 +364,7 @@ test.serial('a put with seen needs a context', async (t) => {
 })
 
 test.serial('an update of siblings writes what the merge made of them, and ends them', async (t) => {
-  const documents = db.documents<{ n: number }>(await newBucket(), { merge: perField() })
+  const documents = db.documents<{ n: number }>(await newBucket(), { merge: perField({ n: maximum }) })
   await documents.change('k', { increment: { n: 1 } })
   await documents.put('k', { n: 5 }, { context: null })
   await documents.update('k', (old) => ({ n: old!.n + 1 }))

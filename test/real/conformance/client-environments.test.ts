@@ -117,7 +117,7 @@ test('what is no URL, a near miss of an option and a path for a certificate are 
       message: `there is no option ${name}; did you mean ttlMs?`,
     })
   t.deepEqual(server.database.seen, [])
-  await bucket.set('k', 1, { r: 1, requestId: 7, ttl: undefined } as never)
+  await bucket.set('k', 1, { ttl: undefined } as never)
   await bucket.put('k', 2, { ...(await bucket.get('k')), expiresAt: new Date() } as never)
   t.is((await bucket.get('k')).value, 2)
 })

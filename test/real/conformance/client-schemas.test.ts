@@ -680,8 +680,6 @@ test.serial('warnings about the keys of a large map do not silence other warning
   await names.set('k', Object.fromEntries(Array.from({ length: 1_200 }, (_, at) => [`user${at}`, 'Ada'])))
   // Names with two digits look like ids, and share their three warnings.
   t.is(warnings().length, 10 + 3)
-  await own.bucket(await newBucket()).update('k', () => 1, { normalize: true })
-  t.regex(warnings().at(-1)!, /ignores the option normalize/)
 })
 
 test.serial('a field warns three times at most, and no number of other fields silences it', async (t) => {
@@ -925,7 +923,7 @@ test('writes compile with a field for any JSON', async (t) => {
 test('an update of merged siblings keeps the unknown fields of each', async (t) => {
   const { name, raw, stored } = await opened('bucket', SCHEMAS.zod, STORED)
   await raw.put('k', { ...INPUT, parts: STORED.parts, interval: 7, floor: 2 }, { context: null })
-  const merged = db.bucket(name, { schema: SCHEMAS.zod, merge: perField() })
+  const merged = db.bucket(name, { schema: SCHEMAS.zod, merge: perField({ interval: (all) => all.at(-1)! }) })
   await merged.update('k', (device) => ({ ...device!, name: 'porch' }))
   t.deepEqual(await stored(), { ...STORED, name: 'porch', interval: 7, floor: 2 })
 })

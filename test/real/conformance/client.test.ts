@@ -274,7 +274,11 @@ test('merges: newest, maximum and per field', async (t) => {
   const profile = perField<{ tags: string[]; seen: number; name?: string }>({ tags: union, seen: maximum })
   const profiles = [
     { tags: ['a'], seen: 5, name: 'Ann' },
-    { tags: ['b'], seen: 3 },
+    { tags: ['b'], seen: 3, name: 'Ann' },
   ]
   t.deepEqual(await merged('c', profile, profiles), { tags: ['a', 'b'], seen: 5, name: 'Ann' })
+  await t.throwsAsync(merged('d', profile, [profiles[0], { ...profiles[1], name: 'Ben' }]), {
+    code: 'SIBLINGS',
+    message: /the field "name" differs/,
+  })
 })

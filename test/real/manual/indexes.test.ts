@@ -397,12 +397,12 @@ test.serial(
     const calls = [
       [() => bucket.index('a').create({ unique: true } as never), /atomic key/],
       [() => bucket.index('a', { unique: true } as never), /atomic key/],
-      [() => bucket.index('a', 'b' as never), /combined/],
-      [() => bucket.index('a', { group: true } as never), /only grouped/],
-      [() => bucket.index('a').drop({ grouped: true } as never), /index\(field, /],
-      [() => bucket.index('a').page({ grouped: true } as never), /index\(field, /],
-      [() => bucket.mirror({ index: 'a', equals: 1 } as never), /^mirror .* prefix/],
-      [() => db.atomic('ignored').watch({ equals: null } as never), /^watch .* prefix/],
+      [() => bucket.index('a', 'b' as never), /takes { grouped }/],
+      [() => bucket.index('a', { group: true } as never), /did you mean grouped/],
+      [() => bucket.index('a').drop({ grouped: true } as never), /give it to bucket\.index/],
+      [() => bucket.index('a').page({ grouped: true } as never), /give it to bucket\.index/],
+      [() => bucket.mirror({ index: 'a', equals: 1 } as never), /use index\(field\)/],
+      [() => db.atomic('ignored').watch({ equals: null } as never), /index\.mirror/],
     ] as const
     for (const [call, message] of calls)
       await t.throwsAsync(async () => call(), { name: 'TypeError', message })

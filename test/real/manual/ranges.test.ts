@@ -103,17 +103,28 @@ test.serial('entries show siblings as get does, and over HTTP as versions=true d
 test.serial('a call refuses the options of ranges that it lacks', async (t) => {
   const bucket = db.bucket('range')
   const refusal = async (call: () => unknown) => (await rejection((async () => call())())).message
-  t.is(await refusal(() => bucket.keys({ cursor: 'x' } as never)), 'keys has no option cursor')
-  t.is(await refusal(() => bucket.count({ cursor: 'x' } as never)), 'count has no option cursor')
-  t.is(await refusal(() => bucket.page({ offset: 5 } as never)), 'page has no option offset')
-  t.is(await refusal(() => bucket.watch({ start: 'a' } as never)), 'watch has no option start')
-  t.is(await refusal(() => bucket.mirror({ limit: 5 } as never)), 'mirror has no option limit')
-  t.is(await refusal(() => all(db.buckets({ reverse: true } as never))), 'buckets has no option reverse')
+  t.regex(
+    await refusal(() => bucket.keys({ cursor: 'x' } as never)),
+    /^cursor is not an option of \w+\.keys:/,
+  )
+  t.regex(
+    await refusal(() => bucket.count({ cursor: 'x' } as never)),
+    /^cursor is not an option of \w+\.count:/,
+  )
+  t.regex(await refusal(() => bucket.page({ offset: 5 } as never)), /did you mean cursor\?/)
+  t.regex(
+    await refusal(() => bucket.watch({ start: 'a' } as never)),
+    /^start is not an option of \w+\.watch:/,
+  )
+  t.regex(
+    await refusal(() => all(db.buckets({ reverse: true } as never))),
+    /^reverse is not an option of \w+\.buckets:/,
+  )
   t.regex(await refusal(() => all(bucket.entries({ gte: 'a' } as never))), /did you mean start\?/)
   t.regex(await refusal(() => bucket.page({ order: 'desc' } as never)), /did you mean reverse\?/)
   t.regex(await refusal(() => bucket.page({ limit: 1.5 })), /limit must be a whole number/)
   t.regex(await refusal(() => bucket.page({ start: 5 } as never)), /start has a value that cannot be sent/)
-  t.regex(await refusal(() => db.atomic('range').page({ r: 'one' } as never)), /takes no r/)
+  t.regex(await refusal(() => db.atomic('range').page({ r: 'one' } as never)), /^r is not an option/)
 })
 
 test.serial('list and export take a range', async (t) => {

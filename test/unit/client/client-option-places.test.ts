@@ -1,4 +1,4 @@
-/** Every option of the client at every place that takes options: it has an effect, is refused, or gets one warning. */
+/** Every option of the client at every place that takes options: it has an effect, or is refused. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
@@ -14,8 +14,6 @@ import { playedPlatform } from './played-sockets.js'
 
 /** What the client has done in one run: its requests, timers and calls of the program's functions. */
 let trace: unknown[] = []
-let warnings: string[] = []
-console.warn = (text: string) => void warnings.push(text)
 
 const spy = (value?: unknown) => {
   trace.push('called')
@@ -176,7 +174,7 @@ for (const kind of ['bucket', 'documents', 'atomic', 'index']) {
 
 /** Runs the place twice on one client. */
 async function run(place: string, options: object) {
-  ;[trace, warnings] = [[], []]
+  trace = []
   const db = newClient()
   for (const round of [1, 2])
     try {
@@ -195,7 +193,7 @@ async function run(place: string, options: object) {
     }
   await db.close()
   const done = inspect(trace, { depth: 9, maxArrayLength: null }).replace(/\n *at .*/g, '')
-  return { done, isRefused: /Error: .*(option|must be|takes)/.test(done), warnings }
+  return { done, isRefused: /Error: .*(option|must be|takes)/.test(done) }
 }
 
 test('the table has every option of the client reference', (t) => {
@@ -209,17 +207,16 @@ test('the table has every option of the client reference', (t) => {
 })
 
 for (const place of Object.keys(PLACES))
-  test.serial(`${place} drops no option in silence, and warns of none that it takes`, async (t) => {
+  test.serial(`${place} drops no option in silence`, async (t) => {
     const plain = await run(place, {})
-    t.deepEqual(await run(place, {}), { ...plain, isRefused: false, warnings: [] })
+    t.deepEqual(await run(place, {}), { ...plain, isRefused: false })
+    t.deepEqual(await run(place, { unknown: undefined }), plain)
+    t.true((await run(place, { unknown: 1 })).isRefused)
     const faults: string[] = []
     for (const [name, value] of Object.entries(OPTIONS)) {
-      const { done, isRefused, warnings } = await run(place, { [name]: value })
+      const { done, isRefused } = await run(place, { [name]: value })
       const hasEffect = done !== plain.done || SHOWN_ELSEWHERE.test(`${place} ${name}`)
-      const wanted = hasEffect ? [] : [`rotunda: ${place} ignores the option ${name}`]
-      const got = warnings.map((text) => text.split('; give it to ')[0])
-      if (!isRefused && `${got}` !== `${wanted}`)
-        faults.push(`${name}: ${hasEffect ? 'an' : 'no'} effect, [${got}]`)
+      if (!isRefused && !hasEffect) faults.push(name)
     }
     t.deepEqual(faults, [])
   })
@@ -235,46 +232,9 @@ test.serial('rerun in connect is the default for documents, and atomic keys igno
   for (const [at, bucket] of buckets.entries()) t.is(await ordered(bucket), at === 0)
 })
 
-test.serial(
-  'an option that lacks what it needs gets a warning, and a passed-on result gets none',
-  async (t) => {
-    warnings = []
-    const db = newClient()
-    await db.bucket('b').put('k', 1, await db.bucket('b').get('k'))
-    await db.bucket('b').get('k', (await db.bucket('b').get('k')) as object)
-    await db.bucket('b').update('k', () => 1, { normalize: true })
-    for (const options of [{ rerun: 'true' }, { direct: true, transport: 'http' }])
-      await openOn(playedPlatform().platform, true, 'a:1', options as object).close()
-    await browser.open('127.0.0.1:1', { tls: {}, transport: 'http' } as object).close()
-    t.deepEqual(
-      warnings.map((text) => /ignores the option (\w+)/.exec(text)?.[1]),
-      ['normalize', 'rerun', 'direct', 'tls'],
-    )
-  },
-)
-
-test.serial('a list of keys in place of options gets one warning', async (t) => {
-  warnings = []
-  const db = newClient()
-  for (const bucket of [db.bucket('b'), db.documents('b'), db.atomic('b')])
-    for (const options of [['a'], new Set(['a']), { key: 'a' }, {}])
-      await bucket.watch(options as object).return()
-  t.deepEqual(
-    warnings.map((text) => /(\S+) ignores a list of keys/.exec(text)?.[1]),
-    ['bucket.watch', 'documents.watch', 'atomic.watch'],
-  )
-})
-
-test.serial('perField warns once when true beats false in a field without a function', (t) => {
-  warnings = []
-  const siblings = [true, false].map((flag) => ({
-    admin: flag,
-    named: flag,
-    same: true,
-    count: Number(flag),
-  }))
-  const merge = browser.perField<(typeof siblings)[0]>({ named: (values) => values.every(Boolean) })
-  for (const values of [siblings, siblings.toReversed()])
-    t.deepEqual(merge(values), { admin: true, named: false, same: true, count: 1 })
-  t.regex(warnings.join('\n'), /^rotunda: perField lets true beat false in the field "admin".*$/)
+test('a client refuses an option that lacks what it needs', (t) => {
+  for (const options of [{ rerun: 'true' }, { direct: true, transport: 'http' }, { tls: {} }])
+    t.throws(() => browser.open('127.0.0.1:1', options as object), {
+      message: new RegExp(`^${Object.keys(options)[0]} must be`),
+    })
 })

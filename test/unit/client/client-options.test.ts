@@ -125,14 +125,15 @@ test('the quorum of a call comes before that of its bucket, and that before the 
   for (const [ofClient, ofBucket, ofCall] of [[1], [1, 2], [1, 2, 3], [undefined, undefined, 3], []]) {
     const { db, sent } = recording(t, quorums(ofClient))
     const [documents, options] = [db.documents<{ n: number }>('d', quorums(ofBucket)), quorums(ofCall)]
-    await documents.get('a', options)
-    await documents.getMany(['b'], options)
-    await documents.versions('c', options)
-    await documents.put('d', { n: 1 }, { context: null, ...options })
-    await documents.change('e', { increment: { n: 1 } }, options)
+    const [read, write] = [{ r: options.r }, { w: options.w }]
+    await documents.get('a', read)
+    await documents.getMany(['b'], read)
+    await documents.versions('c', read)
+    await documents.put('d', { n: 1 }, { context: null, ...write })
+    await documents.change('e', { increment: { n: 1 } }, write)
     await documents.update('f', () => ({ n: 1 }), options)
-    await documents.touch('g', { ttlMs: 1_000, ...options })
-    await documents.delete('h', options)
+    await documents.touch('g', { ttlMs: 1_000, ...write })
+    await documents.delete('h', write)
     for (const { op, r, w } of sent) t.is(op === 'get' ? r : w, ofCall ?? ofBucket ?? ofClient, `${op}`)
   }
 })

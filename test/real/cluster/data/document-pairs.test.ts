@@ -1,7 +1,7 @@
 /** Deletes, touches, imports and restores beside changes, on real nodes. test/generated/property/document-pairs.test.ts has all pairs. */
 import { join } from 'node:path'
 import test from 'ava'
-import { connect, perField } from '../../../../src/client/node.js'
+import { connect, newest } from '../../../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
@@ -142,7 +142,7 @@ test.serial('two updates of one counter take only the increments that they have 
 test.serial('across a partition, a clear wins over updates that must be puts', async (t) => {
   await using cluster = await startTestCluster()
   const most = cluster.node('n1').documents('carts')
-  const lone = cluster.node('n3').documents('carts', { merge: perField() })
+  const lone = cluster.node('n3').documents('carts', { merge: newest })
   for (const key of ['large', 'siblings']) await most.change(key, CART, { w: 'all' })
   for (const key of ['imported', 'siblings']) await most.put(key, { note: 'x' }, { context: null, w: 'all' })
   cluster.cut('n3')

@@ -8,7 +8,8 @@ import { type Client, type ClientOptions, connect } from '../../../../src/client
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
 
 let cluster: TestCluster
-const LOCAL = { r: 'local', w: 'local', timeoutMs: 120_000 } as const
+const LOCAL_READ = { r: 'local', timeoutMs: 120_000 } as const
+const LOCAL_WRITE = { w: 'local', timeoutMs: 120_000 } as const
 const VALUE = 'v'.repeat(4_000)
 
 test.before(async () => {
@@ -48,20 +49,20 @@ test.serial('sites that are cut off go on with local, and have siblings afterwar
   t.deepEqual(west.nodes, ['n4', 'n5'])
   west.cut()
   for (const site of [east, west]) {
-    await site.bucket('b').set('k', site.zone, LOCAL)
-    t.is((await site.bucket('b').get('k', LOCAL)).value, site.zone)
-    await site.documents('d').change('k', { increment: { count: 1 } }, LOCAL)
+    await site.bucket('b').set('k', site.zone, LOCAL_WRITE)
+    t.is((await site.bucket('b').get('k', LOCAL_READ)).value, site.zone)
+    await site.documents('d').change('k', { increment: { count: 1 } }, LOCAL_WRITE)
   }
   t.is(
     (await fetch(`${east.urls[0]}/v1/kv/b/safe?w=zones&timeout=30000`, { method: 'PUT', body: '1' })).status,
     503,
   )
   await cluster.heal()
-  t.deepEqual((await west.bucket('b').versions('k', LOCAL)).versions.map(({ value }) => value).sort(), [
+  t.deepEqual((await west.bucket('b').versions('k', LOCAL_READ)).versions.map(({ value }) => value).sort(), [
     'east',
     'west',
   ])
-  t.deepEqual((await east.documents('d').get('k', LOCAL)).value, { count: 2 })
+  t.deepEqual((await east.documents('d').get('k', LOCAL_READ)).value, { count: 2 })
   t.throws(() => cluster.site('north'), { message: /sites east, west, and no north/ })
   await t.throwsAsync(startTestCluster({ sites: { east: 0 } }), { instanceOf: TypeError })
 })
@@ -69,11 +70,11 @@ test.serial('sites that are cut off go on with local, and have siblings afterwar
 test.serial('a site that is cut off lists its own keys of a group, and all of them afterwards', async (t) => {
   const sites = [cluster.site('east'), cluster.site('west')] as const
   const keysIn = async (site: (typeof sites)[number]) =>
-    (await site.bucket('o@grouped').page({ prefix: 'ann/', ...LOCAL })).entries.map(([key]) => key)
-  await sites[0].bucket('o@grouped').set('ann/both', 1, { ...LOCAL, w: 'all' })
+    (await site.bucket('o@grouped').page({ prefix: 'ann/', ...LOCAL_READ })).entries.map(([key]) => key)
+  await sites[0].bucket('o@grouped').set('ann/both', 1, { ...LOCAL_WRITE, w: 'all' })
   sites[1].cut()
   for (const site of sites) {
-    await site.bucket('o@grouped').set(`ann/${site.zone}`, 1, LOCAL)
+    await site.bucket('o@grouped').set(`ann/${site.zone}`, 1, LOCAL_WRITE)
     t.deepEqual(await keysIn(site), ['ann/both', `ann/${site.zone}`])
   }
   await cluster.heal()
@@ -111,7 +112,7 @@ test.serial('a client with a zone finds it from a URL of another, and stays ther
 test.serial("a client's r and w reach its stores, and a call's own come first", async (t) => {
   const west = cluster.site('west')
   west.cut()
-  const db = await client(t, west.urls, { zone: 'west', direct: false, ...LOCAL })
+  const db = await client(t, west.urls, { zone: 'west', direct: false, ...LOCAL_READ, ...LOCAL_WRITE })
   const store = new RotundaStore(db)
   await store.set('id', { cookie: { originalMaxAge: 60_000 } })
   t.truthy(await store.get('id'))
@@ -137,6 +138,6 @@ for (const transport of ['websocket', 'http'] as const)
 test.serial('a client leaves its zone when no node there answers', async (t) => {
   const bucket = (await client(t, cluster.urls, { zone: 'west' })).bucket('moved')
   await cluster.site('west').stop()
-  await bucket.set('k', 1, LOCAL)
-  t.is((await bucket.get('k', LOCAL)).value, 1)
+  await bucket.set('k', 1, LOCAL_WRITE)
+  t.is((await bucket.get('k', LOCAL_READ)).value, 1)
 })

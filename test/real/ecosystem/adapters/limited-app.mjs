@@ -23,8 +23,10 @@ for (const end of ['', '-open']) {
     passOnStoreError: end !== '',
     logger: { error() {}, warn() {} },
   }
-  app.get(`/express${end}`, rateLimit({ ...options, store: new RotundaStore(db) }), (_, response) =>
-    response.end(),
+  app.get(
+    `/express${end}`,
+    rateLimit({ ...options, store: new RotundaStore(db, { prefix: `express${end}:` }) }),
+    (_, response) => response.end(),
   )
   const config = { rateLimit: { timeWindow: windowMs, max: 5, keyGenerator, skipOnError: end !== '' } }
   other.get(`/fastify${end}`, { config }, async () => '')

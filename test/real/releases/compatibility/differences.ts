@@ -21,6 +21,8 @@ const TRANSPORTS = ['websocket', 'http']
 const ONE_KIND = 'An entry of a narrow token covers only plain keys and documents.'
 const CLOSED = 'or if their cluster has ever had a token'
 const PREVIOUS = 'A page of a listing or query has [`previous`]'
+const OPTIONS = 'An unknown or misplaced option is a `TypeError`'
+const PER_FIELD = '`perField` rejects siblings that differ in a field without a function'
 const EXACT = '`update` [is exact by default]'
 const TOGETHER = "A client's waiting updates of an atomic key are written together."
 
@@ -128,6 +130,61 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       title: `${transport}: an index finds old and new keys, follows their changes, and can be dropped`,
       announced: PREVIOUS,
     })),
+    {
+      file: 'real/conformance/client-conditions',
+      title: 'options of other stores are refused with advice where ignoring them would do harm',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/conformance/client-conditions',
+      title: 'harmless extra options pass',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/conformance/client-environments',
+      title: 'what is no URL, a near miss of an option and a path for a certificate are refused at once',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/conformance/client-schemas',
+      title: 'warnings about the keys of a large map do not silence other warnings',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/manual/ranges',
+      title: 'a call refuses the options of ranges that it lacks',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/manual/indexes',
+      title: 'options that an index or a mirror would ignore are refused, with the way that works',
+      announced: OPTIONS,
+    },
+    {
+      file: 'real/manual/client-model',
+      title: 'the client does what the manual says, also with generated schemas',
+      announced: '`clear` refuses a `prefix` that is empty or `undefined`',
+    },
+    {
+      file: 'real/conformance/client',
+      title: 'merges: newest, maximum and per field',
+      announced: PER_FIELD,
+    },
+    {
+      file: 'real/conformance/client-documents',
+      title: 'an update that must be a put does not bring back a deleted document',
+      announced: PER_FIELD,
+    },
+    {
+      file: 'real/conformance/client-documents',
+      title: 'an update of siblings writes what the merge made of them, and ends them',
+      announced: PER_FIELD,
+    },
+    {
+      file: 'real/conformance/client-schemas',
+      title: 'an update of merged siblings keeps the unknown fields of each',
+      announced: PER_FIELD,
+    },
     {
       file: 'real/conformance/client-calls',
       title: 'a look-up that outlasts the timeout is made once, and serves the client and peer connections',
