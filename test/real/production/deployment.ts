@@ -2,8 +2,7 @@
 import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { until } from '../../support/processes/until.js'
-import { ROOT } from '../releases/table.js'
-import { filledIn, MANUAL } from './manual.js'
+import { BY_HAND_TODAY, filledIn, type HandSetup, MANUAL } from './manual.js'
 import type { Machine, Network } from './network.js'
 
 export const PATIENCE_MS = 5 * 60_000
@@ -13,10 +12,12 @@ const EXAMPLE_ADDRESS = '10.0.0.1'
 export class Deployment {
   /** The machines of the members. */
   hosts: Machine[] = []
-  /** The operator's own machine. It has the checkout and the CA. */
+  /** The operator's own machine. It has the checkout, and the CA of a setup by hand. */
   readonly desk: Machine
   scheme: 'http' | 'https' = 'https'
   readonly #network: Network
+  /** The hosts that list all others in `join`. */
+  readonly #byHand = new Set<Machine>()
 
   private constructor(network: Network, desk: Machine) {
     this.#network = network
@@ -24,10 +25,7 @@ export class Deployment {
   }
 
   static async prepare(network: Network): Promise<Deployment> {
-    const desk = await network.add('desk', 100)
-    cpSync(join(ROOT, 'examples/deployment'), desk.path('examples/deployment'), { recursive: true })
-    await desk.run(MANUAL.makeCa)
-    return new Deployment(network, desk)
+    return new Deployment(network, await network.add('desk', 100))
   }
 
   get first(): Machine {
@@ -38,14 +36,15 @@ export class Deployment {
     return `${this.scheme}://${address}:7400`
   }
 
-  /** Makes the setup folder, with the package of this launcher. */
-  async collect(launcher: string): Promise<void> {
-    await this.desk.run('rm -rf dist')
+  /** Makes the setup folder, with the package of this launcher and the units of that manual. */
+  async collect(launcher: string, { root, collect } = BY_HAND_TODAY): Promise<void> {
+    await this.desk.run('rm -rf dist examples')
+    cpSync(join(root, 'examples/deployment'), this.desk.path('examples/deployment'), { recursive: true })
     this.desk.write(
       'dist/package/rotunda-0.tgz',
       `#!/usr/bin/env node\nrequire(${JSON.stringify(launcher)})\n`,
     )
-    await this.desk.run(MANUAL.collect + MANUAL.makeSecret)
+    await this.desk.run(collect)
   }
 
   /** Copies the package and the units to a host. */
@@ -54,21 +53,21 @@ export class Deployment {
       cpSync(this.desk.path(`dist/setup/${file}`), host.path(file))
   }
 
-  async issueCertificate(host: Machine): Promise<void> {
-    await this.desk.run(filledIn(MANUAL.makeCertificate, EXAMPLE_ADDRESS, host.address))
+  async issueCertificate(host: Machine, { makeCertificate } = BY_HAND_TODAY): Promise<void> {
+    await this.desk.run(filledIn(makeCertificate, EXAMPLE_ADDRESS, host.address))
     cpSync(this.desk.path(host.address), host.path('.'), { recursive: true })
   }
 
-  /** Sets up n1 to n3. `beforeInstall` may change the files in a host's setup folder. */
-  async found(launcher: string, beforeInstall = (_host: Machine) => {}): Promise<void> {
-    await this.collect(launcher)
-    this.hosts = []
+  /** Sets up n1 to n3 by hand. `beforeInstall` may change the files in a host's setup folder. */
+  async found(launcher: string, manual: HandSetup, beforeInstall = (_host: Machine) => {}): Promise<void> {
+    await this.desk.run(manual.makeCa)
+    await this.collect(launcher, manual)
     for (const number of [1, 2, 3]) {
-      const host = await this.#newHost(number, this.desk.read('dist/setup/secret'), MANUAL.config)
+      const host = await this.#newHost(number, this.desk.read('dist/setup/secret'), manual.config, manual)
       beforeInstall(host)
-      await host.run(MANUAL.install + MANUAL.start)
+      await host.run(manual.install + manual.start)
     }
-    for (const host of this.hosts) await this.#makeTokens(host)
+    for (const host of this.hosts) await this.#makeTokens(host, manual)
   }
 
   /** Sets up n1 to n3 with `init` and `join`. */
@@ -96,7 +95,7 @@ export class Deployment {
     return host
   }
 
-  /** Follows "Adding a node". */
+  /** Follows "Add a host" of the setup by hand. */
   async add(number: number): Promise<Machine> {
     const host = await this.#newHost(number, this.first.read('/etc/rotunda/secret'), this.first.read(CONFIG))
     await host.run(MANUAL.install + MANUAL.start)
@@ -113,7 +112,7 @@ export class Deployment {
 
   updateJoin(): void {
     const keys = JSON.stringify({ join: this.hosts.map(({ address }) => `${address}:7500`) })
-    for (const host of this.hosts) this.configure(host, keys)
+    for (const host of this.hosts) if (this.#byHand.has(host)) this.configure(host, keys)
   }
 
   /** Sets keys in a host's configuration file. */
@@ -153,21 +152,20 @@ export class Deployment {
     })
   }
 
-  async #newHost(number: number, secret: string, config: string): Promise<Machine> {
+  async #newHost(number: number, secret: string, config: string, manual?: HandSetup): Promise<Machine> {
     const host = await this.#network.add(`n${number}`, number)
     this.hosts.push(host)
     this.copyRelease(host)
-    await this.issueCertificate(host)
+    this.#byHand.add(host)
+    await this.issueCertificate(host, manual)
     host.write('secret', secret)
     host.write('config.json', JSON.stringify(ownKeys(host, config)))
     return host
   }
 
-  async #makeTokens(host: Machine): Promise<void> {
+  async #makeTokens(host: Machine, { hostTokens } = BY_HAND_TODAY): Promise<void> {
     await this.untilHealthy(host, 'ready')
-    // The last release lacks that flag, and these hosts have new names.
-    const commands = filledIn(MANUAL.hostTokens, ' --replace', '')
-    await host.run(filledIn(commands, `https://${EXAMPLE_ADDRESS}:7400`, this.urlOf(host)))
+    await host.run(filledIn(hostTokens, `https://${EXAMPLE_ADDRESS}:7400`, this.urlOf(host)))
   }
 }
 

@@ -1,11 +1,11 @@
-/** The steps of one production cluster's life. They follow each other, and the shop works throughout. */
+/** The steps of a production cluster's life. They follow each other, and the shop works throughout. */
 import assert from 'node:assert/strict'
 import { cpSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { LAUNCHER } from '../../support/processes/run.js'
 import { checkClosed, checkDoctor, checkJournal, checkShares, checkTlsOnly } from './checks.js'
 import { type Deployment, journalOf } from './deployment.js'
-import { filledIn, MANUAL } from './manual.js'
+import { filledIn, MANUAL, manualOfLastRelease } from './manual.js'
 import { CORES, type Machine } from './network.js'
 import type { Settings, Shop } from './shop.js'
 
@@ -14,13 +14,23 @@ const CLEAR = /client traffic is not encrypted/
 const MIXED = /different builds/
 const SERIES = '/var/lib/rotunda-backups'
 
+const CA = '/etc/rotunda/ca.pem'
+
+/** How a cluster begins: with `rotunda init`, by the manual of the last release, or that without TLS and tokens. */
+export const BEGINNINGS = ['init', 'last-release', 'open'] as const
+export type Beginning = (typeof BEGINNINGS)[number]
+
+type Steps = Record<string, () => Promise<unknown>>
+
 export class Life {
   readonly #cluster: Deployment
   readonly #shop: Shop
   /** The command of the last release. */
   readonly #previous: string
   readonly #rclone: string
-  #token: string | undefined
+  readonly #oldManual: ReturnType<typeof manualOfLastRelease>
+  /** The shop's token, or its connection string. */
+  #credential = ''
   #certificate: Pick<Settings, 'cert' | 'key'> = {}
   #isClosed = false
 
@@ -29,27 +39,50 @@ export class Life {
     this.#shop = shop
     this.#previous = previous
     this.#rclone = rclone
+    this.#oldManual = manualOfLastRelease(join(previous, '../..'))
   }
 
-  readonly steps: Record<string, () => Promise<void>> = {
-    'found an open cluster on the last release': () => this.#found(),
-    'turn TLS on': () => this.#turnTlsOn(),
-    'turn tokens on': () => this.#turnTokensOn(),
-    upgrade: () => this.#upgrade(),
-    'roll one node back': () => this.#rollBack(),
-    'upgrade it again': () => this.#install(LAUNCHER, [this.#cluster.hosts[1]!]),
-    'replace a token': () => this.#replaceToken(),
-    'replace a lost admin token': async () => void (await this.#cluster.hosts[2]!.run(MANUAL.newAdminToken)),
-    'rotate the secret': () => this.#rotateSecret(),
-    'renew the certificates': () => this.#renewCertificates(),
-    'add a node': async () => void (await this.#cluster.add(4)),
-    'replace a dead machine': () => this.#replaceMachine(),
-    'refill a lost disk': () => this.#refill(),
-    'change the number of processes': () => this.#changeCores(),
-    'undo two mistakes from a backup': () => this.#undoMistakes(),
-    'remove a node': () => this.#removeNode(),
-    'restore to a new cluster': () => this.#restoreToNewCluster(),
-    'require client certificates': () => this.#requireCertificates(),
+  readonly steps: Record<Beginning, Steps> = {
+    init: {
+      'found a cluster with init and join': () => this.#init(),
+      'replace a token': () => this.#replaceToken(),
+      'replace a lost admin token': () => this.#cluster.hosts[2]!.run(MANUAL.newAdminToken),
+      'rotate the secret': () => this.#rotateSecret(),
+      'replace the CA': () => this.#replaceCa(),
+      'invite a node': () => this.#cluster.invite(4),
+      'replace a dead machine under its name': () =>
+        this.#replaceMachine(() => this.#cluster.invite(5, 'n2')),
+      'refill a lost disk': () => this.#refill(),
+      'change the number of processes': () => this.#changeCores(),
+      'undo two mistakes from a backup': () => this.#undoMistakes(),
+      'remove a node': () => this.#removeNode(),
+      'restore to a new cluster': () => this.#restoreToNewCluster(),
+    },
+    'last-release': {
+      'found a cluster by the manual of the last release': () => this.#foundByOldManual(),
+      upgrade: () => this.#upgrade(),
+      'roll one node back': () => this.#rollBack(),
+      'upgrade it again': () => this.#install(LAUNCHER, [this.#cluster.hosts[1]!]),
+      'replace a token': () => this.#replaceToken(),
+      'replace a lost admin token': () => this.#cluster.hosts[2]!.run(MANUAL.newAdminToken),
+      'renew the certificates': () => this.#renewCertificates(),
+      'add a node by hand': () => this.#cluster.add(4),
+      'change to tls: auto': () => this.#changeToAuto(),
+      'replace a dead machine under another name': () =>
+        this.#replaceMachine(async () => {
+          await this.#cluster.first.run(MANUAL.replace + MANUAL.hurry)
+          await this.#cluster.invite(5)
+        }),
+      'remove a node': () => this.#removeNode(),
+      'restore to a new cluster': () => this.#restoreToNewCluster(),
+    },
+    open: {
+      'found an open cluster on the last release': () => this.#foundOpen(),
+      'upgrade it, and keep it open': () => this.#upgradeOpen(),
+      'turn TLS on': () => this.#turnTlsOn(),
+      'turn tokens on': () => this.#turnTokensOn(),
+      'require client certificates': () => this.#requireCertificates(),
+    },
   }
 
   /** Throws unless all is well. Returns the number of the shop's calls since the last check. */
@@ -69,41 +102,63 @@ export class Life {
       checkJournal(host)
       if (cluster.scheme === 'https') await checkTlsOnly(host)
       if (this.#isClosed) await checkClosed(cluster, host)
-      const anonymous = await this.#shop.tryToRead({ urls: [cluster.urlOf(host)], ca: host.read('ca.pem') })
+      const anonymous = await this.#shop.tryToRead({ urls: [cluster.urlOf(host)], ca: host.read(CA) })
       assert.equal(anonymous, this.#isClosed ? 'UNAUTHENTICATED' : 'served')
     }
     return calls
   }
 
-  #settings(): Settings {
+  /** The same as URLs, a CA and a token, which every release takes. */
+  #settingsInParts(): Settings {
     const cluster = this.#cluster
+    const token = this.#credential.split('/token=').at(-1)
     const urls = cluster.hosts.map((host) => cluster.urlOf(host))
-    return {
-      urls,
-      ca: cluster.desk.read('ca.pem'),
-      ...this.#certificate,
-      ...(this.#token && { token: this.#token }),
-    }
+    return { urls, ca: cluster.first.read(CA), ...this.#certificate, ...(token && { token }) }
   }
 
-  async #restartShop(tokenFile?: string): Promise<void> {
-    if (tokenFile !== undefined) this.#token = this.#cluster.first.read(tokenFile).trim()
+  #settings(): Settings {
+    const isString = this.#credential.startsWith('rotunda://')
+    return isString ? { urls: [this.#credential], ...this.#certificate } : this.#settingsInParts()
+  }
+
+  async #restartShop(credentialFile?: string): Promise<void> {
+    if (credentialFile !== undefined) this.#credential = this.#cluster.first.read(credentialFile).trim()
     await this.#shop.start(this.#settings())
   }
 
-  /** The manual's setup, less the settings that the next two steps add. */
-  async #found(): Promise<void> {
+  async #init(): Promise<void> {
+    await this.#cluster.init(LAUNCHER)
+    await this.#cluster.first.run(MANUAL.timer + MANUAL.shopToken)
+    await this.#restartShop('shop.url')
+    this.#isClosed = true
+  }
+
+  async #foundByOldManual(): Promise<void> {
+    await this.#cluster.found(this.#previous, this.#oldManual)
+    await this.#cluster.first.run(this.#oldManual.timer + this.#oldManual.shopToken)
+    await this.#restartShop('shop.token')
+    this.#isClosed = true
+  }
+
+  /** The same, less the settings that later steps add. */
+  async #foundOpen(): Promise<void> {
     const cluster = this.#cluster
     cluster.scheme = 'http'
-    await cluster.found(this.#previous, (host) => {
+    await cluster.found(this.#previous, this.#oldManual, (host) => {
       const config = JSON.parse(host.read('config.json'))
       for (const keys of [MANUAL.tlsKeys, MANUAL.authKeys])
         for (const key of Object.keys(JSON.parse(keys))) delete config[key]
       host.write('config.json', JSON.stringify({ ...config, url: cluster.urlOf(host) }))
-      host.write('rotunda.service', filledIn(host.read('rotunda.service'), ' --require-auth', ''))
+      openUnit(host)
     })
-    await cluster.first.run(MANUAL.timer)
+    await cluster.first.run(this.#oldManual.timer)
     await this.#restartShop()
+  }
+
+  /** With the setting that the notes of the release ask for. */
+  async #upgradeOpen(): Promise<void> {
+    for (const host of this.#cluster.hosts) this.#cluster.configure(host, '{ "requireAuth": false }')
+    await this.#install(LAUNCHER, this.#cluster.hosts, openUnit)
   }
 
   async #turnTlsOn(): Promise<void> {
@@ -121,17 +176,18 @@ export class Life {
   async #turnTokensOn(): Promise<void> {
     const cluster = this.#cluster
     await cluster.first.run(MANUAL.shopToken)
-    await this.#restartShop('shop.token')
+    await this.#restartShop('shop.url')
     for (const host of cluster.hosts) cluster.configure(host, MANUAL.authKeys)
     await cluster.rollingRestart()
     this.#isClosed = true
   }
 
-  async #install(launcher: string, hosts: readonly Machine[]): Promise<void> {
+  async #install(launcher: string, hosts: readonly Machine[], editUnit?: typeof openUnit): Promise<void> {
     const cluster = this.#cluster
-    await cluster.collect(launcher)
+    await cluster.collect(launcher, launcher === LAUNCHER ? undefined : this.#oldManual)
     for (const host of hosts) {
       cluster.copyRelease(host)
+      editUnit?.(host)
       await host.run(MANUAL.upgrade)
       await cluster.restart(host)
       await host.run(`grep --fixed-strings '${dirname(launcher)}/kernel/' /proc/$(cat /run/rotunda.pid)/maps`)
@@ -151,9 +207,9 @@ export class Life {
 
   async #replaceToken(): Promise<void> {
     const cluster = this.#cluster
-    const old = this.#settings()
+    const old = this.#settingsInParts()
     await cluster.first.run(MANUAL.secondShopToken)
-    await this.#restartShop('shop-2.token')
+    await this.#restartShop('shop-2.url')
     await cluster.first.run(MANUAL.revokeShopToken)
     for (const url of old.urls)
       await cluster.untilRight(async () => {
@@ -180,6 +236,42 @@ export class Life {
     }
   }
 
+  async #replaceCa(): Promise<void> {
+    const cluster = this.#cluster
+    const { first, hosts } = cluster
+    const old = this.#settings()
+    await first.run(MANUAL.newCa)
+    for (const host of hosts.slice(1)) cpSync(first.path('new'), host.path('new'), { recursive: true })
+    for (const host of hosts) await host.run(MANUAL.trustBothCas)
+    await first.run(filledIn(MANUAL.secondShopToken, 'shop-2', 'shop-3'))
+    await this.#restartShop('shop-3.url')
+    for (const host of hosts) await host.run(MANUAL.signWithNewCa)
+    await cluster.untilRight(async () => {
+      const { code } = await first.attempt(`for host in ${hosts.map(({ address }) => address).join(' ')}; do
+        for core in '' /2; do rotunda status --ca new/ca.pem --token-file /etc/rotunda/admin.token --url https://$host:7400$core; done
+      done`)
+      return code === 0 ? undefined : 'a node still shows a certificate of the old CA'
+    })
+    for (const host of hosts) await host.run(MANUAL.dropOldCa)
+    assert.equal(await this.#shop.tryToRead(this.#settings()), 'served')
+    const { stderr } = await first.attempt(
+      `env -u ROTUNDA_CONFIG -u ROTUNDA_TOKEN_FILE ROTUNDA_URL=${old.urls} rotunda status`,
+    )
+    assert.match(stderr, /not trusted/)
+  }
+
+  /** Follows "A cluster without tls: auto", with the CA that has signed the certificates. */
+  async #changeToAuto(): Promise<void> {
+    const cluster = this.#cluster
+    for (const host of cluster.hosts) {
+      host.write('ca.key', cluster.desk.read('ca.key'))
+      await host.run('install -o rotunda -m 400 ca.key /etc/rotunda/')
+      const { tlsCert: _, tlsKey: __, ...config } = JSON.parse(host.read('/etc/rotunda/config.json'))
+      host.write('/etc/rotunda/config.json', JSON.stringify({ ...config, tls: 'auto' }))
+    }
+    await cluster.rollingRestart()
+  }
+
   async #renewCertificates(): Promise<void> {
     const cluster = this.#cluster
     for (const host of cluster.hosts) {
@@ -193,7 +285,7 @@ export class Life {
       })
   }
 
-  async #replaceMachine(): Promise<void> {
+  async #replaceMachine(replace: () => Promise<unknown>): Promise<void> {
     const cluster = this.#cluster
     await cluster.lose(cluster.hosts[1]!)
     await cluster.untilRight(async () => {
@@ -202,8 +294,8 @@ export class Life {
         ? undefined
         : `the doctor does not say that n2 is down:\n${stdout}`
     })
-    await cluster.first.run(MANUAL.replace + MANUAL.hurry)
-    await cluster.add(5)
+    await replace()
+    cluster.updateJoin()
   }
 
   async #refill(): Promise<void> {
@@ -288,12 +380,12 @@ export class Life {
     await this.#copyOffsite()
     await cluster.first.run('systemctl start rotunda-backup')
     for (const host of cluster.hosts) await cluster.lose(host)
-    await cluster.found(LAUNCHER)
+    await cluster.init(LAUNCHER)
     await cluster.first.run(MANUAL.timer)
     await this.#copyOffsite()
     await cluster.first.run(MANUAL.restoreOffsite)
     await cluster.first.run(MANUAL.shopToken)
-    await this.#restartShop('shop.token')
+    await this.#restartShop('shop.url')
     for (const host of cluster.hosts)
       await cluster.untilRight(async () => {
         const { code, stdout, stderr } = await host.attempt(MANUAL.lastCheck)
@@ -313,4 +405,9 @@ export class Life {
     first.write('rclone.conf', `[s3]\ntype = webdav\nurl = http://${server}\n`)
     await first.run(MANUAL.offsite)
   }
+}
+
+/** Takes the flag out of the unit in a host's setup folder. */
+function openUnit(host: Machine): void {
+  host.write('rotunda.service', filledIn(host.read('rotunda.service'), ' --require-auth', ''))
 }

@@ -1,7 +1,8 @@
 /**
- * Plays the life of one production cluster, with the manual's commands and the systemd units' lines.
+ * Plays the lives of three production clusters, with the manual's commands and the systemd units' lines.
  *
  *     npm run life                                 all steps
+ *     npm run life -- --from last-release          one cluster: init, last-release or open
  *     npm run life -- --skip secret,certificates   without the steps that have these words
  *
  * The journals of a run that fails are kept in target/life. Exit code 77: this machine cannot run it.
@@ -14,7 +15,7 @@ import { parseArgs } from 'node:util'
 import { buildRelease, launcherOf } from '../releases/build.js'
 import { isInHistory, notRun, PREVIOUS, ROOT } from '../releases/table.js'
 import { Deployment } from './deployment.js'
-import { Life } from './life.js'
+import { BEGINNINGS, type Beginning, Life } from './life.js'
 import { canMakeMachines, type Machine, NEEDS, Network } from './network.js'
 import type { Settings, Shop } from './shop.js'
 
@@ -34,14 +35,15 @@ function startShop(machine: Machine): Shop & { end(): void } {
   return { start: call('start'), stop: call('stop'), audit: call('audit'), tryToRead: call('tryToRead'), end }
 }
 
-async function play(rclone: string, skipped: readonly string[]): Promise<void> {
+async function play(beginning: Beginning, rclone: string, skipped: readonly string[]): Promise<void> {
   const network = await Network.create()
   const cluster = await Deployment.prepare(network)
   const shop = startShop(cluster.desk)
   const life = new Life(cluster, shop, realpathSync(launcherOf(PREVIOUS)), rclone)
-  rmSync(JOURNALS, { recursive: true, force: true })
+  const journals = join(JOURNALS, beginning)
+  rmSync(journals, { recursive: true, force: true })
   try {
-    for (const [name, step] of Object.entries(life.steps)) {
+    for (const [name, step] of Object.entries(life.steps[beginning])) {
       if (skipped.some((word) => name.includes(word))) continue
       const startedMs = performance.now()
       console.log(`${name} …`)
@@ -52,7 +54,7 @@ async function play(rclone: string, skipped: readonly string[]): Promise<void> {
   } catch (error) {
     for (const host of cluster.hosts) {
       const journal = host.path('/var/log/rotunda.log')
-      if (existsSync(journal)) cpSync(journal, join(JOURNALS, `${host.name}.log`))
+      if (existsSync(journal)) cpSync(journal, join(journals, `${host.name}.log`))
     }
     throw error
   } finally {
@@ -61,7 +63,9 @@ async function play(rclone: string, skipped: readonly string[]): Promise<void> {
   }
 }
 
-const { values } = parseArgs({ options: { skip: { type: 'string' } } })
+const { values } = parseArgs({ options: { from: { type: 'string' }, skip: { type: 'string' } } })
+const beginnings = BEGINNINGS.filter((one) => one === (values.from ?? one))
+if (beginnings.length === 0) throw new Error(`--from takes one of ${BEGINNINGS.join(', ')}`)
 const rclone = spawnSync('sh', ['-c', 'command -v rclone'], { encoding: 'utf8' }).stdout?.trim()
 if (!canMakeMachines() || !rclone) {
   console.log(`not run: the life of a cluster, which needs rclone, ${NEEDS}`)
@@ -71,5 +75,6 @@ if (!canMakeMachines() || !rclone) {
   process.exitCode = 77
 } else {
   await buildRelease(PREVIOUS)
-  await play(realpathSync(rclone), values.skip?.split(',') ?? [])
+  for (const beginning of beginnings)
+    await play(beginning, realpathSync(rclone), values.skip?.split(',') ?? [])
 }

@@ -1,11 +1,11 @@
 /** The code blocks of the operators' pages, so that what is run is what a user would paste. */
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { ROOT } from '../releases/table.js'
 
 /** Names the blocks between a heading and the next. Throws unless there is a name for each, so that none is left out. */
 function section<const Name extends string>(page: string, heading: string, ...names: Name[]) {
-  const sections = readFileSync(join(ROOT, 'docs/operate', page), 'utf8').split(/^#+ (?=[A-Z]|systemd)/m)
+  const sections = readFileSync(resolve(ROOT, 'docs/operate', page), 'utf8').split(/^#+ (?=[A-Z]|systemd)/m)
   const text = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
   const blocks = Array.from(text.matchAll(/^( *)```(?:sh|json)\n(.*?)^\1```/gms), ([, indent, block]) =>
     block!.replace(new RegExp(`^${indent}`, 'gm'), ''),
@@ -51,6 +51,33 @@ export const MANUAL = {
   ...section('restore.md', 'Take back a mistake', 'undoWrites', 'undoClear'),
   ...section('restore.md', 'From a data directory', 'salvage'),
   ...section('backup.md', 'A backup drill', 'drill'),
+}
+
+/** The steps by which a release's manual sets up a host by hand. */
+export interface HandSetup
+  extends Record<
+    'config' | 'collect' | 'install' | 'start' | 'hostTokens' | 'makeCa' | 'makeCertificate',
+    string
+  > {
+  /** The checkout that has its units. */
+  readonly root: string
+}
+
+export const BY_HAND_TODAY: HandSetup = { ...MANUAL, root: ROOT, collect: MANUAL.collect + MANUAL.makeSecret }
+
+/** The manual of the last release, from its checkout. A new release needs its own pages and headings here. */
+export function manualOfLastRelease(root: string) {
+  const page = (name: string) => join(root, 'docs/operate', name)
+  return {
+    root,
+    ...section(page('production.md'), 'The configuration file', 'config'),
+    ...section(page('systemd.md'), 'Collect the files', 'collect'),
+    ...section(page('systemd.md'), 'Install and start', 'install', 'start'),
+    ...section(page('systemd.md'), 'Tokens', 'hostTokens'),
+    ...section(page('systemd.md'), 'Hourly backups', 'timer', 'offsite'),
+    ...section(page('tls.md'), 'Make the certificates', 'makeCa', 'makeCertificate'),
+    ...section(page('tokens.md'), 'API tokens', 'shopToken'),
+  }
 }
 
 /** Replaces a value that the page tells its reader to replace. Throws if the block lacks it. */

@@ -7,8 +7,9 @@ import { type Client, connect, type Mirror, type RotundaError } from '../../../s
 import { until } from '../../support/processes/until.js'
 
 export interface Settings {
+  /** Or one connection string. */
   readonly urls: readonly string[]
-  readonly ca: string
+  readonly ca?: string
   readonly cert?: string
   readonly key?: string
   readonly token?: string
