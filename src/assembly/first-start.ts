@@ -22,8 +22,8 @@ export const HOST_SCOPES = ['status', 'admin'] as const
 export type HostScope = (typeof HOST_SCOPES)[number]
 
 export interface FirstStart {
-  /** True after `init`. */
-  readonly founds: boolean
+  /** After `init`. With a secret that is older than that command, members of an earlier life may call the node. */
+  readonly founds?: 'at-once' | 'unless-called'
   /** The dead member whose place the node takes. */
   readonly place?: NodeConfig['place']
   /** The hashes of the host's tokens. */
@@ -59,7 +59,7 @@ export function readFirstStart({ joinOnly, core, dataDirectory }: NodeConfig): F
 }
 
 export function withFirstStart(config: NodeConfig, first: FirstStart | undefined): NodeConfig {
-  if (first?.founds) return { ...config, join: [], joinOnly: false, isFounder: true }
+  if (first?.founds) return { ...config, join: [], joinOnly: false, isFounder: first.founds === 'at-once' }
   return first?.place === undefined ? config : { ...config, place: first.place }
 }
 

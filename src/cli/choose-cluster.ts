@@ -9,6 +9,7 @@
  * sends staging neither that token nor the one in the file. Two sources name the same cluster if they share an address.
  * A connection string counts as an address, a token and a CA of its source.
  */
+import { X509Certificate } from 'node:crypto'
 import { UsageError } from '../config/errors.js'
 import { type Given, parsed } from '../config/given.js'
 import { nearest } from '../config/nearest.js'
@@ -29,6 +30,7 @@ export interface ClusterSources {
   /** ROTUNDA_TOKEN, which is no setting. */
   readonly token: Given | undefined
   saved(): Clusters
+  readBytes(path: string): Uint8Array
 }
 
 interface Choice {
@@ -62,11 +64,11 @@ export function chooseCluster(typed: ClusterSources, known: readonly SettingKey[
   // The cluster's own CA tells its members from other servers, also those that joined after the file was written.
   const isToldByCa = () =>
     file.has('tls') &&
-    file.has('ca') &&
     flags.has('url') &&
     target.every((address) => address.startsWith('https:')) &&
     sources.token === undefined &&
-    ![flags, environment].some(hasCredentials)
+    ![flags, environment].some(hasCredentials) &&
+    hasOnlyOwnCas(file, sources.readBytes)
   const usesFile = hasCredentials(file) && (isForTarget(file) || isToldByCa())
 
   const own = (layer: Layer, usesCredentials: boolean): Layer =>
@@ -93,6 +95,16 @@ export function chooseCluster(typed: ClusterSources, known: readonly SettingKey[
           `${withheld.origin} was not given for this cluster, and is not used: name a token with --token-file, and a CA with --ca`,
         ]
   return { layers, token, warnings }
+}
+
+/** `rotunda init` makes a CA for one cluster. Any other may also sign for other clusters. */
+function hasOnlyOwnCas(file: Layer, readBytes: ClusterSources['readBytes']): boolean {
+  try {
+    const pems = String(Buffer.from(readBytes(file.get('ca')!.texts[0]!))).split(/(?=-----BEGIN)/)
+    return pems.every((pem) => new X509Certificate(pem).subject.startsWith('CN=Rotunda CA '))
+  } catch {
+    return false
+  }
 }
 
 function expanded(sources: ClusterSources): ClusterSources {

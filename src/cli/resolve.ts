@@ -39,6 +39,8 @@ export function resolve(command: Command, args: readonly string[], from = proces
     file === undefined ? new Map() : configurationFile(pathOf(file), file.origin, from.readBytes, warn)
   const named = command.settings.includes('config') ? environment.get('config') : undefined
   const file = read(flags.get('config') ?? named, (sentence) => warnings.push(sentence))
+  // Every root shell of a host names its file, which has the directory and the database of the real node.
+  if (command.name === 'dev' && file.has('joinOnly')) file.clear()
   const sources = { flags, env: from.env, shared: new Map([...file, ...environment]) }
   refuseIgnored(command, sources)
   for (const key of command.flagsOnly ?? []) {
@@ -51,6 +53,7 @@ export function resolve(command: Command, args: readonly string[], from = proces
     fileOfEnvironment: () => (flags.has('config') ? read(named, () => {}) : file),
     token: tokenText ? { origin: TOKEN_VARIABLE, texts: [tokenText] } : undefined,
     saved: () => load(clustersPath(from.env), from.readBytes),
+    readBytes: from.readBytes,
   }
   const readsFiles = flags.has('data') || flags.has('from')
   const choice =

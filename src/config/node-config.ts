@@ -52,7 +52,7 @@ export interface NodeConfig {
   readonly newCluster: boolean
   /** It founds no cluster, except with `newCluster`. */
   readonly joinOnly: boolean
-  /** This is the first start after `rotunda init`, so no cluster knows the node. */
+  /** This is the first start with a secret that `rotunda init` has made, so no cluster knows the node. */
   readonly isFounder?: boolean
   /** The dead member that this node replaces. */
   readonly place: ReplacedMember | undefined

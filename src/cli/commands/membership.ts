@@ -133,7 +133,7 @@ export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
   const start = (await hasClusterCa(invocation))
-    ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}`
+    ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}. End the old host's tokens with "rotunda token revoke": admin-${member} and status-${member}`
     : `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
   const room = await roomText(invocation, member, by)
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`

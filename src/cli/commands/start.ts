@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs'
 import type { ComposedNode } from '../../assembly/compose.js'
 import { CoreProcesses, processesOf, withCores } from '../../assembly/core-processes.js'
 import { prepareDataDirectory } from '../../assembly/data-directory.js'
@@ -55,6 +56,14 @@ interface ServeOptions {
   onServing?(node: ComposedNode): void
 }
 
+/** A root shell on a set-up host has the node's settings. The unit's user could not open the files of such a start. */
+function refuseRoot({ joinOnly, dataDirectory }: NodeConfig): void {
+  if (joinOnly && process.geteuid?.() === 0 && statSync(dataDirectory, { throwIfNoEntry: false })?.uid)
+    throw new UsageError(
+      `${dataDirectory} is not root's: use "systemctl start rotunda", or put "runuser -u rotunda --" before this command`,
+    )
+}
+
 /** One process of a node, until it is told to stop, or has left the cluster. */
 export async function serve({ config: given, ...serving }: ServeOptions): Promise<'asked' | 'left'> {
   const { stopRequested, setForceExit } = serving
@@ -62,6 +71,7 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
   const wanted = await withPorts(given)
   if (wanted.tls !== undefined) await checkCertificate(wanted.tls)
   if (wanted.auditLog !== undefined) await checkAuditLog(wanted.auditLog)
+  refuseRoot(wanted)
   // RocksDB's files get their mode from the umask. Keep them private.
   process.umask(0o077)
   const warnings = prepareDataDirectory(wanted.dataDirectory)

@@ -85,12 +85,7 @@ const ROWS: Record<string, Row> = {
   'cluster remove': { rest: 'prod', prints: /^prod is no longer saved/ },
   completion: { rest: 'bash', prints: /^complete .*rotunda$/m },
   dev: { rest: `--nodes 1 --port 7410 ${untilItPrints('Ready')}`, prints: /Ready to serve/ },
-  // The unit has started the nodes. A second start finds their addresses in the configuration file.
-  start: {
-    rest: '--name n1 --data /var/lib/rotunda',
-    code: 1,
-    prints: /another process listens at 10\.0\.0\.1:7500/,
-  },
+  start: { rest: '', code: 2, prints: /is not root's: use "systemctl start rotunda"/ },
   zone: { rest: 'n3 east --wait', prints: /^n3 has another zone/ },
   weight: { rest: 'n3 2 --wait', prints: /^n3 has another weight/ },
   'ring split': { rest: '', prints: /^There are 512 partitions/ },
@@ -125,6 +120,8 @@ needing(NEEDS, canMakeMachines())('every command works on a production cluster',
   const asNode = (command: string) => cluster.first.attempt(`runuser -u rotunda -- ${command}`)
   t.regex((await asNode('cat /etc/rotunda/admin.token')).stderr, /Permission denied/)
   t.regex((await asNode('rotunda get a b --token-file /etc/rotunda/status.token')).stderr, /FORBIDDEN/)
+  // The unit has started the nodes. A second start finds their addresses in the configuration file.
+  t.regex((await asNode('rotunda start')).stderr, /another process listens at 10\.0\.0\.1:7500/)
   for (const host of cluster.hosts) await cluster.untilHealthy(host, 'settled')
   for (const [name, { before, rest, prints, code = 0 }] of Object.entries(ROWS)) {
     await before?.(cluster)

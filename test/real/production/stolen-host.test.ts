@@ -70,6 +70,7 @@ if (IS_FULL)
         )
       }
       await onAll(MANUAL.newAdminToken)
+      await onAll('runuser -u rotunda -- rotunda status --token-file /etc/rotunda/status.token')
 
       t.regex(await refusal('rotunda status --token-file stolen/admin.token'), /UNAUTHENTICATED/)
       t.regex(await refusal('rotunda invite --secret-file stolen/secret'), /UNAUTHENTICATED/)

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { newAuthority, newKey } from '../../../src/io/x509.js'
 import fc from 'fast-check'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { commandHelp, flagText, overview } from '../../../src/cli/help.js'
@@ -932,12 +933,22 @@ test('a scope that only seems to share a prefix is refused, with both spellings'
 
 test("a host's credentials go to any member that its own CA has signed, and to no other server", (t) => {
   const own = { url: 'https://10.0.0.1:7400', ca: 'ca.pem', tokenFile: 'admin.token' }
-  const used = (flags: string, c: object = { ...own, tls: 'auto' }) => {
-    const { ca, tokenFile } = resolved(`status --config c ${flags}`, {}, { c }).settings
+  const authority = (name?: string) => String(newAuthority(newKey(), { fromMs: 0, untilMs: 1e12 }, name))
+  const auto = { ...own, tls: 'auto' }
+  const used = (flags: string, c: object = auto, pem = authority()) => {
+    const { ca, tokenFile } = resolved(`status --config c ${flags}`, {}, { c, 'ca.pem': pem }).settings
     return [ca, tokenFile]
   }
+  for (const pem of [authority('Company'), authority() + authority('Company')])
+    t.deepEqual(used('--url https://staging:7400', auto, pem), [undefined, undefined])
   t.deepEqual(used('--url https://10.0.0.2:7400'), ['ca.pem', 'admin.token'])
   t.deepEqual(used('--url https://10.0.0.2:7400', own), [undefined, undefined])
   t.deepEqual(used('--url https://10.0.0.2:7400,http://10.0.0.2:7400'), [undefined, undefined])
   t.deepEqual(used('--url https://staging:7400 --ca staging.pem'), ['staging.pem', undefined])
+})
+
+test('dev takes nothing from the file of a host that init or join has set up', (t) => {
+  const data = (c: object) => resolved('dev', { ROTUNDA_CONFIG: 'c' }, { c }).settings.data
+  t.is(data({ data: 'real', joinOnly: true }), undefined)
+  t.is(data({ data: 'toys' }), 'toys')
 })

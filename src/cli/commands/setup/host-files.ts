@@ -1,12 +1,12 @@
 /**
  * The files of a host that `init` or `join` sets up. None is ever overwritten, and config.json comes last. Until then a
- * repeated command goes on with the files that it finds. From then on it changes nothing for the node.
+ * repeated command goes on with the files that it finds. From then on it changes nothing for a node that has run.
  */
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { prepareDataDirectory } from '../../../assembly/data-directory.js'
-import { type FirstStart, firstStartPath } from '../../../assembly/first-start.js'
+import { type FirstStart, firstStartPath, readFirstStart } from '../../../assembly/first-start.js'
 import { UsageError } from '../../../config/errors.js'
 import { createDurablyNow, writeDurablyNow } from '../../../io/durable-file.js'
 import { makeDirectory } from '../../../io/files.js'
@@ -14,7 +14,7 @@ import { jsonOrUndefined } from '../../../io/plain-json.js'
 import { hashOf, TOKEN_PREFIX } from '../../../server/access.js'
 import { printError, printLine, shellWord } from '../../terminal.js'
 import type { FileSettings, HostSettings } from './host-settings.js'
-import { installUnit, type ServiceUser, serviceUser, usesSystemd } from './systemd.js'
+import { installUnit, serviceUser, usesSystemd } from './systemd.js'
 
 /** With systemd, the files stay root's, and the node reads them through its group. */
 const MODES = {
@@ -31,7 +31,6 @@ export type FileName = keyof typeof MODES | 'join.key'
 
 export class HostFiles {
   readonly #host: HostSettings
-  #user: ServiceUser | undefined
 
   constructor(host: HostSettings) {
     this.#host = host
@@ -70,8 +69,8 @@ export class HostFiles {
   /** Makes the user and the directories. It comes before an invitation is used up. */
   prepare(): void {
     const { directory, node } = this.#host
-    this.#user = usesSystemd(this.#host) ? serviceUser(this.#host) : undefined
-    const mode = this.#user === undefined ? 0o700 : 0o755
+    const user = usesSystemd(this.#host) ? serviceUser(this.#host) : undefined
+    const mode = user === undefined ? 0o700 : 0o755
     // The operator's umask must not lock the node's user out.
     process.umask(0o022)
     for (const path of [directory, dirname(node.dataDirectory)]) makeDirectory(path, mode)
@@ -91,14 +90,24 @@ export class HostFiles {
 
   /** Makes the host's tokens, the orders for its first start, and config.json. */
   commit(file: FileSettings, first: Omit<FirstStart, 'tokens'>): void {
+    this.orderFirstStart(first)
+    this.create('config.json', `${JSON.stringify(file, null, 2)}\n`)
+  }
+
+  /** True from `join` until the node has joined. */
+  get awaitsFirstJoin(): boolean {
+    const first = readFirstStart(this.#host.node)
+    return first !== undefined && !first.founds
+  }
+
+  orderFirstStart(first: Omit<FirstStart, 'tokens'>): void {
     const hash = (name: FileName) => hashOf(this.keep(name, () => `${TOKEN_PREFIX}${randomText()}\n`).trim())
     const tokens = { status: hash('status.token'), admin: hash('admin.token') }
     const { dataDirectory } = this.#host.node
     writeDurablyNow(firstStartPath(dataDirectory), `${JSON.stringify({ ...first, tokens })}\n`)
-    if (this.#user !== undefined)
-      for (const path of [dataDirectory, firstStartPath(dataDirectory)])
-        chownSync(path, this.#user.uid, this.#user.gid)
-    this.create('config.json', `${JSON.stringify(file, null, 2)}\n`)
+    if (!usesSystemd(this.#host)) return
+    const { uid, gid } = serviceUser(this.#host)
+    for (const path of [dataDirectory, firstStartPath(dataDirectory)]) chownSync(path, uid, gid)
   }
 
   /** Hands the files to the node's user, and prints the next steps. It may be repeated. */

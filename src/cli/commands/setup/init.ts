@@ -31,6 +31,7 @@ export async function init(invocation: Invocation): Promise<number> {
   if (files.has('join.key')) files.refuseForeign('secret')
   if (!files.has('secret')) files.refuseForeign('status.token', 'admin.token')
   if (!files.has('ca.key')) files.refuseForeign('ca.pem')
+  const founds = files.has('secret') ? 'unless-called' : 'at-once'
   files.prepare()
   files.keep('secret', () => `${randomText()}\n`)
   const key = files.keep('ca.key', () => keyPem(newKey()))
@@ -41,7 +42,7 @@ export async function init(invocation: Invocation): Promise<number> {
   files.keep('ca.pem', () => String(newAuthority(signingKey(key, files.path('ca.key')), validity)))
   readSecret(files.path('secret'))
   await checkCertificate(tls!)
-  files.commit(host.file, { founds: true })
+  files.commit(host.file, { founds })
   await files.finish(`${name} is set up as the first host of a new cluster.`, THEN)
   return 0
 }

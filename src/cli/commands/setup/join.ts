@@ -2,6 +2,7 @@
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
+import { hasData } from '../../../assembly/data-directory.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import { hostPortText, reachableHostPort } from '../../../config/parsers.js'
 import type { Invocation } from '../../../config/settings.js'
@@ -32,7 +33,7 @@ export async function join(invocation: Invocation): Promise<number> {
   const [operand] = invocation.operands as [string]
   const invitation = opened(operand === '-' ? await text(process.stdin) : operand)
   const host = await hostSettings(invocation)
-  const { name, place } = host.node
+  const { name, place, dataDirectory } = host.node
   const files = new HostFiles(host)
   const { isSetUp } = files
   const isOfCluster =
@@ -55,8 +56,12 @@ export async function join(invocation: Invocation): Promise<number> {
     files.create('secret', `${granted.secret}\n`)
     files.create('ca.key', granted.caKey)
     files.create('ca.pem', granted.ca)
-    files.commit(file, { founds: false, place })
-  }
+    files.commit(file, { place })
+  } else if (files.awaitsFirstJoin) files.orderFirstStart({ place })
+  else if (place !== undefined || !hasData(dataDirectory))
+    throw new UsageError(
+      `${name} has been started before, and join changed nothing: to refill a lost disk, just start it; to join anew, move ${host.directory} aside and empty ${dataDirectory}`,
+    )
   rmSync(files.path('join.key'), { force: true })
   await files.finish(`${name} is set up ${isSetUp ? 'already' : 'to join the cluster'}.`, THEN)
   return 0

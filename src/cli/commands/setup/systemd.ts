@@ -9,7 +9,7 @@ import { makeDirectory } from '../../../io/files.js'
 import { printError } from '../../terminal.js'
 import { type HostSettings, SYSTEM_DATA, SYSTEM_DIRECTORY } from './host-settings.js'
 
-export interface ServiceUser {
+interface ServiceUser {
   readonly uid: number
   readonly gid: number
 }
@@ -59,7 +59,7 @@ export function installUnit(host: HostSettings): string[] {
   }
   install(`${UNITS}/rotunda.service`, readFileSync(UNIT_FILE, 'utf8'))
   const own = (name: string) => join(SYSTEM_DIRECTORY, name)
-  install(PROFILE, `[ ! -r ${own('admin.token')} ] || export ROTUNDA_CONFIG=${own('config.json')}\n`)
+  install(PROFILE, `[ ! -r ${own('config.json')} ] || export ROTUNDA_CONFIG=${own('config.json')}\n`)
   return ['systemctl enable --now rotunda', `. ${PROFILE}`]
 }
 

@@ -54,8 +54,8 @@ class Host {
     this.#running = { stop, ended: rotunda(args, { signal: stop.signal, timeoutMs: 600_000 }) }
   }
 
-  async firstStart(): Promise<void> {
-    this.start()
+  async firstStart(...flags: string[]): Promise<void> {
+    this.start(...flags)
     await until('the first start', () => !existsSync(this.path('data/first-start')), 120_000)
   }
 
@@ -92,7 +92,9 @@ onPosix('init goes on after a failure, overwrites nothing, and its tokens work',
   t.is((await init()).code, 0)
   t.deepEqual([first.read('secret'), first.read('ca.pem')], [secret, ca])
   t.like(await init('--zone', 'b'), { code: 2 })
-  await first.firstStart()
+  // The secret is older than the command that has ended, so the node would wait for calls.
+  t.like(JSON.parse(first.read('data/first-start')), { founds: 'unless-called' })
+  await first.firstStart('--new-cluster')
   t.is((await first.ask('GET', '/v1/tokens')).status, 200)
   t.is((await first.ask('GET', '/v1/tokens', first.read('status.token'))).status, 403)
   t.is((await first.ask('PUT', '/v1/kv/carts/alice', undefined, { milk: 1 })).status, 204)
@@ -151,7 +153,13 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
   )
   t.is((await rotunda(['join', '-', ...second.flags], { input: `${invitation}\n` })).code, 0)
   t.like(JSON.parse(second.read('config.json')), { valueBytes: 2 * 1024 * 1024 })
+  // Until the node has joined, the last command counts.
+  const again = async (...more: string[]) => (await rotunda(['join', invitation, ...second.flags, ...more])).code
+  t.is(await again('--replace', 'n9'), 0)
+  t.like(JSON.parse(second.read('data/first-start')), { place: { of: 'n9' } })
+  t.is(await again(), 0)
   await second.firstStart()
+  t.deepEqual([await again(), await again('--replace', 'n9')], [0, 2])
   t.is((await second.ask('GET', '/v1/kv/carts/alice')).status, 200)
   await until(
     'it has its share',
