@@ -23,7 +23,14 @@ export class StoreCalls<Given extends Database> {
     this.#closing ??= (bucket as { closing?: Closing }).closing
     this.#goOn ??= this.#closing?.steps()
     if (!this.#goOn) return bucket
-    return withMethods(bucket as object, (_, call) => (this.#pending > 0 ? this.#goOn!(call) : call()))
+    return withMethods(bucket as object, (name, call) => {
+      const once = () => (this.#pending > 0 ? this.#goOn!(call) : call())
+      if (name !== 'delete') return once()
+      // A logout or an invalidation must not fail because its key was written meanwhile. The second delete is a new one.
+      return (once() as Promise<unknown>).catch((error) =>
+        error?.code === 'REPEAT_TOO_LATE' ? once() : Promise.reject(error),
+      )
+    })
   }
 
   /** `limitMs`: for a call that waits for the program, and so may never end. */

@@ -298,7 +298,8 @@ export class Call {
     if (fields.wait) return { ...fields, wait: Math.max(1, Math.ceil(this.#leftMs)) }
     // The program's own repeat comes with the age that it had at the start.
     const sinceMs = typeof fields.age === 'number' ? this.#startMs - fields.age : this.#history.writtenSinceMs
-    if (sinceMs === undefined || !(fields.op === 'change' || isBlind(fields))) return fields
+    if (sinceMs === undefined || !(fields.op === 'change' || fields.ifUnchanged || isBlind(fields)))
+      return fields
     return { ...fields, age: Math.ceil(nowMs - sinceMs) }
   }
 

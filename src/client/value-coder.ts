@@ -109,10 +109,16 @@ export class ValueCoder<Value> {
     })
   }
 
-  /** A schema may store the same value as other bytes each time. So the node compares repeats by what the caller gave. */
+  /** A schema or a program's codec may store the same value as other bytes each time. So the node compares repeats by what the caller gave. */
   digestField(operation: unknown, given: unknown): { operationDigest: string } | undefined {
-    if (this.schema === undefined || operation === undefined) return undefined
-    return { operationDigest: md5Hex(encoder.encode(canonicalText(given))) }
+    if (operation === undefined || (!this.schema && Object.values<unknown>(CODECS).includes(this.codec)))
+      return undefined
+    try {
+      return { operationDigest: md5Hex(encoder.encode(canonicalText(given))) }
+    } catch {
+      // A codec may take what has no such text, such as a cycle.
+      return undefined
+    }
   }
 
   /**

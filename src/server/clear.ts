@@ -3,7 +3,7 @@
  * the cursor is kept between steps, so any node can go on where another one stopped.
  *
  * The network may hold back a step until its client has finished the clear elsewhere, and has filled the bucket again. So a
- * cursor has a time, and its step deletes nothing that was written later. The first step only fetches a cursor.
+ * cursor has a time, and its step deletes no value that was begun later. The first step only fetches a cursor.
  *
  * A value from before the clear can have a later time, if its node's clock is ahead. So the next step goes back to such keys,
  * with the latest time that was seen in them. Only what is newer even then stays: it was written during the clear.

@@ -23,6 +23,7 @@ import type {
   Written,
 } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { isChosen } from '../protocol/coordinator/chosen-names.js'
 import type { Change } from '../protocol/documents/change.js'
 import { WIRE_NEEDED } from '../wire/versions.js'
 import type { Caller } from './access.js'
@@ -247,6 +248,12 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     if (given.replaces && given.ifUnchanged)
       throw new RotundaError('BAD_PARAM', 'A put with replace takes no condition; nothing was written.')
+    // A rival may take the place of an update, so its name cannot stand for an event that was handled.
+    if (given.ifUnchanged && given.operation !== undefined && isChosen(given.operation))
+      throw new RotundaError(
+        'BAD_PARAM',
+        'A conditional put does not remember its idempotency key. Make one up for each put, and end it with ~; nothing was written.',
+      )
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
     const { seen } = given
     // The condition already keeps the put from undoing a delete.

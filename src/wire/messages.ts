@@ -298,6 +298,8 @@ export interface ForwardWrite {
   readonly isOrdered?: boolean | undefined
   /** Of an ordered write: the receiver may only pass it on, to an owner before the sender. */
   readonly isRelayed?: boolean | undefined
+  /** Of an ordered put: its client has sent it before. */
+  readonly isRepeat?: boolean | undefined
   readonly returnObject: boolean
   /** Only owners count. */
   readonly strict: boolean
@@ -644,7 +646,7 @@ function kindIn(flags: number, blind: boolean): WriteKind {
   return blind && (flags & KIND_FLAGS.replace) !== 0 ? 'replace' : 'put'
 }
 
-/** In the length of the operation. */
+/** In the length of the operation. An ordered put has no content, and uses that bit for `isRepeat`. */
 const HAS_CONTENT = 128
 
 /** As in `CoordinatedWrite`. A write has at most one of them. */
@@ -688,7 +690,7 @@ function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
   if (expiryMs > 0) writer.u53(expiryMs)
   writer.u53(message.wallMs)
   writeShortBytes(writer, message.rowKey)
-  writer.u8(message.operation.length | (message.content === undefined ? 0 : HAS_CONTENT))
+  writer.u8(message.operation.length | (message.content !== undefined || message.isRepeat ? HAS_CONTENT : 0))
   if (message.content !== undefined) writer.u32(message.content)
   writer.raw(message.operation)
   writer.bytes(message.context)
@@ -707,7 +709,8 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const wallMs = body.u53()
   const rowKey = readRowKey(body, body.u16())
   const operationBytes = body.u8()
-  const content = operationBytes & HAS_CONTENT ? body.u32() : undefined
+  const isRepeat = kind === 'put' && (flags & ORDERED) !== 0 && (operationBytes & HAS_CONTENT) !== 0
+  const content = operationBytes & HAS_CONTENT && !isRepeat ? body.u32() : undefined
   const write: ForwardWrite = {
     type: 'forwardWrite',
     id,
@@ -727,7 +730,12 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const named = content === undefined ? write : { ...write, content }
   const timed = expiryMs === 0 ? named : { ...named, expiryMs }
   if (!(flags & ORDERED) || kind === 'replace') return timed
-  return flags & RELAYED ? { ...timed, isOrdered: true, isRelayed: true } : { ...timed, isOrdered: true }
+  return {
+    ...timed,
+    isOrdered: true,
+    ...(flags & RELAYED && { isRelayed: true }),
+    ...(isRepeat && { isRepeat }),
+  }
 }
 
 const HAS_EXPIRY = 2

@@ -58,7 +58,10 @@ export class DocumentWriter<Document> implements KeyWriter {
     const how = {
       w,
       ...(draft.namesExpiry && draft.expiry),
-      ...(base.reruns && { ordered: true, [MAY_BE_SHORT]: !base.hasRivals }),
+      ...(base.reruns && {
+        ordered: true,
+        [MAY_BE_SHORT]: !base.hasRivals && w !== 'local' && w !== 'one' && w !== 1,
+      }),
     }
     const digest = base.reruns ? digestOf(base) : undefined
     let refused: string | undefined

@@ -172,8 +172,9 @@ export class ForwardHandler {
       writtenUpToMs,
       content: message.content,
     }
+    const { isRelayed, isRepeat } = message
     const sent = message.isOrdered
-      ? { ...write, sender: from, isRelayed: message.isRelayed, ifUnchanged: message.kind === 'put' }
+      ? { ...write, sender: from, isRelayed, isRepeat, ifUnchanged: message.kind === 'put' }
       : write
     this.#deps.coordinator.route(order === undefined ? sent : { ...sent, order }, (outcome) => {
       forward.ended()

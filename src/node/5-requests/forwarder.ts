@@ -213,6 +213,7 @@ function forwardBody(write: CoordinatedWrite): ForwardedWrite {
     blind,
     isOrdered: write.isOrdered,
     isExact: write.isExact,
+    isRepeat: write.ifUnchanged && write.isRepeat,
     returnObject,
     strict: !write.sloppy,
     context: context ?? encodeBlindTimes(write),

@@ -10,13 +10,14 @@ import {
   decodeObject,
   liveCount,
   liveCovered,
+  objectClock,
   readContext,
   type Sibling,
   touchObject,
   withoutExpired,
 } from '../../kernel/index.js'
 import { TombstoneWrite } from '../documents/deletes/tombstone.js'
-import { hasLife, withNextLife } from '../documents/lives.js'
+import { hasLife, hasLivedSince, withNextLife } from '../documents/lives.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
 import { withSharedExpiry } from '../documents/shared-expiry.js'
 import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/updates/stale-reads.js'
@@ -191,7 +192,10 @@ export class DeleteMachine extends ReadThenWriteMachine {
       if (context !== undefined) return this.#tombstone(context, [])
       return mustBeRemembered(write) && this.ownersRead > 0 ? this.#tombstone(NOTHING, []) : undefined
     }
-    const newer = valuesAfter(object, write.writtenUpToMs)
+    // Or a clear would never delete a document that keeps changing.
+    const newer = valuesAfter(object, write.writtenUpToMs).filter(
+      (version) => !hasLivedSince(write.writtenUpToMs!, version, objectClock(object)),
+    )
     if (newer.length > 0)
       return { ...REPEAT_TOO_LATE, numbers: { writtenMs: Math.max(...newer.map(({ wallMs }) => wallMs)) } }
     const removes =
@@ -209,7 +213,10 @@ export class DeleteMachine extends ReadThenWriteMachine {
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     const seen = context ?? readContext(object)
     const endsLife = removed.some(hasLife)
-    return onTopOf(object, this.#tombstone(endsLife ? withNextLife(seen, clock, removed) : seen, removed))
+    return onTopOf(
+      object,
+      this.#tombstone(endsLife ? withNextLife(seen, clock, removed, write.writtenUpToMs) : seen, removed),
+    )
   }
 
   #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask & { kind: 'write' } {

@@ -30,7 +30,7 @@ import {
 } from '../../kernel/index.js'
 import { isBallotActor } from '../updates/ballots.js'
 import { NEVER_MS } from './document.js'
-import { beginsLikeJsonObject, hasRemains, isDocument } from './origins.js'
+import { beginsLikeJsonObject, documentIn, hasRemains, isDocument } from './origins.js'
 import { newestOf } from './versions.js'
 
 /** Like those of atomic keys, it ends in a count that no node reaches. Pruning keeps it (crates/kernel/src/object/prune.rs). */
@@ -75,11 +75,30 @@ function areRelated(stored: readonly ClockEntry[], read: readonly ClockEntry[]):
 /**
  * Adds the life after that of `clock` to a context. Its number is the time of the last write that has `ended`. So two
  * nodes that end one life agree on the next, and numbers still rise after an earlier release has pruned the entry.
+ * The step of a clear gives its bound as `afterMs`, for `hasLivedSince`.
  */
-export function withNextLife(context: Uint8Array, clock: Uint8Array, ended: readonly Sibling[]): Uint8Array {
-  const contiguous = Math.max(lifeIn(clockIn(clock)) + 1, ...ended.map(({ wallMs }) => wallMs))
+export function withNextLife(
+  context: Uint8Array,
+  clock: Uint8Array,
+  ended: readonly Sibling[],
+  afterMs = 0,
+): Uint8Array {
+  const contiguous = Math.max(
+    lifeIn(clockIn(clock)) + 1,
+    Math.floor(afterMs) + 1,
+    ...ended.map(({ wallMs }) => wallMs),
+  )
   const entries = [...clockIn(context), { actor: LIVES_ACTOR, contiguous, beyond: [] }]
   return Buffer.concat([context.subarray(0, fingerprintBytes(context)), clockOf([], entries)])
+}
+
+/** True if this version is of a document that existed at a clear's bound, and that no step with that bound has deleted. */
+export function hasLivedSince(boundMs: number, version: Sibling, clock: Uint8Array): boolean {
+  const document = documentIn(version)
+  if (document === undefined || lifeIn(clockIn(clock)) > boundMs) return false
+  return [document.begunMs, ...document.puts.map(({ wallMs }) => wallMs)].some(
+    (ms) => ms > 0 && ms <= boundMs,
+  )
 }
 
 /** Other values have no lives, so their keys do not pay for the entry. */

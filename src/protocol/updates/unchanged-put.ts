@@ -9,6 +9,8 @@ import {
   decodeObject,
   type Sibling,
 } from '../../kernel/index.js'
+import { OPERATION_REUSED } from '../coordinator/chosen-names.js'
+import { REPEAT_TOO_LATE } from '../coordinator/retry-marks.js'
 import type { CoordinatedWrite } from '../coordinator/write-plan.js'
 import { STALE_READ } from '../documents/updates/stale-reads.js'
 import type { DerivedWrite } from '../effects.js'
@@ -34,17 +36,24 @@ export class UnchangedPut implements Update {
     const siblings = object.length === 0 ? [] : decodeObject(object).siblings
     const attempt = siblings.find((sibling) => this.#isAttempt(sibling))
     if (attempt !== undefined && !isExact) return CODES.ALREADY
+    if (attempt !== undefined && Buffer.compare(attempt.value, write.value) !== 0)
+      return this.#refuse(OPERATION_REUSED)
+    // A late first attempt must leave the dot alone: its client may hold a context from the retry.
+    if (attempt !== undefined && !write.isRepeat && this.#earlier === undefined)
+      return this.#refuse(REPEAT_TOO_LATE)
     if (attempt !== undefined && siblings.every((sibling) => sibling === attempt || sibling.tombstone))
       return again(write, attempt)
     // What only the client has read is not settled, so an exact update must not replace it.
     const isAhead = isExact && context.length > 0 && (object.length === 0 || !coversContext(object, context))
     const read = context.length === 0 ? 0 : coveredBy(context, siblings).length
-    if (isAhead || read < siblings.length) {
-      this.refusal = STALE_READ
-      return CODES.BAD_WRITE
-    }
+    if (isAhead || read < siblings.length) return this.#refuse(STALE_READ)
     // A fingerprint would let a failed update that has seen one attempt drop another (attempts.rs).
     return { write: isExact ? { ...write, operationIsClients: false } : write, context }
+  }
+
+  #refuse(refusal: Failure): number {
+    this.refusal = refusal
+    return CODES.BAD_WRITE
   }
 
   #isAttempt({ dot, operation, tombstone }: Sibling): boolean {

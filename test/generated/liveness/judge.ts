@@ -11,7 +11,7 @@ export const LONG_ONSET_SHARE = 0.03
 export const LATE_TAKEOVER_SHARE = 0.02
 /** With these a node falls silent, and a client waits out its limit for silence. */
 const FREEZING = /pause|blackout|flapping/
-const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update)$/
+const JUDGED_AT_ONSET = /^(get|put|set|delete|change|update|plain update)$/
 
 /** The write of a document gets no short attempt. */
 const mayBeCutShort = ({ kind }: Call) => !/^(update|change)$/.test(kind)

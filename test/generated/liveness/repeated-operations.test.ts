@@ -1,6 +1,8 @@
 /** What a caller is told of a repeat, and of a failure that comes after its write. The real client and server, in virtual time. */
+
 import test, { type ExecutionContext } from 'ava'
 import { z } from 'zod'
+import { StoreCalls } from '../../../src/adapters/store-calls.js'
 import type { Client } from '../../../src/client/client.js'
 import { openOn } from '../../../src/client/open.js'
 import { limits } from '../../../src/common/limits.js'
@@ -152,4 +154,44 @@ inWorld('an error that comes after a write has isIndeterminate', async (t, db, {
     await outcomeOf(db.bucket('b').set('k', 1, { signal: AbortSignal.abort(new Error('mine')) })),
     'own error',
   )
+})
+
+inWorld('a clear deletes a document that keeps changing, each time', async (t, db, { clients, network }) => {
+  const counters = db.documents<{ old?: true; n?: number }>('b')
+  let isBusy = true
+  const writers = clients.slice(1).map(async (other) => {
+    while (isBusy) await other.documents('b').change('k', { increment: { n: 1 } })
+  })
+  for (let round = 0; round < 2; round++) {
+    await counters.change('k', { set: { old: true } })
+    await network.sleep(20)
+    await counters.clear()
+    t.is((await counters.get('k')).value?.old, undefined)
+  }
+  isBusy = false
+  await Promise.all(writers)
+})
+
+inWorld("a store's delete is made anew if its retry comes too late", async (t, db) => {
+  const bucket = db.bucket('b')
+  await bucket.set('k', 1)
+  let refusals = 1
+  const refusing = {
+    closing: (bucket as unknown as { closing: unknown }).closing,
+    delete: (key: string) =>
+      refusals-- > 0 ? Promise.reject({ code: 'REPEAT_TOO_LATE' }) : bucket.delete(key),
+  }
+  await new StoreCalls({ bucket: () => refusing } as unknown as Client).db.bucket('b').delete('k')
+  t.false((await bucket.get('k')).found)
+})
+
+inWorld('the repeat of a write resolves though its codec gives other bytes each time', async (t, db) => {
+  let salt = 0
+  const codec = {
+    contentType: 'text/plain',
+    encode: (text: string) => Buffer.from(`${salt++}${text}`),
+    decode: (bytes: Uint8Array) => `${Buffer.from(bytes)}`.slice(1),
+  }
+  const set = (text: string) => outcomeOf(db.bucket('b', { codec }).set('k', text, { operation: 'evt_1' }))
+  t.deepEqual([await set('a'), await set('a'), await set('b')], ['resolved', 'resolved', 'OPERATION_REUSED'])
 })

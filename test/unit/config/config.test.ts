@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { newAuthority, newKey } from '../../../src/io/x509.js'
 import fc from 'fast-check'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { commandHelp, flagText, overview } from '../../../src/cli/help.js'
@@ -26,6 +25,7 @@ import {
   path,
 } from '../../../src/config/parsers.js'
 import { environmentVariable, setting, settingKeys } from '../../../src/config/settings.js'
+import { newAuthority, newKey } from '../../../src/io/x509.js'
 import { cases } from '../../support/full-run.js'
 import { commandsPage, settingsPage } from './settings-pages.js'
 

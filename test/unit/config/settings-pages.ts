@@ -151,7 +151,7 @@ A token, CA, client certificate or secret is used only for the cluster that it w
 | --- | --- |
 | as a flag | the cluster that the command asks |
 | with \`rotunda cluster add\` | that saved cluster |
-| in the configuration file | the cluster that the file names. With \`tls\` and \`ca\`, also a \`--url\` whose certificate that CA has signed, if no other credentials are given |
+| in the configuration file | the cluster that the file names. If \`rotunda init\` has made its CA, also a \`--url\` whose certificate that CA has signed, if no other credentials are given |
 | in the environment | the cluster that \`ROTUNDA_URL\` or \`ROTUNDA_CLUSTER\` names, or else the file of \`ROTUNDA_CONFIG\` |
 | in a file or environment that names no cluster | any address, but no saved cluster |
 

@@ -147,7 +147,7 @@ export class UpdateScenario {
   /** The ids are in a text, which does not merge, and for a document in an array too. */
   #writeOf(key: UpdateCheck, { id, read }: Entry, found: Found, run: number) {
     const { live, context } = versionsOf(found.object)
-    const operation = this.#prng.chance(0.8) ? Buffer.from(`update-${id}-${run}`) : undefined
+    const operation = this.#prng.chance(0.8) ? Buffer.from(`update-${id}-${run}~`) : undefined
     const fields = { ...nameOf(key), operation, returnObject: false }
     const send = (ageMs: number | undefined): Send<Written> => {
       const timed = (host: SimHost, deadlineMs: number) => ({ ...fields, wallMs: host.timeMs(), deadlineMs })

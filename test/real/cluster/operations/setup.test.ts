@@ -154,7 +154,8 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
   t.is((await rotunda(['join', '-', ...second.flags], { input: `${invitation}\n` })).code, 0)
   t.like(JSON.parse(second.read('config.json')), { valueBytes: 2 * 1024 * 1024 })
   // Until the node has joined, the last command counts.
-  const again = async (...more: string[]) => (await rotunda(['join', invitation, ...second.flags, ...more])).code
+  const again = async (...more: string[]) =>
+    (await rotunda(['join', invitation, ...second.flags, ...more])).code
   t.is(await again('--replace', 'n9'), 0)
   t.like(JSON.parse(second.read('data/first-start')), { place: { of: 'n9' } })
   t.is(await again(), 0)

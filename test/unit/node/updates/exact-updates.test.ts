@@ -206,6 +206,19 @@ test('a repeat that finds its first attempt resolves, and no ballot between the 
   }
 })
 
+test('a late first attempt leaves the version of its retry, through any node', (t) => {
+  const { cluster, a, b, c, get, update } = world('plain', 5)
+  const read = get(a, 'all')
+  t.is(update(a, { n: 1 }, { name: 'once', read, isRepeat: true }), 'ok')
+  const { object } = get(a, 'all')
+  for (const host of cluster.hosts)
+    t.is(update(host, { n: 1 }, { name: 'once', read }), 'REPEAT_TOO_LATE, written: maybe')
+  t.is(update(a, { n: 2 }, { name: 'once', read, isRepeat: true }), 'OPERATION_REUSED, written: no')
+  t.deepEqual(get(a, 'all').object, object)
+  const outsider = cluster.hosts.find((host) => ![a, b, c].includes(host))!
+  t.is(update(outsider, { n: 1 }, { name: 'once', read, isRepeat: true }), 'ok')
+})
+
 test('a repeat is refused if a put is beside its first attempt', (t) => {
   const { a, get, put, update } = world('plain')
   const read = get(a, 'all')
