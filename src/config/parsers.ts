@@ -227,11 +227,20 @@ export function oneOf<const T extends string>(...choices: readonly T[]): Parser<
 
 const LABEL = new RegExp(LABEL_PATTERN)
 
-/** A name of a node or zone. */
+/** A name, such as a node's. */
 export function label(text: string): string {
   return LABEL.test(text)
     ? text
     : wants('1 to 64 letters, digits, dots, hyphens and underscores, the first a letter or digit', text)
+}
+
+const ZONE_BYTES = 64
+
+/** As in `rotunda zone`, it may have spaces and any letters. */
+export function zoneName(text: string): string {
+  return /^\P{Cc}+$/u.test(text) && Buffer.byteLength(text) <= ZONE_BYTES
+    ? cleanText(text)
+    : wants(`a name of 1 to ${ZONE_BYTES} bytes`, text)
 }
 
 /** Anything that can be sent in an HTTP header. */

@@ -45,6 +45,7 @@ import {
   timeZone,
   toggle,
   webOrigins,
+  zoneName,
 } from './parsers.js'
 
 export interface Setting<T = unknown> {
@@ -246,7 +247,7 @@ export const SETTINGS = {
     flag: 'zone',
     shape: 'ZONE',
     help: 'The rack or data centre. Copies of a key are spread over zones. Counts when the node first joins.',
-    parse: label,
+    parse: zoneName,
     fallback: DEFAULT_PLACE.zone,
   },
   weight: {
@@ -1100,7 +1101,7 @@ export const SETTINGS = {
     longName: 'stop-zones',
     shape: 'ZONE',
     help: 'Ask for all members of this zone. May be given several times.',
-    parse: (text: string) => [label(text)],
+    parse: (text: string) => [zoneName(text)],
     repeats: true,
   },
   json: {

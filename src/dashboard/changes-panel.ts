@@ -10,6 +10,7 @@ import { currentMembers, isUp } from '../diagnostics/members.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
 import { button, type Child, columnHead, html, submitted } from './dom.js'
+import { Form } from './form.js'
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -133,11 +134,27 @@ type Shown =
 
 export class ChangesPanel {
   readonly #changed: () => void
-  #change = CHANGES[0]!
+  readonly #choice = new Form({ change: CHANGES[0]!.kind }, () => this.#begin())
+  #fields = this.#emptyFields()
+  /** Any change of the form removes it. */
   #shown: Shown
 
   constructor(changed: () => void) {
     this.#changed = changed
+  }
+
+  get #change(): Change {
+    return CHANGES.find(({ kind }) => kind === this.#choice.values.change)!
+  }
+
+  #emptyFields(): Form<string> {
+    const empty = Object.fromEntries(this.#change.fields.map(({ name }) => [name, '']))
+    return new Form(empty, () => this.#show(undefined))
+  }
+
+  #begin(): void {
+    this.#fields = this.#emptyFields()
+    this.#show(undefined)
   }
 
   panel(cluster: ClusterJson): Child[] {
@@ -149,29 +166,24 @@ export class ChangesPanel {
   }
 
   #form(cluster: ClusterJson): Node {
-    const choose = (event: Event) => {
-      this.#change = CHANGES.find(({ kind }) => kind === (event.target as HTMLSelectElement).value)!
-      this.#show(undefined)
-    }
-    const onsubmit = submitted((form) => void this.#plan(valuesOf(this.#change, form)))
+    const kinds = CHANGES.map(({ kind, words }) => [kind, words] as const)
     return html(
       'form',
-      { class: 'row fields plan-form', onsubmit },
-      html(
-        'label',
-        {},
-        'What changes',
-        html(
-          'select',
-          { id: 'change', onchange: choose },
-          CHANGES.map(({ kind, words }) =>
-            html('option', { value: kind, selected: kind === this.#change.kind }, words),
-          ),
-        ),
-      ),
-      this.#change.fields.map((field) => input(this.#change, field, cluster)),
+      { class: 'row fields plan-form', onsubmit: submitted(() => void this.#plan()) },
+      this.#choice.select('change', 'What changes', kinds, { id: 'change' }),
+      this.#change.fields.map((field) => this.#input(field, cluster)),
       html('button', { class: 'main' }, 'Show the plan'),
     )
+  }
+
+  #input({ name, words, kind, isRequired }: Field, { members }: ClusterJson): Node {
+    const form = this.#fields
+    const attributes = { id: `${this.#change.kind}-${name}`, required: isRequired }
+    if (kind !== 'member')
+      return form.input(name, words, { ...attributes, inputmode: kind === 'number' && 'decimal' })
+    const names = currentMembers(members).map((member) => [member.name, member.name] as const)
+    if (form.values[name] === '') form.fill({ [name]: names[0]![0] })
+    return form.select(name, words, names, attributes)
   }
 
   #result(cluster: ClusterJson): Child[] {
@@ -217,12 +229,14 @@ export class ChangesPanel {
     ]
   }
 
-  async #plan(values: Values): Promise<void> {
-    const change = this.#change
-    await planOf(change, values).then(
-      (plan) => this.#show({ is: 'planned', change, values, plan }),
-      (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
+  async #plan(): Promise<void> {
+    const [change, typed] = [this.#change, this.#fields.values]
+    const values = valuesOf(change, typed)
+    const shown = await planOf(change, values).then(
+      (plan): Shown => ({ is: 'planned', change, values, plan }),
+      (error: Error): Shown => ({ is: 'told', mood: 'refused', text: error.message }),
     )
+    if (typed === this.#fields.values) this.#show(shown)
   }
 
   async #make(change: Change, values: Values): Promise<void> {
@@ -241,27 +255,6 @@ export class ChangesPanel {
 
 function isForEver({ kind }: Change): boolean {
   return kind === 'remove' || kind === 'replace'
-}
-
-/** Distinct ids keep one form's input from showing up in another. */
-function input(
-  { kind }: Change,
-  { name, words, kind: type, isRequired }: Field,
-  { members }: ClusterJson,
-): Node {
-  const attributes = { id: `${kind}-${name}`, name, required: isRequired }
-  if (type !== 'member') {
-    const further =
-      type === 'number' ? { inputmode: 'decimal' } : { autocapitalize: 'off', spellcheck: 'false' }
-    return html(
-      'label',
-      { id: `${kind}-${name}-label` },
-      words,
-      html('input', { ...attributes, ...further, autocomplete: 'off' }),
-    )
-  }
-  const options = currentMembers(members).map((member) => html('option', { value: member.name }, member.name))
-  return html('label', { id: `${kind}-${name}-label` }, words, html('select', attributes, options))
 }
 
 /** Parses number fields. Invalid numbers are sent as text, so that the node reports the error. */

@@ -1,6 +1,6 @@
 /**
  * Builds DOM elements without parsing HTML, so names from users and members always stay text. Panels render from
- * scratch, and `show` applies only the differences, which preserves focus, selection and typed input.
+ * scratch, and `show` applies only the differences, which preserves focus and selection.
  */
 
 const HANDLERS = [
@@ -63,30 +63,11 @@ export function link(text: string, href: string, style?: string): Node {
   return html('a', { href, class: style }, text)
 }
 
-/** A field for names, which the browser must not correct. Without `words`, its placeholder labels it. */
-export function textField(words: string, attributes: Attributes): Node {
-  const exact = { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' }
-  return html(
-    'label',
-    {},
-    words,
-    html('input', { 'aria-label': attributes.placeholder, ...exact, ...attributes }),
-  )
-}
-
-export function checkbox(words: string, attributes: Attributes): Node {
-  return html('label', { class: 'choice' }, html('input', { type: 'checkbox', ...attributes }), words)
-}
-
-export function fieldsOf(form: EventTarget | null): Record<string, string> {
-  return Object.fromEntries(new FormData(form as HTMLFormElement)) as Record<string, string>
-}
-
-/** A handler for `onsubmit` that passes on the form's fields. */
-export function submitted(take: (fields: Record<string, string>) => void): (event: SubmitEvent) => void {
+/** A handler for `onsubmit`. */
+export function submitted(send: () => void): (event: SubmitEvent) => void {
   return (event) => {
     event.preventDefault()
-    take(fieldsOf(event.target))
+    send()
   }
 }
 
@@ -162,5 +143,14 @@ function update(old: Node, node: Node): void {
   for (const { name, value } of node.attributes)
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)
   for (const name of HANDLERS) Object.assign(old, { [name]: (node as HTMLElement)[name] ?? null })
+  const [drawn, chosen] = [old, node].map((one) =>
+    one instanceof HTMLSelectElement ? one.querySelector<HTMLOptionElement>('[selected]')?.value : undefined,
+  )
   show(old, ...node.childNodes)
+  // Once the user has touched a field, it no longer follows its attributes. An open list may be ahead of its event.
+  if (old instanceof HTMLSelectElement && (drawn !== chosen || old !== document.activeElement))
+    old.value = chosen!
+  if (!(old instanceof HTMLInputElement)) return
+  old.checked = old.defaultChecked
+  if (old.hasAttribute('value') && old.value !== old.defaultValue) old.value = old.defaultValue
 }

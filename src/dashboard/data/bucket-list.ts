@@ -1,6 +1,7 @@
 /** The buckets of both kinds that hold keys: the first page of each, narrowed by a prefix. */
 import { addressOf } from '../address.js'
-import { button, type Child, html, link, submitted, textField } from '../dom.js'
+import { button, type Child, html, link, submitted } from '../dom.js'
+import { Form } from '../form.js'
 import { shownName } from './key-table.js'
 import { type Bucket, bucketNamed, callNode } from './keys.js'
 
@@ -11,6 +12,8 @@ export class BucketList {
   /** Undefined until the node has answered. */
   all: readonly Bucket[] | undefined
   readonly #changed: () => void
+  readonly #form = new Form({ prefix: '' }, () => {})
+  /** That of the last search. */
   #prefix: string | undefined
   /** Why the list is incomplete. */
   #note: Child
@@ -64,8 +67,8 @@ export class BucketList {
   }
 
   panel(chosen: Bucket | undefined): Child[] {
-    const onsubmit = submitted(({ prefix }) => {
-      this.#prefix = prefix || undefined
+    const onsubmit = submitted(() => {
+      this.#prefix = this.#form.values.prefix || undefined
       void this.load()
     })
     const [{ all = [] }, prefix] = [this, this.#prefix]
@@ -82,7 +85,7 @@ export class BucketList {
       html(
         'form',
         { class: 'fields', onsubmit },
-        textField('', { name: 'prefix', value: prefix, placeholder: 'Find a bucket' }),
+        this.#form.input('prefix', '', { placeholder: 'Find a bucket' }),
       ),
       html('nav', { class: 'links', 'aria-label': 'Buckets' }, links),
       this.#note && html('small', {}, this.#note),

@@ -5,9 +5,10 @@ import { addressOf, go, type Place, placeOf, viewOf } from '../address.js'
 import { button, type Child, focus, html, link } from '../dom.js'
 import { BucketList } from './bucket-list.js'
 import { ConflictsPanel } from './conflicts-panel.js'
+import { FilterForm } from './filter-form.js'
 import { type Follower, ListFollower } from './followers.js'
 import { KeyPanel } from './key-panel.js'
-import { emptyText, keyTable, pager, rangeForm, shownName } from './key-table.js'
+import { emptyText, keyTable, pager, shownName } from './key-table.js'
 import { type Found, mayWrite } from './keys.js'
 import { nameOf } from './names.js'
 import { NewKey } from './new-key.js'
@@ -19,6 +20,7 @@ export class DataPanel {
   place: Place = {}
   readonly #changed: () => void
   #list: ListFollower | undefined
+  #filter: FilterForm | undefined
   #key: KeyPanel | undefined
   /** It stays while it has unsaved text. */
   #newKey: NewKey | undefined
@@ -96,7 +98,6 @@ export class DataPanel {
     if (!(isWithinView && bucket && this.buckets.has(bucket))) void this.buckets.load()
     this.follow(isShown ? [this.#list, this.#key?.follower] : [])
     this.#changed()
-    if (list !== this.#list) document.querySelector<HTMLFormElement>('#range')?.reset()
     if (detail === (this.#form ?? this.#key)) return
     if (!focus('#new-key :invalid') && !focus('#key h2') && list === this.#list) row?.focus()
   }
@@ -105,13 +106,16 @@ export class DataPanel {
     const { bucket, range = {}, key, isNew } = place
     const list = this.#list
     const form = this.#form
+    const isSameBucket = addressOf({ bucket: this.place.bucket }) === addressOf({ bucket })
     this.place = place
-    if (addressOf(list ?? {}) !== addressOf({ bucket, range }))
+    if (addressOf(list ?? {}) !== addressOf({ bucket, range })) {
       this.#list = bucket && new ListFollower(bucket, range, this.#changed)
+      this.#filter = new FilterForm(range, this.#changed)
+    }
     // The form keeps its fields for queries until the node has answered.
-    if (list && addressOf({ bucket: list.bucket }) === addressOf({ bucket }))
-      this.#list!.indexes = list.indexes
-    if (!this.#newKey?.hasUnsavedText) this.#newKey = isNew ? (form ?? new NewKey(this.#changed)) : undefined
+    if (list && isSameBucket) this.#list!.indexes = list.indexes
+    if (!this.#newKey?.hasUnsavedText)
+      this.#newKey = isNew ? (isSameBucket && form) || new NewKey(bucket, this.#changed) : undefined
     const chosen = addressOf({ bucket, key })
     for (const [address, panel] of this.#panels)
       if (address !== chosen && !panel.hasUnsavedText) this.#panels.delete(address)
@@ -172,7 +176,7 @@ export class DataPanel {
   #keys(list: ListFollower): Child[] {
     const { place } = this
     return [
-      rangeForm(place, list),
+      this.#filter!.panel(place, list),
       ...(list.keys?.keys.length
         ? keyTable(place, list.keys, this.#changed)
         : [html('p', { class: 'empty' }, this.#noKeys(list))]),

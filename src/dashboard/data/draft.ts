@@ -47,11 +47,6 @@ function isCompact(text: string): boolean {
   return /^[{[]/.test(text) && isJson(text) && withoutSpaces(text) === text.trimEnd()
 }
 
-/** Parts of at most this length, which end with a line where they can. */
-export function splitText(text: string, letters: number): string[] {
-  return text.match(new RegExp(`[^]{1,${letters}}$|[^]{0,${letters - 1}}\\n|[^]{${letters}}`, 'gu')) ?? ['']
-}
-
 /** Two JSON objects without the fields that are equal in both. */
 export function changedFields(base: string, mine: string): [string, string] {
   const [from, to] = [new Map(membersOf(base)), new Map(membersOf(mine))]

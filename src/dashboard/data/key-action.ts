@@ -11,10 +11,13 @@ import { hasDocument, isStillDocument, OverlapError, writeDocument } from './doc
 import { editable, rebased } from './draft.js'
 import { Editor } from './editor.js'
 import { ExpiryField } from './expiry-field.js'
+import { FileField } from './file-field.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
 import { shownValue, textIn } from './value-text.js'
 
-export type Intent = { readonly to: 'keep' | 'edit'; readonly version: Version } | { readonly to: 'delete' }
+export type Intent =
+  | { readonly to: 'keep' | 'edit' | 'upload'; readonly version: Version }
+  | { readonly to: 'delete' }
 
 interface Listener {
   changed(): void
@@ -26,6 +29,7 @@ interface Listener {
 
 const WORDS = {
   edit: { title: 'The new value', does: 'Write', done: 'Written' },
+  upload: { title: 'The new value', does: 'Write', done: 'Written' },
   keep: { title: 'The value to keep', does: 'Keep this one', done: 'Written' },
   delete: { title: 'Delete the key', does: 'Delete it', done: 'Deleted' },
 } as const
@@ -42,6 +46,7 @@ export class KeyAction {
   /** The state that is to be replaced. */
   #seen: Found
   #editor: Editor | undefined
+  readonly #file: FileField | undefined
   /** Typed texts that could not be applied to a newer value. */
   readonly #unapplied: string[] = []
   /** Why the last write was not made. */
@@ -53,12 +58,17 @@ export class KeyAction {
     this.#seen = seen
     this.#listener = listener
     this.#expiry = new ExpiryField(listener.changed)
-    if (intent.to === 'edit')
-      this.#editor = new Editor(editable(textIn(intent.version.value)!).shown, false, listener.changed)
+    if (intent.to === 'edit') this.#editor = new Editor(editable(textIn(intent.version.value)!).shown, false)
+    if (intent.to === 'upload') this.#file = new FileField(listener.changed)
   }
 
   get hasUnsavedText(): boolean {
-    return this.#editor?.isEdited === true || this.#unapplied.length > 0
+    return Boolean(
+      this.#editor?.isEdited ||
+        this.#file?.isChosen ||
+        this.#expiry.ttl !== undefined ||
+        this.#unapplied.length,
+    )
   }
 
   /** `found` is the state that the page shows beside it. */
@@ -76,7 +86,9 @@ export class KeyAction {
       this.#editor?.panel(title, this.#isWriting),
       intent.to === 'keep' &&
         html('pre', { tabindex: 0, 'aria-label': title }, shownValue(intent.version).text),
-      intent.to === 'edit' && this.#expiry.panel(this.#usualExpiry(intent.version)),
+      intent.to === 'upload' && this.#file!.panel(intent.version),
+      (intent.to === 'edit' || intent.to === 'upload') &&
+        this.#expiry.panel(this.#usualExpiry(intent.version)),
       html('p', { class: 'note' }, this.#effect()),
       html(
         'div',
@@ -127,7 +139,7 @@ export class KeyAction {
       'div',
       { class: 'notice is-soon stack' },
       html('p', { role: 'alert' }, overlap ?? `${what} since you began.`),
-      html('div', { class: 'row' }, onward, anyway && button(anyway, () => void this.#write(true))),
+      html('div', { class: 'row' }, onward, anyway && button(anyway, () => this.#force())),
       effect && html('small', {}, effect),
     )
   }
@@ -147,12 +159,17 @@ export class KeyAction {
     ]
   }
 
-  /** The button that moves an outdated edit to this version, if that is text. */
+  /** The button that moves an outdated edit to this version. Typed text needs one that is text. */
   continuation(words: string, found: Found, version: Version): Child {
     const intent = this.#intent
     const theirs = version.contentEncoding === undefined ? textIn(version.value) : undefined
-    if (intent.to !== 'edit' || theirs === undefined || this.#isWriting || isSame(found, this.#seen))
-      return false
+    if (this.#isWriting || isSame(found, this.#seen)) return false
+    if (intent.to === 'upload')
+      return button(words, () => {
+        this.#intent = { to: 'upload', version }
+        this.#accept(found)
+      })
+    if (intent.to !== 'edit' || theirs === undefined) return false
     return button(words, () => {
       const base = textIn(intent.version.value)!
       const merged = rebased(base, this.#text(base), theirs)
@@ -161,11 +178,7 @@ export class KeyAction {
       const fits = shown !== undefined && editable(theirs).toStored(shown) === merged
       const { isEdited, text } = this.#editor!
       if (!fits && isEdited) this.#unapplied.push(text)
-      this.#editor = new Editor(
-        fits ? shown : editable(theirs).shown,
-        fits && isEdited,
-        this.#listener.changed,
-      )
+      this.#editor = new Editor(fits ? shown : editable(theirs).shown, fits && isEdited)
       this.#intent = { to: 'edit', version }
       this.#accept(found)
     })
@@ -176,6 +189,11 @@ export class KeyAction {
     this.#refusal = undefined
     this.#listener.changed()
     focus('.action textarea, #confirmation .quiet')
+  }
+
+  /** Its button does not submit the form, so the browser has not checked the fields. */
+  #force(): void {
+    if (document.querySelector<HTMLFormElement>('#action')!.reportValidity()) void this.#write(true)
   }
 
   async #write(isForced: boolean): Promise<void> {
@@ -195,8 +213,7 @@ export class KeyAction {
 
   async #send(isForced: boolean): Promise<void> {
     const [intent, seen, { ttl }] = [this.#intent, this.#seen, this.#expiry]
-    const version =
-      intent.to === 'edit' ? this.#edited(intent.version) : intent.to === 'keep' && intent.version
+    const version = intent.to !== 'delete' && this.#edited(intent.version)
     const text = version && version.contentEncoding === undefined ? textIn(version.value) : undefined
     if (intent.to !== 'delete' && hasDocument(seen) && text?.trimStart().startsWith('{') && isJson(text))
       if (await writeDocument({ seen, version: intent.version, text, ttl, isForced })) return
@@ -223,6 +240,7 @@ export class KeyAction {
 
   /** Throws if JSON has become something else. */
   #edited(version: Version): Version {
+    if (this.#editor === undefined) return this.#file?.appliedTo(version) ?? version
     const text = this.#text(textIn(version.value)!)
     if (shownValue(version).kind === 'json' && !isJson(text))
       throw new Error('The value was JSON, and your text is not. Nothing was written.')

@@ -99,7 +99,7 @@ export class KeyPanel {
       ...Object.entries(meta).map(([name, mark]) => `${name}: ${mark}`),
     ]
     const hasSiblings = found.versions.length > 1
-    const begin = (words: string, to: 'keep' | 'edit') =>
+    const begin = (words: string, to: 'keep' | 'edit' | 'upload') =>
       this.#action === undefined &&
       mayWrite(found.bucket) &&
       button(words, () => this.#begin({ to, version }, found))
@@ -120,6 +120,7 @@ export class KeyPanel {
         { class: 'row' },
         hasSiblings && begin('Keep this one …', 'keep'),
         kind !== 'bytes' && begin(hasSiblings ? 'Merge by hand …' : 'Edit …', 'edit'),
+        (kind === 'bytes' || isCut) && begin('Replace …', 'upload'),
         hasSiblings && this.#action?.continuation('Merge by hand from this one', found, version),
         button('Download', () => download(found.key, version)),
       ),

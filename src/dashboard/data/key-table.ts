@@ -1,70 +1,17 @@
-/** A page of a bucket's keys with their fields or previews of their values, and the form that narrows it to a range or a query. */
+/** A page of a bucket's keys with their fields or previews of their values. */
 
 import { escaped, INVISIBLE } from '../../common/encoding/json-scan.js'
-import type { IndexJson } from '../../common/status/cluster-json.js'
 import { bytesText, count, longDuration } from '../../diagnostics/amounts.js'
-import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
 import { timeText } from '../../diagnostics/storage/replicas.js'
 import { addressOf, go, type Place } from '../address.js'
-import { button, type Child, checkbox, columnHead, html, submitted, textField } from '../dom.js'
+import { button, type Child, columnHead, html } from '../dom.js'
 import { columnsOf } from './columns.js'
 import type { ListFollower } from './followers.js'
-import { GROUPED, type Key, type Keys, type Range, type Version } from './keys.js'
+import type { Key, Keys, Range, Version } from './keys.js'
 import { nameOf, visible } from './names.js'
 import { cached, textIn } from './value-text.js'
 
 const PREVIEW_LETTERS = 240
-
-export function rangeForm(place: Place, { range, indexes }: ListFollower): Node {
-  const text = (name: keyof Range, words: string) => textField(words, { name, value: range[name] })
-  const { prefix, cursor: _, index: __, equals, ...filters } = range
-  const inUse = Object.keys(filters).length
-  const terms = [
-    text('from', 'Field from'),
-    text('below', 'Field below'),
-    text('startsWith', 'Field starts with'),
-  ]
-  const reverse = checkbox('Reverse', { name: 'reverse', checked: range.reverse })
-  const onsubmit = submitted((typed) => {
-    // A value is meant for the only index.
-    if (typed.equals && indexes.length === 1) typed.index = indexName(indexes[0]!)
-    go({ ...place, range: typed })
-  })
-  return html(
-    'form',
-    { id: 'range', class: 'row fields', onsubmit },
-    textField('', { name: 'prefix', value: prefix, placeholder: 'Key prefix' }),
-    indexes.length > 0 &&
-      html(
-        'div',
-        { id: 'query', class: 'row' },
-        indexChoice(indexes, range),
-        textField('', { name: 'equals', value: equals, placeholder: 'equals' }),
-      ),
-    html('button', { id: 'search', class: 'quiet' }, 'Search'),
-    html(
-      'details',
-      {},
-      html('summary', {}, 'Range', inUse > 0 && html('b', { class: 'tag' }, 'in use')),
-      html('div', { class: 'row' }, text('start', 'From key'), text('end', 'Below key'), reverse),
-      indexes.length > 0 && html('div', { class: 'row' }, terms),
-    ),
-    indexes.map((one) => !one.ready && html('small', {}, `${fieldLabel(one)}: ${indexStateText(one)}`)),
-  )
-}
-
-function indexName({ field, grouped }: IndexJson): string {
-  return grouped ? GROUPED + field : field
-}
-
-function indexChoice(indexes: readonly IndexJson[], chosen: Range): Node {
-  const options = indexes.map((one) => {
-    const value = indexName(one)
-    return html('option', { value, selected: value === chosen.index }, fieldLabel(one))
-  })
-  const none = html('option', { value: '' }, 'Filter by …')
-  return html('label', {}, html('select', { name: 'index', 'aria-label': 'Filter by field' }, none, options))
-}
 
 /** The name as `rotunda list` prints it. If that is in base64, its text comes first. */
 export function shownName(name: Key): Child {

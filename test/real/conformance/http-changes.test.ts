@@ -123,6 +123,7 @@ test.serial(
     })
     for (const [query, wanted] of [
       ['change=replace&member=n1&by=n9', { kind: 'replace', member: 'n1', by: 'n9' }],
+      ['change=zone&member=n1&zone=rack+b%2B', { kind: 'zone', member: 'n1', zone: 'rack b+' }],
       ['change=zone&member=n1&zone=', { kind: 'zone', member: 'n1', zone: '' }],
       ['change=split', { kind: 'split' }],
       ['change=split&partitions=64', { kind: 'split', partitions: 64 }],

@@ -461,6 +461,10 @@ test('a URL is a URL, or host and port; what only looks like one is not looked u
 
 test('an unknown flag', refused, 'start --lisen h:1', /^unknown flag --lisen; .* --listen$/)
 test('a flag of another command', refused, 'start --nodes 3', /start takes no --nodes, which belongs to: dev/)
+test('a zone may have a space, as in rotunda zone', (t) => {
+  t.is(resolved('start', { ROTUNDA_ZONE: 'rack b' }).settings.zone, 'rack b')
+})
+test('a long zone', refused, `start --zone ${'é'.repeat(33)}`, /a name of 1 to 64 bytes/)
 test('a flag twice', refused, 'start --zone a --zone b', /^--zone is given twice$/)
 test('a flag without its value', refused, 'start --name', /^--name needs a value/)
 test('a flag that would swallow the next', refused, 'start --name --data d', /^--name needs a value/)

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { changedFields, editable, rebased, splitText } from '../../../src/dashboard/data/draft.js'
+import { changedFields, editable, rebased } from '../../../src/dashboard/data/draft.js'
 
 const text = fc.string({
   unit: fc.constantFrom('a', ' ', '\t', '\n', '\r', '\r\n', '␍', '␎', '\ufeff', '$&', '😀'),
@@ -32,17 +32,6 @@ test('editable shows the invisible characters of JSON as escapes, and stores the
     }),
   )
   t.is(editable('["\u200e"]').shown, '[\n  "\\u200e"\n]')
-})
-
-test('splitText loses nothing, and splits no character', (t) => {
-  const property = fc.property(text, fc.integer({ min: 1, max: 6 }), (whole, letters) => {
-    const parts = splitText(whole, letters)
-    return (
-      parts.join('') === whole && parts.every((part) => part.isWellFormed() && [...part].length <= letters)
-    )
-  })
-  fc.assert(property, { numRuns: 1_000 })
-  t.deepEqual(splitText('ab\ncd\ne', 5), ['ab\n', 'cd\ne'])
 })
 
 test('changedFields leaves out what is equal, and keeps the digits of numbers', (t) => {

@@ -14,7 +14,6 @@ import type {
 } from '../../../node/1-base/api/administration.js'
 import {
   badParameter,
-  decoded,
   number,
   type Parameter,
   MEMBER as PROCESS,
@@ -39,6 +38,7 @@ import {
   warningHeader,
 } from '../route.js'
 import { COUNT, type Json, NamedSchema, object, project } from '../schema.js'
+import { decodePercent, queryComponent } from '../url.js'
 
 const MEMBER = {
   member: field<string>(
@@ -328,7 +328,7 @@ function checkOthers(kind: Kind, texts: Texts): void {
   if (surplus !== undefined) throw badParameter(`A plan for ${kind} takes no parameter ${surplus}`)
 }
 
-/** A parameter whose text, percent-decoded, is read by `of`. */
+/** A parameter whose text, decoded as a form's, is read by `of`. */
 function text<Value>(
   description: string,
   schema: Json,
@@ -337,7 +337,10 @@ function text<Value>(
   return {
     description,
     schema,
-    read: (raw, name) => (raw === undefined ? undefined : of(decoded(raw), name)),
+    read(raw, name) {
+      if (raw === undefined) return undefined
+      return of(decodePercent(raw, 0, raw.length, queryComponent(name, 0, raw.length)).toString(), name)
+    },
   }
 }
 

@@ -101,8 +101,10 @@ function press(page: Page, words: string): Promise<void> {
 async function type(page: Page, selector: string, text: string, old = /.*/s): Promise<void> {
   const field = `document.querySelector(${JSON.stringify(selector)})`
   await until(`there is a field ${selector}`, () => page.read(`${field} !== null`))
-  await page.run(`${field}.value = ${field}.value.replace(${old}, ${JSON.stringify(text)})`)
-  await page.run(`${field}.dispatchEvent(new Event('input', { bubbles: true }))`)
+  await page.run(`{
+    ${field}.value = ${field}.value.replace(${old}, ${JSON.stringify(text)})
+    ${field}.dispatchEvent(new Event('input', { bubbles: true }))
+  }`)
 }
 
 async function pressKey(page: Page, key: 'Tab' | 'Enter' | 'Escape'): Promise<void> {
@@ -178,14 +180,7 @@ inChromium(
     t.is(merged.headers['rotunda-expires'], expiresAt)
     await untilText(page, '#key', /expires 2099-01-31 12:00:00 UTC/)
 
-    await press(page, 'Cluster')
-    await untilText(page, '#changes', /What changes/)
-    await page.run("void (change.value = 'weight', change.dispatchEvent(new Event('change')))")
-    await type(page, '#weight-weight', '2')
-    await press(page, 'Show the plan')
-    await press(page, 'Give n1 the weight 2')
-    await untilText(page, '#changes', /Recorded/)
-    await untilText(page, '.members', /weight 2/)
+    await changeWeight(t, page)
 
     const body = JSON.stringify({ name: 'clerk', scopes: ['read', 'write=cart', 'write:shop-'] })
     const clerk = JSON.parse(`${(await node.request('POST', '/v1/tokens', { headers, body })).body}`).token
@@ -193,6 +188,26 @@ inChromium(
     await signInAsClerk(t, page, clerk)
   },
 )
+
+/** A plan is that of the form, and goes when the form changes. */
+async function changeWeight(t: ExecutionContext, page: Page): Promise<void> {
+  await press(page, 'Cluster')
+  await untilText(page, '#changes', /What changes/)
+  await type(page, '#change', 'zone')
+  await type(page, '#zone-zone', 'rack b')
+  await press(page, 'Show the plan')
+  await untilText(page, '.planned', /Put n1 into zone rack b/)
+  await type(page, '#change', 'weight')
+  await type(page, '#weight-weight', '3')
+  await press(page, 'Show the plan')
+  await untilText(page, '.planned', /Give n1 the weight 3/)
+  await type(page, '#weight-weight', '2')
+  t.is(await page.run("document.querySelector('.planned').innerText"), '')
+  await press(page, 'Show the plan')
+  await press(page, 'Give n1 the weight 2')
+  await untilText(page, '#changes', /Recorded/)
+  await untilText(page, '.members', /weight 2/)
+}
 
 /** Revokes the token `root` during an edit, and writes the edit with another. */
 async function outlastToken(
@@ -423,8 +438,9 @@ inChromium('an atomic key is found, edited under its version, and deleted (needs
   await untilText(page, '#key', /has one value[\s\S]*plain/)
 })
 
-inChromium('a new key’s form outlasts another view, and a reload asks (needs Chromium)', async (t) => {
-  const page = await open(t, `${(await singleNode(t)).url}/#/data/shop?new`)
+inChromium('forms outlast other keys and views, and write what they show (needs Chromium)', async (t) => {
+  const node = await singleNode(t)
+  const page = await open(t, `${node.url}/#/data/shop?new`)
   const typed = { key: 'order', type: 'text/plain; charset=utf-8', text: 'ring' }
   for (const [name, text] of Object.entries(typed)) await type(page, `#new-key [name=${name}]`, text)
   await press(page, 'Cluster')
@@ -434,7 +450,75 @@ inChromium('a new key’s form outlasts another view, and a reload asks (needs C
   await untilText(page, '#key', /New key/)
   const fields = "[...new FormData(document.querySelector('#new-key')).values()]"
   t.deepEqual(await page.run(fields), ['shop', ...Object.values(typed), ''])
+
+  await writeExpiries(t, page, node)
+  await replaceBytes(t, page, node)
 })
+
+/** Chooses only an expiry for a key of each kind, and writes each after a visit to the others. */
+async function writeExpiries(t: ExecutionContext, page: Page, node: TestNode): Promise<void> {
+  const drafts = [
+    { hash: 'code', method: 'PUT', path: '/v1/kv/shop/code', amount: 5, unit: 60 },
+    { hash: 'poll', method: 'PATCH', path: '/v1/kv/shop/poll', amount: 90, unit: 86_400 },
+    { hash: 'seat?atomic', method: 'PUT', path: '/v1/atomic/shop/seat', amount: 2, unit: 3_600 },
+  ] as const
+  const begin = async (hash: string, expiry: string) => {
+    await visit(page, `#/data/shop/${hash}`)
+    await press(page, 'Edit')
+    await type(page, '[name=expiry]', expiry)
+  }
+  const expiresAfterWrite = async (path: string) => {
+    await press(page, 'Write')
+    await untilText(page, '#key', /Written at/)
+    return (await node.request('GET', path)).headers['rotunda-expires']
+  }
+  for (const { hash, method, path, amount, unit } of drafts) {
+    const headers = { ...AS_JSON, ...(path.includes('atomic') && { 'if-none-match': '*' }) }
+    await node.request(method, path, { headers, body: '{"set":{"a":1}}' })
+    await begin(hash, 'after')
+    await type(page, '[name=amount]', `${amount}`)
+    await type(page, '[name=unit]', `${unit}`)
+  }
+  for (const { hash, path, amount, unit } of drafts) {
+    await visit(page, `#/data/shop/${hash}`)
+    await untilText(page, '#key', /The new value/)
+    t.deepEqual(await page.run('[action.amount.value, action.unit.value]'), [`${amount}`, `${unit}`])
+    const seconds = (Date.parse(`${await expiresAfterWrite(path)}`) - Date.now()) / 1_000
+    t.true(Math.abs(seconds - amount * unit) < 60, `${hash} expires in ${seconds} s`)
+  }
+  for (const { hash, path } of drafts) {
+    await begin(hash, 'none')
+    t.is(await expiresAfterWrite(path), undefined, hash)
+  }
+}
+
+/** Gives a binary value an expiry, and then the bytes of a file. */
+async function replaceBytes(t: ExecutionContext, page: Page, node: TestNode): Promise<void> {
+  const path = '/v1/kv/shop/logo'
+  const written = async () => {
+    await press(page, 'Write')
+    await untilText(page, '#key', /Written at/)
+    const { body, headers } = await node.request('GET', path)
+    return [body.toString('hex'), headers['content-type'], headers['rotunda-expires']]
+  }
+  await node.request('PUT', path, { headers: { 'content-type': 'image/png' }, body: Buffer.of(255, 0) })
+  await visit(page, '#/data/shop/logo')
+  await press(page, 'Replace')
+  await type(page, '[name=expiry]', 'after')
+  const [bytes, contentType, expires] = await written()
+  t.deepEqual([bytes, contentType, typeof expires], ['ff00', 'image/png', 'string'])
+
+  await untilText(page, '#versions', /expires/)
+  await press(page, 'Replace')
+  await page.run(`{
+    const [chosen, input] = [new DataTransfer(), document.querySelector('[type=file]')]
+    chosen.items.add(new File([Uint8Array.of(254, 13, 10)], 'new.gif', { type: 'image/gif' }))
+    input.files = chosen.files
+    input.dispatchEvent(new Event('change'))
+  }`)
+  await untilText(page, '#file', /new\.gif, 3 B/)
+  t.deepEqual(await written(), ['fe0d0a', 'image/gif', expires])
+}
 
 const TEXTS = [
   'ring\r\ntwise\r\n',
@@ -802,15 +886,14 @@ inChromium('records show as a table, with odd names, expiries and a count (needs
   await press(page, 'Write')
   await untilText(page, '.keys', /^Key\s+plan\s+alice/)
 
-  // A large value is split over several text areas, and comes together again.
   const large = JSON.stringify(Array.from({ length: 9_000 }, (_, at) => `😀${at}`))
   await press(page, 'New key')
   await type(page, '#new-key [name=key]', 'large')
   await type(page, '#new-key textarea', large)
-  await type(page, '#new-key textarea:last-child', 'last', /8999/)
+  await type(page, '#new-key textarea', 'last', /8999/)
   await type(page, '[name=expiry]', 'after')
   await type(page, '[name=amount]', '5')
-  t.true(await page.run("document.querySelectorAll('textarea').length > 1"))
+  t.is(await page.run("document.querySelectorAll('textarea').length"), 1)
   await press(page, 'Create')
   await untilText(page, '.keys', /large.*in 5 h/s)
   t.is(`${(await node.request('GET', '/v1/kv/people%20/large')).body}`, large.replace('8999', 'last'))

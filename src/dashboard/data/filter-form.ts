@@ -1,0 +1,78 @@
+/** The form that narrows the table of keys to a range or a query. */
+import type { IndexJson } from '../../common/status/cluster-json.js'
+import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
+import { go, type Place } from '../address.js'
+import { html, submitted } from '../dom.js'
+import { Form } from '../form.js'
+import type { ListFollower } from './followers.js'
+import { GROUPED, type Range } from './keys.js'
+
+const EMPTY = {
+  prefix: '',
+  index: '',
+  equals: '',
+  start: '',
+  end: '',
+  reverse: '',
+  from: '',
+  below: '',
+  startsWith: '',
+}
+
+export class FilterForm {
+  readonly #form: Form<keyof typeof EMPTY>
+
+  constructor({ cursor: _, ...range }: Range, changed: () => void) {
+    this.#form = new Form({ ...EMPTY, ...range }, changed)
+  }
+
+  panel(place: Place, { range, indexes }: ListFollower): Node {
+    const form = this.#form
+    const { prefix: _, cursor: __, index, equals, ...folded } = range
+    const hasQuery = indexes.length > 0 || index !== undefined
+    const fields = indexes.map((one) => [indexName(one), fieldLabel(one)] as const)
+    const onsubmit = submitted(() => {
+      // A value is meant for the only index.
+      if (form.values.equals && indexes.length === 1) form.fill({ index: indexName(indexes[0]!) })
+      go({ ...place, range: form.values })
+    })
+    return html(
+      'form',
+      { id: 'range', class: 'row fields', onsubmit },
+      form.input('prefix', '', { placeholder: 'Key prefix' }),
+      hasQuery &&
+        html(
+          'div',
+          { id: 'query', class: 'row' },
+          form.select('index', '', [['', 'Filter by …'], ...fields], { 'aria-label': 'Filter by field' }),
+          form.input('equals', '', { placeholder: 'equals' }),
+        ),
+      html('button', { id: 'search', class: 'quiet' }, 'Search'),
+      html(
+        'details',
+        {},
+        html('summary', {}, 'Range', Object.keys(folded).length > 0 && html('b', { class: 'tag' }, 'in use')),
+        html(
+          'div',
+          { class: 'row' },
+          form.input('start', 'From key'),
+          form.input('end', 'Below key'),
+          form.checkbox('reverse', 'Reverse'),
+        ),
+        hasQuery &&
+          html(
+            'div',
+            { class: 'row' },
+            form.input('from', 'Field from'),
+            form.input('below', 'Field below'),
+            form.input('startsWith', 'Field starts with'),
+          ),
+      ),
+      indexes.map((one) => !one.ready && html('small', {}, `${fieldLabel(one)}: ${indexStateText(one)}`)),
+    )
+  }
+}
+
+function indexName({ field, grouped }: IndexJson): string {
+  return grouped ? GROUPED + field : field
+}
