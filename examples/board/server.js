@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
+import { connect } from 'rotunda/client'
 import { NodeProcess } from './node-process.js'
 
 const port = Number(process.env.PORT ?? 7420)
@@ -69,6 +70,12 @@ try {
       if (!(await node.start())) throw new Error(`${node.name} did not start.`)
     }),
   )
+  const db = await connect(`http://127.0.0.1:${port + 1}`, { timeoutMs: 30_000 })
+  await db
+    .documents('items')
+    .index('done')
+    .create()
+    .finally(() => db.close())
   console.log(`The board is at http://localhost:${port}. Open it in two windows. Ctrl-C stops it.`)
 } catch (error) {
   // After Ctrl-C the server is closed, and the nodes have ended for that reason.

@@ -1,6 +1,7 @@
-/** The page: the list, who is here, and the nodes with their buttons. */
+/** The page: the list, what is next, who is here, and the nodes with their buttons. */
 import { open } from 'rotunda/client'
 import { shoppingList } from './list.js'
+import { nextUp } from './next-up.js'
 import { presence } from './presence.js'
 
 const NAMES =
@@ -49,7 +50,7 @@ function showNodes(nodes) {
 const db = open((await readNodes()).map(({ url }) => url))
 const showProblem = ({ message }) =>
   setText(document.querySelector('#problem'), `${message}. Reload the page.`)
-for (const opening of [shoppingList(db), presence(db, me, showPeople)])
+for (const opening of [shoppingList(db), nextUp(db), presence(db, me, showPeople)])
   opening.then(
     (mirror) => mirror.subscribeToStatus(() => mirror.error && showProblem(mirror.error)),
     showProblem,

@@ -42,6 +42,12 @@ async function see(pages: readonly Page[], ...items: string[]): Promise<void> {
     await until(`a page lists ${items}`, async () => (await page.run(shown)) === String(items))
 }
 
+const seeNext = (page: Page, ...items: string[]): Promise<void> =>
+  until(
+    `${items} are next`,
+    async () => (await page.run(`${element('#next-up')}.textContent`)) === `Next up: ${items.join(', ')}`,
+  )
+
 const meet = (page: Page, count: number): Promise<void> =>
   until(`${count} are here`, () => page.run(`document.querySelectorAll('#people li').length === ${count}`))
 
@@ -102,17 +108,33 @@ async function useInTwoBrowsers(t: TestContext, port: number): Promise<void> {
     new MutationObserver((all) => { for (const one of all) removed += one.removedNodes.length })
       .observe(${element('#items')}, { childList: true })`)
   const others = [MARKUP]
+  const db = await connect(
+    [1, 2, 3].map((node) => `http://127.0.0.1:${port + node}`),
+    { timeoutMs: 30_000 },
+  )
+  t.after(() => db.close())
+  const items = db.documents('items')
   for (const node of ['n1', 'n2', 'n3']) {
     await press(ben, node, 'down')
     assert.ok(await isPortFree('127.0.0.1', port + Number(node[1])), `${node} has ended`)
     others.push(`without ${node}`)
     await add(ben, others.at(-1)!)
     await see([anna], 'oat mi', ...others)
+    // The window is full from the first round on. An older item pushes the last one out, and its removal brings that back.
+    await seeNext(anna, 'milk', MARKUP, 'without n1')
+    await items.set('0', { text: node, done: false })
+    await seeNext(anna, node, 'milk', MARKUP)
+    await see([anna], node, 'oat mi', ...others)
+    await items.delete('0')
+    await see([anna], 'oat mi', ...others)
+    await seeNext(anna, 'milk', MARKUP, 'without n1')
     await press(ben, node, 'up')
   }
+  await see([ben], 'milk', ...others)
   await click(ben, '#items .done')
   await see([anna], '+oat mi', ...others)
-  assert.equal(await anna.run('removed'), 0)
+  await seeNext(anna, ...others.slice(0, 3))
+  assert.equal(await anna.run('removed'), 3, 'only the three older items were removed')
   await anna.send('Input.insertText', { text: 'lk' })
   await enter(anna)
   await see(both, '+oat milk', ...others)
