@@ -4,17 +4,16 @@ import { Agent, request } from 'node:http'
 import { Duplex, Readable } from 'node:stream'
 import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
 import { limits } from '../../../src/common/limits.js'
-import type { RotundaNode } from '../../../src/node/7-assembly/node.js'
 import { OWNER } from '../../../src/server/access.js'
 import { FEATURES } from '../../../src/server/features.js'
 import { newServer, registerRoutes } from '../../../src/server/http/server.js'
-import { ServerState } from '../../../src/server/state.js'
 import { ClientConnection } from '../../../src/server/websocket/connection.js'
 import { BinaryFormat } from '../../../src/server/websocket/formats.js'
 import { topologyOf, topologySignature } from '../../../src/server/websocket/operations.js'
 import type { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import type { SimHost } from '../sim/host.js'
 import type { Prng } from '../sim/prng.js'
+import { serverStateOf } from '../sim/server-state.js'
 
 /** The address of all clients in the fabric. */
 export const CLIENTS = 'clients'
@@ -228,14 +227,8 @@ function socketTo(carry: (work: () => void, bytes?: number) => void, other: () =
   return Object.assign(socket, { setTimeout: self, setKeepAlive: self, ref: self, unref: self })
 }
 
-function serverOf({ node, name }: SimHost, random: Prng) {
-  const database = node as RotundaNode
-  const state = new ServerState({
-    ...{ database, clock: database.clock, random, version: '', nodeName: name, allowedHosts: [name] },
-    log: { debug: nothing, info: nothing, warn: nothing, error: console.error } as never,
-    audit: { record: nothing } as never,
-    secrets: [Buffer.alloc(32)],
-  })
+function serverOf(host: SimHost, random: Prng) {
+  const state = serverStateOf(host, random)
   const makeHttp = async () => {
     const app = newServer(state)
     registerRoutes(app, state)

@@ -23,6 +23,7 @@ export interface Feature {
     | 'odd-quorums'
     | 'expiry'
     | 'join-leave'
+    | 'indexes'
     | 'watches'
   )[]
   /** The smallest cluster and N that it makes sense in. */
@@ -112,6 +113,12 @@ const OF_CLIENTS = {
     effect: ['queries with matches', 'query indexes-need-upgrade'],
     needs: ['anti-entropy'],
     draw: () => ({ indexes: true }),
+  },
+  windows: {
+    effect: ['changes of ready windows'],
+    weight: 0.5,
+    needs: ['anti-entropy', 'indexes'],
+    draw: (prng) => ({ windows: prng.whole(2, 6) }),
   },
   documents: {
     effect: ['changes acknowledged'],

@@ -26,6 +26,7 @@ import { removeNamesakes } from './scenarios/join-leave.js'
 import { drawRange, inRange, requestOf, type SimRange, textOf } from './scenarios/listings.js'
 import type { SharedKeyScenario } from './scenarios/shared-keys.js'
 import type { WatchScenario } from './scenarios/watches.js'
+import type { WindowScenario } from './scenarios/windows.js'
 
 /** Deadlines of the steps after healing. */
 const WHOLE_MS = 180_000
@@ -65,7 +66,10 @@ export class FinalPhase {
 
   run(
     sessions: ExpiryScenario | undefined,
-    watches: WatchScenario | undefined,
+    {
+      watches,
+      windows,
+    }: { readonly watches: WatchScenario | undefined; readonly windows: WindowScenario | undefined },
     atomic: AtomicScenario | undefined,
     documents: DocumentScenario | undefined,
     shared: SharedKeyScenario | undefined,
@@ -74,6 +78,7 @@ export class FinalPhase {
     const steps = [
       () => watches === undefined || this.#checkWatchers(watches),
       () => this.#awaitHealthy(),
+      () => windows?.check(this.#runUntil) ?? true,
       () => this.#awaitIdle(),
       () => this.#countMembers(),
       () => this.#serve(),

@@ -197,7 +197,13 @@ export class Simulation {
     if (this.#form() && (chain ? this.#chain(chain) : this.#safety()) && outlasts())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run(this.#sessions, this.#watches, this.#atomic, this.#documents, this.#shared)
+      ).run(
+        this.#sessions,
+        { watches: this.#watches, windows: this.#indexes?.windows },
+        this.#atomic,
+        this.#documents,
+        this.#shared,
+      )
     this.#atomic?.judge()
     if (!this.#violations.any) this.#updates?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any) this.#tenants.judge((untilMs, done) => this.#runUntil(untilMs, done))

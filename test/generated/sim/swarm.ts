@@ -178,6 +178,8 @@ export interface Config {
   readonly groups: boolean
   /** Extra clients write and query keys with indexes, which are created and dropped meanwhile. */
   readonly indexes: boolean
+  /** The number of queries on those keys that clients keep as live windows. */
+  readonly windows: number
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
   readonly documentClients: number
   /** Clients of exact updates, and the calls of all of them. */
@@ -271,6 +273,7 @@ const NO_FEATURES = {
   lists: false,
   groups: false,
   indexes: false,
+  windows: 0,
   sites: 0,
   sitesApartMs: 0,
   siteOutages: 0,

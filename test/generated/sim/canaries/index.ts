@@ -33,6 +33,7 @@ import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 import { UPDATE_CANARIES } from './updates.js'
 import { WATCH_CANARIES } from './watch.js'
 import { WHOLENESS_CANARIES } from './wholeness.js'
+import { WINDOW_CANARIES } from './windows.js'
 
 export type { Canary, Patch, SeedCanary, TestCanary } from './canary.js'
 
@@ -61,6 +62,7 @@ export const CANARIES: readonly Canary[] = [
   ...LISTING_CANARIES,
   ...GROUP_CANARIES,
   ...INDEX_CANARIES,
+  ...WINDOW_CANARIES,
   ...TENANT_CANARIES,
   ...SITE_CANARIES,
   ...SPACE_CANARIES,

@@ -30,6 +30,7 @@ export const INVARIANTS = {
   properties: 'a member lacks the properties of a bucket, or has dropped ones again',
   listing: 'a listing does not show exactly the live keys',
   queries: 'a query lacks a key that a quorum read shows as matching, or lists another',
+  windows: 'a live window exceeds its limit, outlives its index or token, or differs from its query at rest',
   indexes: 'an index did not get ready, or the entries on a disk are not those of its rows',
   sites: 'a site does not read its own local writes, or a write with w=zones would be lost with a site',
   crash: 'a node crashed or gave up',

@@ -15,6 +15,7 @@ import { IndexedBucket, NUMBERS, TERMS, TEXTS, valuesIn } from '../indexed-bucke
 import type { Prng } from '../prng.js'
 import { textOf } from './listings.js'
 import { ScenarioScheduler } from './scheduler.js'
+import { type Index, WindowScenario } from './windows.js'
 
 const WRITERS = 3
 const KEYS_OF_A_WRITER = 3
@@ -26,13 +27,8 @@ const LOOK_MS = 500
 /** Longer than a request takes. */
 const AGAIN_MS = 2_000
 
-interface Index {
-  readonly bucket: IndexedBucket
-  readonly field: Field
-  readonly grouped: boolean
-}
-
 export class IndexScenario {
+  readonly windows: WindowScenario | undefined
   readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #scheduler: ScenarioScheduler
@@ -50,6 +46,7 @@ export class IndexScenario {
     this.#buckets = (deps.world.config.atomicClients > 0 ? [false, true] : [false]).map(
       (isAtomic) => new IndexedBucket(deps, prng.split(`atomic ${isAtomic}`), isAtomic),
     )
+    this.windows = deps.world.config.windows > 0 ? new WindowScenario(deps, prng.split('windows')) : undefined
     this.#groupedField = prng.pick(FIELDS)
     this.#indexes = this.#buckets.flatMap((bucket) => [
       ...FIELDS.map((field) => ({ bucket, field, grouped: false })),
@@ -70,10 +67,12 @@ export class IndexScenario {
       this.#operate(index, 'create', prng.chance(0.7) ? 0 : this.#deps.world.sometime(prng))
       if (prng.chance(0.4)) this.#operate(index, 'drop', this.#deps.world.sometime(prng))
     }
+    this.windows?.start(this.#indexes, drawQuery)
   }
 
   stop(): void {
     this.#scheduler.stop()
+    this.windows?.stop()
   }
 
   /** After all repairs: every index gets ready, agrees with reads and with the rows of each disk, and goes when it is dropped. */
@@ -114,7 +113,9 @@ export class IndexScenario {
       ),
     )
     this.#await(runUntil, () => faults(FIELDS, [this.#groupedField]))
-    this.#changeAll(runUntil, 'drop')
+    const drop = () => this.#changeAll(runUntil, 'drop')
+    if (this.windows === undefined) drop()
+    else this.windows.checkDrop(runUntil, drop)
     this.#await(runUntil, () => faults([]))
   }
 
