@@ -2,6 +2,8 @@
 
 const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
+/** Browsers round their clocks. */
+const CLOCK_SLACK_MS = 200
 const EVENT_STREAM = 'text/event-stream'
 const NO_NODE = 'the server there is not a Rotunda node'
 
@@ -34,15 +36,23 @@ interface RequestOptions {
   readonly signal?: AbortSignal
 }
 
-/** The API token. It is kept for this tab only, until the tab closes. */
-export const token = {
-  get value(): string | undefined {
-    return sessionStorage.getItem(TOKEN) ?? undefined
-  },
-  set value(text: string | undefined) {
-    if (text === undefined) sessionStorage.removeItem(TOKEN)
-    else sessionStorage.setItem(TOKEN, text)
-  },
+/**
+ * The API token. Each node is another origin, whose storage no sign-out elsewhere can clear. So the token lives in this
+ * document, and passes only to one that takes its place directly, as in a reload. Back never finds a session.
+ */
+export const token = { value: inheritedToken() }
+
+/** Call it when the document is left. */
+export function bequeathToken(): void {
+  if (token.value !== undefined) sessionStorage.setItem(TOKEN, `${Date.now()} ${token.value}`)
+  token.value = undefined
+}
+
+function inheritedToken(): string | undefined {
+  const [leftMs, text] = sessionStorage.getItem(TOKEN)?.split(' ') ?? []
+  sessionStorage.removeItem(TOKEN)
+  // A document is left only after the next has begun to load.
+  return Number(leftMs) >= Date.now() - performance.now() - CLOCK_SLACK_MS ? text : undefined
 }
 
 /** Throws ApiError or NoAnswerError. */

@@ -46,7 +46,11 @@ export class Failover {
     return [
       `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the dashboard switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
-        html('a', { class: 'main', href: urlOf(found) + location.hash }, `Continue at ${found.name}`),
+        html(
+          'a',
+          { class: 'main', href: urlOf(found) + location.hash, onclick: signOut },
+          `Continue at ${found.name}`,
+        ),
         isLeaving && button('Stay here', () => this.#stay()),
       ]),
     ]
@@ -62,7 +66,10 @@ export class Failover {
     if (answering !== undefined && !isInUse())
       this.#leaving = setTimeout(() => {
         if (isInUse()) this.#stay()
-        else location.assign(urlOf(answering) + location.hash)
+        else {
+          signOut()
+          location.assign(urlOf(answering) + location.hash)
+        }
       }, LEAVE_MS)
     this.#changed()
   }
@@ -78,6 +85,11 @@ export class Failover {
     this.#leaving = undefined
     this.#found = undefined
   }
+}
+
+/** Nothing of the session stays behind in the storage of the node that is left. */
+function signOut(): void {
+  addEventListener('pagehide', () => sessionStorage.clear(), { once: true })
 }
 
 /** True if the tab is hidden or the user may be typing. There is no automatic redirect then. */

@@ -10,6 +10,12 @@ export function loginPanel(refused: string | undefined, hasUnsavedText: boolean,
     const input = (event.target as HTMLFormElement).elements.namedItem('token') as HTMLInputElement
     const text = input.value.trim()
     if (text === '') return input.focus()
+    // A browser would not send other letters, and its error looks like that of a node that is down.
+    const [odd] = /[^!-~]/u.exec(text) ?? []
+    if (odd !== undefined) {
+      input.setCustomValidity(`No token has ${JSON.stringify(odd)} in it. Copy the token again.`)
+      return void input.reportValidity()
+    }
     token.value = text
     input.value = ''
     done()
@@ -40,6 +46,7 @@ export function loginPanel(refused: string | undefined, hasUnsavedText: boolean,
         placeholder: 'rotunda_…',
         spellcheck: 'false',
         required: true,
+        oninput: ({ target }: Event) => (target as HTMLInputElement).setCustomValidity(''),
         'aria-describedby': 'token-note',
       }),
       html('button', { class: 'main' }, 'Show the cluster'),
@@ -49,7 +56,7 @@ export function loginPanel(refused: string | undefined, hasUnsavedText: boolean,
       { id: 'token-note', class: wasShown ? 'refused' : 'note', role: wasShown ? 'alert' : undefined },
       wasShown
         ? `This token cannot open the dashboard. ${refused ?? ''}`
-        : 'It stays in this tab, and is forgotten when you close it.',
+        : 'It stays in this tab, and is forgotten when you close it or leave this page.',
     ),
   )
 }

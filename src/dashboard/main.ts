@@ -3,7 +3,7 @@
 import { duration } from '../diagnostics/amounts.js'
 import { ActivityPanel } from './activity-panel.js'
 import { addressOf, VIEWS, viewOf } from './address.js'
-import { token } from './api.js'
+import { ApiError, bequeathToken, token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
 import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
@@ -91,7 +91,7 @@ function bar(state: State): Node {
         html('span', { class: state.isLost ? 'pulse is-lost' : 'pulse', 'aria-hidden': 'true' }),
         timeText(state.answeredMs),
       ),
-    token.value !== undefined && button('Forget the token', forget),
+    token.value !== undefined && button('Sign out', signOut),
   )
 }
 
@@ -104,7 +104,7 @@ function hasUnsavedText(): boolean {
   return (dataPanel ?? lockedPanel)?.hasUnsavedText === true
 }
 
-function forget(): void {
+function signOut(): void {
   if (!mayDiscard(hasUnsavedText())) return
   removeEventListener('beforeunload', askBeforeLeaving)
   token.value = undefined
@@ -213,6 +213,12 @@ function lost(seen: Snapshot): Child {
 
 addEventListener('hashchange', () => (dataPanel ? dataPanel.navigate() : redraw()))
 addEventListener('beforeunload', askBeforeLeaving)
+addEventListener('pagehide', ({ persisted }) => {
+  const isSignedIn = token.value !== undefined
+  bequeathToken()
+  // The browser keeps this document for Back.
+  if (persisted && isSignedIn) known.fail(new ApiError(401, 'UNAUTHENTICATED', ''))
+})
 addEventListener('click', ignoreSecondClick, { capture: true })
 // Buckets cannot be watched. A user who returns from another window may have made one there.
 addEventListener('focus', () => dataPanel?.buckets.load())

@@ -147,6 +147,9 @@ inChromium(
 
     const page = await open(t, node.url)
     await untilText(page, 'h1', /^Sign in/)
+    await type(page, '#token', 'rotunda_abc…')
+    await press(page, 'Show')
+    t.regex(await page.run("document.querySelector('#token').validationMessage"), /No token has "…"/)
     await type(page, '#token', `rotunda_${'x'.repeat(43)}`)
     await press(page, 'Show')
     await untilText(page, '#token-note', /unknown, was revoked, or has expired/)
@@ -231,13 +234,34 @@ async function outlastToken(
   t.is(await page.run("document.querySelectorAll('section').length"), 0)
   await type(page, '#token', narrow.token)
   await press(page, 'Show')
-  await untilText(page, 'body', /Forget the token.*What you have typed is kept.*A narrow token allows only/s)
+  await untilText(page, 'body', /Sign out.*What you have typed is kept.*A narrow token allows only/s)
   await type(page, '#token', token)
   await press(page, 'Show')
   await press(page, 'Write')
   await untilText(page, '#key', /Written at.*"note": "typed"/s)
-  await press(page, 'Forget the token')
+  await leaveAndReturn(t, page, node, token)
+  await press(page, 'Sign out')
   await untilText(page, 'body', /^Rotunda\s+Sign in/)
+}
+
+/** A reload keeps the session. A visit to another origin ends it, with or without the browser's cache for Back. */
+async function leaveAndReturn(t: ExecutionContext, page: Page, node: TestNode, token: string): Promise<void> {
+  await page.run('window.isOld = true; location.reload()')
+  await until('it has reloaded', () => page.read('window.isOld === undefined'))
+  await untilText(page, '#key', /"note": "typed"/)
+  for (const prepare of ['', 'navigator.locks.request("no cache", () => new Promise(() => {}))']) {
+    await page.run(`${prepare}; location.assign('${node.url.replace('127.0.0.1', 'localhost')}')`)
+    await until('it has left', () => page.read("location.hostname === 'localhost'"))
+    await untilText(page, 'h1', /^Sign in/)
+    await sleep(300)
+    await page.run('history.back()')
+    await until('it is back', () => page.read("location.hostname === '127.0.0.1'"))
+    await untilText(page, 'body', /^Rotunda\s+Sign in/)
+    t.is(await page.run("document.querySelectorAll('section').length"), 0)
+    await type(page, '#token', token)
+    await press(page, 'Show')
+    await untilText(page, '#key', /"note": "typed"/)
+  }
 }
 
 /** The token may read all buckets, and write `cart` and those that begin with `shop-`. */
