@@ -201,8 +201,8 @@ export class ChangesPanel {
           { class: 'refused' },
           html('strong', {}, majorityLossForecast(`${values.member}`, plan.majorityLoss)),
         ),
-      ...(plan.warnings ?? []).map(({ problem }) =>
-        html('p', { class: 'refused' }, html('strong', {}, `Afterwards: ${problem}.`)),
+      ...(plan.warnings ?? []).map(({ problem, remedy }) =>
+        html('p', { class: 'refused' }, html('strong', {}, `Afterwards: ${problem}.`), ` ${remedy}.`),
       ),
       html('p', {}, html('strong', {}, moved(plan))),
       plan.zones !== undefined &&
@@ -222,7 +222,7 @@ export class ChangesPanel {
           button(
             change.does(values),
             () => void this.#make(change, values),
-            isForEver(change) ? 'danger' : 'main',
+            isForEver(change) || plan.n.after < plan.n.before ? 'danger' : 'main',
           ),
           button('Change nothing', () => this.#show(undefined)),
         ),

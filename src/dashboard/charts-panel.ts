@@ -1,6 +1,7 @@
 /** Charts of this node's request rate and latency over the last minutes. */
+import { GOAL_MS } from '../common/status/terms.js'
 import { html, svg } from './dom.js'
-import { GOAL_MS, SHOWN_MS, serviceFigures, type Traffic } from './traffic.js'
+import { LONGEST_DRAWN_MS, SHOWN_MS, serviceFigures, type Traffic } from './traffic.js'
 
 const [WIDTH, HEIGHT] = [300, 72]
 
@@ -43,13 +44,17 @@ const CHARTS: readonly Chart[] = [
   },
 ]
 
-export function chartsPanel(traffic: readonly Traffic[]): Node[] {
-  const { p999Ms, withinGoal, versions } = serviceFigures(traffic)
+/** `nowMs` is by the node's clock. */
+export function chartsPanel(traffic: readonly Traffic[], nowMs: number): Node[] {
+  const recent = traffic.filter(({ sinceMs }) => sinceMs > nowMs - SHOWN_MS)
+  const drawn = recent.filter(({ sinceMs, atMs }) => atMs - sinceMs <= LONGEST_DRAWN_MS)
+  const { p999Ms, withinGoal, failed, versions } = serviceFigures(recent)
   return [
-    ...CHARTS.map((one) => chart(traffic, one)),
+    ...CHARTS.map((one) => chart(drawn, nowMs, one)),
     figures('Answers in these 4 minutes', [
       ['99.9 % within', milliseconds(p999Ms), ' ms'],
       [`within ${GOAL_MS} ms`, percent(withinGoal), ' %'],
+      ['failed', percent(failed), ' %'],
     ]),
     figures(
       'Versions that reads saw',
@@ -84,24 +89,23 @@ function milliseconds(ms: number | undefined): string {
   return ms < 10 ? ms.toFixed(1) : `${Math.round(ms)}`
 }
 
-function chart(traffic: readonly Traffic[], { title, unit, least, text, lines }: Chart): Node {
+function chart(traffic: readonly Traffic[], nowMs: number, { title, unit, least, text, lines }: Chart): Node {
   const most = niceAbove(
     Math.max(least, ...lines.flatMap(({ field }) => traffic.map((one) => one[field] ?? 0))),
   )
-  const now = traffic.at(-1)
-  const x = (atMs: number) => WIDTH - ((now!.atMs - atMs) / SHOWN_MS) * WIDTH
+  const now = traffic.findLast(({ atMs }) => atMs > nowMs - LONGEST_DRAWN_MS)
+  const x = (atMs: number) => (WIDTH - ((nowMs - atMs) / SHOWN_MS) * WIDTH).toFixed(1)
   const path = ({ style, field }: Line) => {
-    let isDrawing = false
+    let drawnUntilMs: number | undefined
     return traffic
-      .map(({ atMs, [field]: value }) => {
+      .map(({ sinceMs, atMs, [field]: value }) => {
         // Nothing is drawn where nothing failed.
-        if (value === undefined || (value === 0 && style === 'failed')) {
-          isDrawing = false
-          return ''
-        }
-        const to = `${isDrawing ? 'L' : 'M'}${x(atMs).toFixed(1)} ${(HEIGHT - (value / most) * HEIGHT).toFixed(1)}`
-        isDrawing = true
-        return to
+        if (value === undefined || (value === 0 && style === 'failed')) return ''
+        const y = (HEIGHT - (value / most) * HEIGHT).toFixed(1)
+        // Where nothing was measured, the line has a gap.
+        const start = sinceMs === drawnUntilMs ? '' : `M${x(sinceMs)} ${y}`
+        drawnUntilMs = atMs
+        return `${start}L${x(atMs)} ${y}`
       })
       .join('')
   }

@@ -17,6 +17,8 @@ export interface Snapshot {
   readonly arrived: TransferProgress | undefined
   /** Oldest first. */
   readonly traffic: readonly Traffic[]
+  /** The node's clock at its last answer. */
+  readonly atMs: number
   /** The age of the oldest report of another member. The node asks few of them at a time. */
   readonly oldestReportSeconds: number
   /** When the node answered last. */
@@ -73,6 +75,7 @@ export class ClusterState {
       findings: typeof look === 'string' ? [notJoinedFinding(look)] : findingsOf(look),
       arrived: this.#arrived(cluster),
       traffic: this.#traffic,
+      atMs,
       oldestReportSeconds:
         Math.max(0, ...[...this.#views.values()].map((view) => atMs - view.answeredMs)) / 1_000,
       answeredMs: Date.now(),
@@ -82,6 +85,8 @@ export class ClusterState {
 
   fail(error: Error): void {
     const state = this.#state
+    // The node may start again, and count past this reading.
+    this.#reading = undefined
     if (needsOtherToken(error)) {
       this.#forget()
       this.#set({ is: 'locked', refused: error.message })
@@ -101,7 +106,6 @@ export class ClusterState {
   /** Clears the cached state, so that a user without a token does not see earlier data. */
   #forget(): void {
     this.#ring = undefined
-    this.#reading = undefined
     this.#traffic = []
     this.#views.clear()
   }
@@ -123,9 +127,9 @@ export class ClusterState {
     const reading = readingOf(atMs, new Map(processes))
     const traffic = this.#reading && trafficBetween(this.#reading, reading)
     this.#reading = reading
-    if (traffic === undefined) return
-    const recent = this.#traffic.filter((earlier) => earlier.atMs > atMs - SHOWN_MS && earlier.atMs < atMs)
-    this.#traffic = [...recent, traffic]
+    this.#traffic = [...this.#traffic, ...(traffic ? [traffic] : [])].filter(
+      (one) => one.sinceMs > atMs - SHOWN_MS && one.atMs <= atMs,
+    )
   }
 
   /** Only a new owner knows which partitions it has received. */

@@ -63,9 +63,12 @@ function draw(state: State): void {
 function titleOf(state: State): string {
   if (state.is !== 'seen') return 'Rotunda'
   const self = selfOf(state)
-  const urgent = state.findings.filter(({ urgency }) => urgency === 'now').length
-  const mood = state.isLost ? 'gone' : urgent > 0 ? `${urgent} to do now` : 'well'
-  return `${self}: ${mood} · Rotunda`
+  // A hidden tab hears nothing, so it could only repeat an old verdict.
+  if (document.hidden) return `${self} · Rotunda`
+  if (state.isLost) return `${self}: gone · Rotunda`
+  const { mood } = verdictOf(state.cluster, state.ring, state.findings, state.look)
+  const { length } = state.findings.filter(({ urgency }) => urgency === mood)
+  return `${self}: ${mood === 'well' ? mood : `${length} to do ${mood}`} · Rotunda`
 }
 
 function selfOf({ cluster }: Snapshot): string {
@@ -194,7 +197,7 @@ function activityView(seen: Snapshot): Child[] {
       'section',
       { id: 'traffic', class: 'card' },
       html('h2', {}, `Requests at ${selfOf(seen)}`),
-      html('div', { class: 'charts' }, chartsPanel(seen.traffic)),
+      html('div', { class: 'charts' }, chartsPanel(seen.traffic, seen.atMs + Date.now() - seen.answeredMs)),
     ),
     html('section', { id: 'activity', class: 'card' }, activityPanel.panel()),
     html(
@@ -222,6 +225,9 @@ addEventListener('pagehide', ({ persisted }) => {
 addEventListener('click', ignoreSecondClick, { capture: true })
 // Buckets cannot be watched. A user who returns from another window may have made one there.
 addEventListener('focus', () => dataPanel?.buckets.load())
-document.addEventListener('visibilitychange', () => dataPanel?.resume())
+document.addEventListener('visibilitychange', () => {
+  dataPanel?.resume()
+  if (document.hidden) document.title = titleOf(known.state)
+})
 redraw()
 stream.open()

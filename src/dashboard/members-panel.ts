@@ -91,7 +91,7 @@ function place({ zone, weight, address }: MemberJson, hasZones: boolean): string
 /** An icon, the state, and its duration. */
 function stateOf(member: Host): Child[] {
   const { unhealthyProcess } = member
-  const { status, liveness, incomplete, silentSeconds, address } = unhealthyProcess ?? member
+  const { status, liveness, incomplete, silentSeconds, address, isNew } = unhealthyProcess ?? member
   const who = unhealthyProcess === undefined ? '' : `${unhealthyProcess.name} `
   const since = silentSeconds == null ? '' : ` for ${duration(silentSeconds)}`
   const signed = (sign: string, mood: string, word: string) => [
@@ -99,6 +99,7 @@ function stateOf(member: Host): Child[] {
     html('span', { class: 'state' }, `${who}${word}`),
   ]
   if (address === '') return signed('○', 'soon', 'has not joined yet')
+  if (isNew && silentSeconds == null) return signed('◔', 'busy', 'joining')
   if (liveness === 'suspected') return signed('◐', 'now', `silent${since}`)
   if (liveness === 'down') return signed('✕', 'now', `down${since}`)
   if (incomplete) return signed('◐', 'soon', 'rebuilding')

@@ -6,6 +6,7 @@ export interface Reading extends KeyRequestsJson {
   readonly atMs: number
   /** The ids of the processes that were counted. */
   readonly of: string
+  readonly inTime: number
 }
 
 const NO_READS = [0, 0, 0]
@@ -21,13 +22,16 @@ export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyReques
     reads: sum(({ reads }) => reads),
     writes: sum(({ writes }) => writes),
     failures: sum(({ failures }) => failures),
+    inTime: sum(({ inTime = 0 }) => inTime),
     versions: NO_READS.map((_, index) => sum(({ versions }) => versions[index]!)),
     limitsSeconds,
     counts: all[0]!.counts.map((_, index) => sum(({ counts }) => counts[index]!)),
   }
 }
 
-export interface Traffic extends Pick<KeyRequestsJson, 'limitsSeconds' | 'counts' | 'versions'> {
+export interface Traffic extends Pick<KeyRequestsJson, 'limitsSeconds' | 'counts' | 'versions' | 'failures'> {
+  readonly inTime: number
+  readonly sinceMs: number
   readonly atMs: number
   readonly readsPerSecond: number
   readonly writesPerSecond: number
@@ -40,6 +44,9 @@ export interface Traffic extends Pick<KeyRequestsJson, 'limitsSeconds' | 'counts
 /** The time span of the charts. */
 export const SHOWN_MS = 4 * 60_000
 
+/** A longer interval, as of a hidden tab, is not drawn: its mean would hide an outage. */
+export const LONGEST_DRAWN_MS = 10_000
+
 /** Undefined if a process started between the readings, or is missing from one. */
 export function trafficBetween(one: Reading, other: Reading): Traffic | undefined {
   if (one.of !== other.of) return undefined
@@ -48,25 +55,28 @@ export function trafficBetween(one: Reading, other: Reading): Traffic | undefine
   if (seconds <= 0 || reads < 0 || writes < 0) return undefined
   const counts = other.counts.map((count, index) => count - one.counts[index]!)
   const { limitsSeconds, versions } = other
+  const failures = Math.max(0, other.failures - one.failures)
   return {
+    sinceMs: one.atMs,
     atMs: other.atMs,
+    failures,
+    inTime: other.inTime - one.inTime,
     limitsSeconds,
     counts,
     versions: versions.map((count, index) => count - one.versions[index]!),
     readsPerSecond: reads / seconds,
     writesPerSecond: writes / seconds,
-    failuresPerSecond: Math.max(0, other.failures - one.failures) / seconds,
+    failuresPerSecond: failures / seconds,
     p50Ms: percentile(limitsSeconds, counts, 0.5),
     p99Ms: percentile(limitsSeconds, counts, 0.99),
   }
 }
 
-/** The Dynamo paper's goal: 99.9 % of requests are answered within this time. */
-export const GOAL_MS = 300
-
 /** Shares are from 0 to 1. Each figure is undefined where there were no such requests. */
 export interface ServiceFigures {
+  /** Also undefined if more than one request in a thousand has failed. */
   readonly p999Ms: number | undefined
+  readonly failed: number | undefined
   readonly withinGoal: number | undefined
   /** Of the reads that found a value: those that saw one version, two, and more. */
   readonly versions: readonly (number | undefined)[]
@@ -79,10 +89,14 @@ export function serviceFigures(traffic: readonly Traffic[]): ServiceFigures {
   const limits = traffic.at(-1)?.limitsSeconds ?? []
   const counts = [...limits, 0].map((_, index) => total(traffic.map((one) => one.counts[index] ?? 0)))
   const versions = NO_READS.map((_, index) => total(traffic.map((one) => one.versions[index]!)))
-  const within = counts.slice(0, limits.filter((limit) => limit <= GOAL_MS / 1_000).length)
+  const requests = traffic.map(
+    (one) => ((one.readsPerSecond + one.writesPerSecond) * (one.atMs - one.sinceMs)) / 1_000,
+  )
+  const failed = share(total(traffic.map(({ failures }) => failures)), requests.map(Math.round))
   return {
-    p999Ms: percentile(limits, counts, 0.999),
-    withinGoal: share(total(within), counts),
+    p999Ms: (failed ?? 0) > 0.001 ? undefined : percentile(limits, counts, 0.999),
+    failed,
+    withinGoal: share(total(traffic.map(({ inTime }) => inTime)), counts),
     versions: versions.map((count) => share(count, versions)),
   }
 }

@@ -3,6 +3,7 @@
 import { hostName } from '../common/core-names.js'
 import type { ClusterJson, RingJson } from '../common/status/cluster-json.js'
 import { count } from '../diagnostics/amounts.js'
+import { withoutNewcomers } from '../diagnostics/cluster/reachability.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { blockingDisks } from '../diagnostics/jobs/rebalance.js'
 import { failedRequests } from '../diagnostics/load/requests.js'
@@ -29,7 +30,7 @@ export function verdictOf(
   findings: readonly Finding[],
   survey?: Survey,
 ): Verdict {
-  const meaning = meaningOf(cluster, ring, survey)
+  const meaning = meaningOf(cluster, ring, survey && withoutNewcomers(survey).settled)
   for (const mood of ['now', 'soon'] as const) {
     const [first, ...more] = findings.filter(({ urgency }) => urgency === mood)
     if (first === undefined) continue

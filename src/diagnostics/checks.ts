@@ -24,6 +24,7 @@ import {
   poorLinks,
   unableToServe,
   unknown,
+  withoutNewcomers,
 } from './cluster/reachability.js'
 import { restartLoops } from './cluster/restarts.js'
 import { expiringTokens, tokenMistakes } from './cluster/tokens.js'
@@ -140,7 +141,8 @@ const EFFECTS = new Set([
 ])
 
 /** The most urgent first, and causes before their effects. */
-export function findingsOf(survey: Survey): readonly Finding[] {
+export function findingsOf(whole: Survey): readonly Finding[] {
+  const { settled: survey, findings: ofNewcomers } = withoutNewcomers(whole)
   const missing = missingMembers(survey).map(({ name }) => name)
   const caution = `but stop no member while ${joinNames(missing)} ${missing.length === 1 ? 'is' : 'are'} unreachable`
   const all = Object.values(CHECKS)
@@ -151,7 +153,9 @@ export function findingsOf(survey: Survey): readonly Finding[] {
       if (missing.length === 0 || !STOPPING.has(check)) return found
       return found.map((finding) => ({ ...finding, remedy: `${finding.remedy} (${caution})` }))
     })
-  return URGENCIES.flatMap((urgency) => all.filter((finding) => finding.urgency === urgency))
+  return URGENCIES.flatMap((urgency) =>
+    [...all, ...ofNewcomers].filter((finding) => finding.urgency === urgency),
+  )
 }
 
 /** `waitsFor` is the node's own explanation. */

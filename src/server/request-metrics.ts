@@ -4,6 +4,7 @@
  */
 
 import { OPERATION_NAMES, OPERATIONS } from '../common/operations.js'
+import { GOAL_MS } from '../common/status/terms.js'
 import { LABEL_OF } from './operation-labels.js'
 
 const LABELS = [
@@ -24,6 +25,16 @@ const KEY_ACCESS = new Map<unknown, 'read' | 'write'>(
 export function keyAccessOf(label: unknown): 'read' | 'write' | undefined {
   return KEY_ACCESS.get(label)
 }
+
+/** The time that a lock is waited for says nothing about the node. */
+export function showsLatency(label: unknown): boolean {
+  return keyAccessOf(label) !== undefined && label !== 'lock_acquire'
+}
+
+/** From this status on, a request has failed. */
+export const FAILED = 500
+
+const IS_TIMED = LABELS.map(showsLatency)
 
 /** Upper bounds of the histogram's buckets, in seconds. 0.3 is the Dynamo paper's goal for 99.9 % of requests. */
 export const BUCKETS_SECONDS = [
@@ -55,6 +66,8 @@ export class RequestMetrics {
   readonly #statuses = new Float64Array(LABELS.length * STATUSES)
   /** Requests that the HTTP parser refused or that took too long to arrive. */
   malformed = 0
+  /** Requests for keys that did not fail, and took at most GOAL_MS. The histograms mix failures with answers. */
+  inTime = 0
 
   record(operation: Operation, status: number, elapsedMs: number): void {
     const index = LABELS.indexOf(operation)
@@ -63,6 +76,7 @@ export class RequestMetrics {
     while (bucket < BUCKETS_SECONDS.length && seconds > BUCKETS_SECONDS[bucket]!) bucket++
     this.#buckets[index * WIDTH + bucket]!++
     this.#sums[index]! += seconds
+    if (IS_TIMED[index] && status < FAILED && elapsedMs <= GOAL_MS) this.inTime++
     this.#statuses[index * STATUSES + status]!++
   }
 

@@ -492,14 +492,19 @@ export type ConditionJson = ValueOf<typeof CONDITION>
 
 // GET /v1/cluster
 
-const KEY_REQUESTS_FIELDS = object({
-  reads: COUNT,
-  writes: COUNT,
-  failures: described(COUNT, 'Those that were answered with a status of 500 or more.'),
-  versions: listOf(COUNT, 'Reads of plain keys that showed one version, two, and more.'),
-  limitsSeconds: listOf(NUMBER, 'The bounds of the latency classes.'),
-  counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
-})
+const KEY_REQUESTS_FIELDS = object(
+  {
+    reads: COUNT,
+    writes: COUNT,
+    failures: described(COUNT, 'Those that were answered with a status of 500 or more.'),
+    versions: listOf(COUNT, 'Reads of plain keys that showed one version, two, and more.'),
+    limitsSeconds: listOf(NUMBER, 'The bounds of the latency classes.'),
+    counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
+  },
+  {
+    inTime: described(COUNT, 'Those in `counts` that did not fail, and took at most 300 ms. From 0.11.0 on.'),
+  },
+)
 /** Requests for keys since the node started. */
 const KEY_REQUESTS = new NamedSchema('KeyRequests', KEY_REQUESTS_FIELDS)
 export type KeyRequestsJson = ValueOf<typeof KEY_REQUESTS>
@@ -537,6 +542,7 @@ const MEMBER_FIELDS = object(
   {
     replacedBy: described(TEXT, 'The member that replaced it, if any.'),
     refill: described(REFILL, 'Only while it is incomplete and tells this node of its progress.'),
+    isNew: described(FLAG, 'It began to join seconds ago, so its links may not be up yet.'),
     hasLeft: described(FLAG, 'Its status is `removed` because it has finished leaving.'),
     absence: keyOf(
       ABSENCES,
@@ -791,7 +797,7 @@ const PLAN_FIELDS = object(
     ),
     warnings: listOf(
       object(WARNING),
-      'Members that would lack room, and zones that would have too few members for their share.',
+      'Copies that would be deleted, members that would lack room, and zones that would have too few members for their share.',
     ),
   },
 )

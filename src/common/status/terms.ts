@@ -40,3 +40,6 @@ export function sicknessText({ pauses, pausedMs }: Record<'pauses' | 'pausedMs',
     ? 'is sick: it answers much more slowly than the other members'
     : `keeps pausing: its last ${pauses} pauses took ${Math.round(pausedMs / 1_000)} s in all`
 }
+
+/** The Dynamo paper's goal: 99.9 % of requests are answered within this time. */
+export const GOAL_MS = 300

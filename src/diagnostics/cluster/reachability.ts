@@ -216,6 +216,32 @@ export const pendingJoins: Check = ({ members }) =>
       }
     })
 
+/**
+ * A node that joins needs a moment to start and to link with every member. Until then the checks get the survey without
+ * it, and it has a finding of its own. That ends when a member has lost it, or its first seconds are over.
+ */
+export function withoutNewcomers(survey: Survey): { settled: Survey; findings: Finding[] } {
+  const misses = survey.members.flatMap(({ report }) => report?.misses ?? [])
+  const newcomers = survey.members.filter(({ id, isNew, report }) => {
+    const gaps = [...misses.filter((missed) => missed.id === id), ...(report?.misses ?? [])]
+    const isStarting = gaps.length > 0 || report === undefined || report.condition.reasons.length > 0
+    return isNew && isStarting && misses.every((missed) => missed.id !== id || missed.silentSeconds == null)
+  })
+  if (newcomers.length === 0) return { settled: survey, findings: [] }
+  const isNewcomer = ({ id }: MemberJson) => newcomers.some((one) => one.id === id)
+  const members = survey.members
+    .filter((member) => !isNewcomer(member) || member.liveness === 'self')
+    .map(({ report, ...member }) => {
+      const isLost = (missed: MemberJson) =>
+        !isNewcomer(missed) && (!isNewcomer(member) || missed.silentSeconds != null)
+      return { ...member, report: report && { ...report, misses: report.misses.filter(isLost) } }
+    })
+  const names = [...new Set(newcomers.map(({ name }) => hostName(name)))]
+  const problem = `${joinNames(names)} ${names.length === 1 ? 'has' : 'have'} just joined, and not all links are up yet`
+  const finding = { urgency: 'later', members: names, problem, remedy: 'Ask again in a few seconds' } as const
+  return { settled: { ...survey, members }, findings: [finding] }
+}
+
 /** A member whose condition is unknown does not count as healthy. */
 export const unknown: Check = ({ members }) => {
   const silent = members.filter(({ liveness, report }) => liveness === 'up' && report === undefined)

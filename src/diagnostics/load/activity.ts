@@ -12,6 +12,9 @@ import { bucketLabel } from './usage.js'
 const FIRST_ROWS = 10
 /** Well below the tenth that is promised, since figures are estimates. */
 const NOTABLE_SHARE = 0.05
+/** A node under load counts one request in 32, as 32. So a key with a smaller share needs ten such samples. */
+const SMALL_SHARE = 0.01
+const SURE_REQUESTS = 320
 
 export interface ActivityTable {
   readonly title: string
@@ -22,7 +25,8 @@ export interface ActivityTable {
 }
 
 /** Only those that have rows. */
-export function activityTables({ callers, keys, slow }: ActivityJson): ActivityTable[] {
+export function activityTables(activity: ActivityJson): ActivityTable[] {
+  const { callers, slow } = activity
   const tables = [
     {
       title: 'Heaviest callers',
@@ -34,7 +38,7 @@ export function activityTables({ callers, keys, slow }: ActivityJson): ActivityT
       title: 'Heaviest keys',
       head: ['Requests', 'Bytes', 'Bucket', 'Key'],
       figures: KEY_FIGURES.length,
-      rows: notableRows(keys, KEY_FIGURES, (one) => [bucketLabel(one), keyLabel(one)]),
+      rows: notableRows(heavyKeys(activity), KEY_FIGURES, (one) => [bucketLabel(one), keyLabel(one)]),
     },
     {
       title: 'Slowest requests',
@@ -56,9 +60,21 @@ export function activityTables({ callers, keys, slow }: ActivityJson): ActivityT
   return tables.filter(({ rows }) => rows.length > 0)
 }
 
-export function activityNotes({ callers, problems }: ActivityJson): string[] {
-  const isIdle = callers.every(({ requests }) => requests === 0)
-  return [...(isIdle ? ['No requests for data were counted in the last minute.'] : []), ...problems]
+export function activityNotes(activity: ActivityJson): string[] {
+  const { callers, keys, problems } = activity
+  if (callers.every(({ requests }) => requests === 0))
+    return ['No requests for data were counted in the last minute.', ...problems]
+  const isEven = keys.length > 0 && heavyKeys(activity).length === 0
+  return [...(isEven ? ['No key stands out: the load is spread over many.'] : []), ...problems]
+}
+
+/** Under an even load, the first keys of a ranking are only those that were sampled. */
+function heavyKeys({ callers, keys }: ActivityJson): ActivityJson['keys'] {
+  const [requests, bytes] = KEY_FIGURES.map((figure) => callers.reduce((sum, row) => sum + row[figure], 0))
+  return keys.filter((key) => {
+    const share = key.requests >= SURE_REQUESTS ? SMALL_SHARE : NOTABLE_SHARE
+    return key.requests > share * requests! || key.bytes > share * bytes!
+  })
 }
 
 /** The first rows, and later ones with a large share of any figure. */

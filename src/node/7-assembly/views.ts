@@ -9,6 +9,7 @@ import { lastBackupOf } from '../../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { EVERY_BUCKET, isMarked, layoutOf } from '../../protocol/groups/layout.js'
+import type { Change } from '../../protocol/membership/history.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { digestText } from '../../protocol/membership/ring.js'
 import {
@@ -122,11 +123,23 @@ function memberView(
     silentSeconds: heardMs === undefined ? undefined : Math.round((nowMs - heardMs) / 1_000),
     ...(absence && { absence }),
     status,
+    ...(status === 'joining' &&
+      hasJustJoined(membership.state.changes, id, ports.clock.wallMs()) && { isNew: true }),
     ...(status === 'removed' && !removed(membership.state).includes(id) && { hasLeft: true }),
     replacedBy:
       successor === undefined ? undefined : (factsOf(membership.state, successor)?.name ?? successor),
     speaks: speaksOf(facts),
   }
+}
+
+/** Several rounds of gossip and of dialling. */
+const NEW_MS = 15_000
+
+function hasJustJoined(changes: readonly Change[], id: string, wallMs: number): boolean {
+  const join = changes.find(({ kind, member, cores }) =>
+    kind === 'join' ? member === id : cores?.includes(id),
+  )
+  return join !== undefined && Math.abs(wallMs - join.atMs) < NEW_MS
 }
 
 /** One that has been emptied needs no attention. */

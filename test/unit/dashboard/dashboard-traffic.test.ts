@@ -1,6 +1,7 @@
 /** The dashboard computes rates and percentiles from two readings of a node. */
 import test from 'ava'
 import { type Reading, readingOf, serviceFigures, trafficBetween } from '../../../src/dashboard/traffic.js'
+import { RequestMetrics } from '../../../src/server/request-metrics.js'
 
 /** `counts`: requests of up to 1 ms, up to 10 ms, and longer ones. */
 function reading(
@@ -14,6 +15,7 @@ function reading(
     reads: 0,
     writes: 0,
     failures: 0,
+    inTime: 0,
     versions: [0, 0, 0],
     limitsSeconds: [0.001, 0.01],
     counts,
@@ -41,19 +43,45 @@ test('beyond the last limit it is at least as much as that', (t) => {
 
 test('the service figures cover all intervals', (t) => {
   const at = (atMs: number, counts: readonly [number, number, number], versions: number[]) =>
-    reading(atMs, counts, { limitsSeconds: [0.3, 0.5], versions })
+    reading(atMs, counts, {
+      limitsSeconds: [0.3, 0.5],
+      versions,
+      inTime: counts[0],
+      reads: counts[0] + counts[1],
+    })
   const readings = [
     at(0, [0, 0, 50], [0, 0, 9]),
     at(1, [998, 0, 50], [60, 1, 9]),
     at(2, [998, 2, 50], [97, 2, 10]),
   ]
   const traffic = readings.slice(1).map((one, index) => trafficBetween(readings[index]!, one)!)
-  t.deepEqual(serviceFigures(traffic), { p999Ms: 400, withinGoal: 0.998, versions: [0.97, 0.02, 0.01] })
+  t.deepEqual(serviceFigures(traffic), {
+    p999Ms: 400,
+    failed: 0,
+    withinGoal: 0.998,
+    versions: [0.97, 0.02, 0.01],
+  })
   t.deepEqual(serviceFigures([]), {
     p999Ms: undefined,
+    failed: undefined,
     withinGoal: undefined,
     versions: Array(3).fill(undefined),
   })
+})
+
+test('requests that fail quickly are not answered in time', (t) => {
+  const metrics = new RequestMetrics()
+  for (const [status, ms] of [
+    [404, 300],
+    [200, 301],
+    [503, 1],
+    [504, 900],
+  ] as const)
+    metrics.record('get', status, ms)
+  metrics.record('health', 200, 1)
+  const after = reading(3_000, [2, 0, 2], { reads: 4, failures: 2, inTime: metrics.inTime })
+  const figures = serviceFigures([trafficBetween(reading(0, [0, 0, 0]), after)!])
+  t.like(figures, { p999Ms: undefined, failed: 0.5, withinGoal: 0.25 })
 })
 
 test('a node that was started anew begins anew', (t) => {

@@ -384,6 +384,32 @@ test('the most urgent comes first, whatever was looked at first', (t) => {
   )
 })
 
+test('a newcomer is no alarm while its links come up, but is one once it is lost or no longer new', (t) => {
+  const found = (more: Partial<MemberJson>, isReached = false) => {
+    const n3 = member('n3', {
+      status: 'joining',
+      isNew: true,
+      liveness: 'down',
+      silentSeconds: null,
+      ...more,
+    })
+    const others = [
+      well('n1', {}, { misses: [n3] }),
+      well('n2', {}, { misses: isReached ? [] : [n3] }),
+    ] as const
+    return findingsOf(survey(...others, { ...n3, report: undefined })).filter(({ members }) =>
+      members.includes('n3'),
+    )
+  }
+  for (const isReached of [false, true]) {
+    t.like(found({}, isReached), [
+      { urgency: 'later', problem: 'n3 has just joined, and not all links are up yet' },
+    ])
+    t.is(found({ isNew: false }, isReached)[0]!.urgency, 'now')
+    t.is(found({ silentSeconds: 6 }, isReached)[0]!.urgency, 'now')
+  }
+})
+
 test('a member that nobody reaches is away, for as long as the one says that heard it last', (t) => {
   const lost = (silentSeconds: number | null) => [member('n3', { liveness: 'down', silentSeconds })]
   const gone = { ...member('n3', { liveness: 'down' }), report: undefined }

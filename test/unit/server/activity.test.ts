@@ -1,7 +1,7 @@
 /** The figures of `rotunda top`, from a request to the doctor's finding. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { activityTables, hotSpots } from '../../../src/diagnostics/load/activity.js'
+import { activityNotes, activityTables, hotSpots } from '../../../src/diagnostics/load/activity.js'
 import type { Survey } from '../../../src/diagnostics/survey.js'
 import type { Activity } from '../../../src/node/1-base/api/administration.js'
 import type { GuardStats } from '../../../src/node/1-base/storage/index.js'
@@ -65,6 +65,18 @@ test('a subject or key with a tenth of the requests or bytes is listed, and its 
   t.true(Math.abs(callers.reduce((sum, { requests }) => sum + requests, 0) - 100_000) < 5_000)
   t.is(keys[0]!.key, 'alice')
   t.regex(JSON.stringify(activityTables(activity)), /token upload.*"120 KB","b","video"/)
+})
+
+test('the tables name no key of an even load, but one with a fiftieth of the requests', (t) => {
+  const named = (requests: number, hotEvery: number) => {
+    const { get, shown } = recording()
+    for (let at = 1; at <= requests; at++) get('shop', at % hotEvery === 0 ? 'hot' : `k${at % 5_000}`)
+    const rows = activityTables(shown()).find(({ title }) => title === 'Heaviest keys')?.rows
+    return rows?.map((row) => row.at(-1)) ?? activityNotes(shown())
+  }
+  for (const requests of [1_200, 3_000, 100_000])
+    t.deepEqual(named(requests, requests + 1), ['No key stands out: the load is spread over many.'])
+  t.deepEqual(named(100_000, 50), ['hot'])
 })
 
 test('a token is shown with the address that sends most, and binary keys stay apart', (t) => {

@@ -89,6 +89,7 @@ export function plan(
   const warnings = [
     shortage && { problem: `the data does not fit: ${shortage}`, remedy: MAKE_ROOM },
     shrinks && tooFewMembers({ hosts: after.members, copies: after.n }),
+    request.kind === 'copies' && fewerCopies(ring.table.lists[0]!.length, after.copies),
     ...(zones.warnings ?? []),
   ].flatMap((warning) => warning || [])
   return {
@@ -111,6 +112,20 @@ export function plan(
 }
 
 const MAKE_ROOM = 'Add a node or free disk space first, or the move will stand still'
+
+/** Both numbers are those that the members can hold, which may be below N. */
+function fewerCopies(before: number, after: number) {
+  if (after >= before) return undefined
+  const risks = [
+    'a member that is down takes its keys with it, and a lost disk loses them for good',
+    'atomic keys and listings fail while either owner is down, and two lost disks can lose keys for good',
+  ]
+  const risk = risks[after - 1] ?? `${after} lost disks can lose keys for good`
+  return {
+    problem: `each key has ${after === 1 ? '1 copy' : `${after} copies`} instead of ${before}, and the others are deleted: ${risk}`,
+    remedy: 'Make a backup first. Raising N again copies the data anew',
+  }
+}
 
 /** Records the acts as the real change does. While partitions move, that decides which go where. */
 function withPlanned(state: ClusterState, acts: readonly RecordedAct[], author: string): ClusterState {

@@ -18,10 +18,12 @@ import { checkedCluster, knownRing } from '../../known-cluster.js'
 import { MEMBER, TIMEOUT } from '../../parameter.js'
 import {
   BUCKETS_SECONDS,
+  FAILED,
   keyAccessOf,
   type Labels,
   type MetricFamily,
   READ_VERSIONS,
+  showsLatency,
 } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
@@ -31,15 +33,10 @@ import { mayListBucket } from './space.js'
 // A summary of requests for keys since the start. Two samples give rates and percentiles, far more cheaply than
 // /metrics.
 
-const FAILED = 500
+const IN_TIME = /_requests_in_time_total$/
 const TOTALS = /_(http|websocket)_requests_total$/
 const VERSIONS = /_read_versions_total$/
 const DURATIONS = /_(http|websocket)_request_duration_seconds$/
-
-/** The time that a lock is waited for says nothing about the node. */
-function showsLatency(operation: unknown): boolean {
-  return keyAccessOf(operation) !== undefined && operation !== 'lock_acquire'
-}
 
 export function keyRequests({ measurements, socketMetrics, readVersions }: ServerState): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
@@ -55,7 +52,16 @@ export function keyRequests({ measurements, socketMetrics, readVersions }: Serve
     for (const { operation, counts: ofOperation } of transport.histograms())
       if (showsLatency(operation)) for (const [index, count] of ofOperation.entries()) counts[index]! += count
   }
-  return { reads, writes, failures, versions: [...readVersions], limitsSeconds: BUCKETS_SECONDS, counts }
+  const inTime = measurements.inTime + socketMetrics.inTime
+  return {
+    reads,
+    writes,
+    failures,
+    inTime,
+    versions: [...readVersions],
+    limitsSeconds: BUCKETS_SECONDS,
+    counts,
+  }
 }
 
 /** The same for another process of this member, of which only the metrics are known. */
@@ -75,6 +81,7 @@ export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJso
     reads: sum(TOTALS, isRead),
     writes: sum(TOTALS, isWrite),
     failures: sum(TOTALS, (labels) => isOfKey(labels) && Number(labels.status) >= FAILED),
+    inTime: sum(IN_TIME, () => true),
     versions: READ_VERSIONS.map((label) => sum(VERSIONS, ({ versions }) => versions === label)),
     limitsSeconds: BUCKETS_SECONDS,
     counts: upTo.map((count, index) => count - (upTo[index - 1] ?? 0)),

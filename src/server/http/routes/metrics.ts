@@ -3,6 +3,7 @@
  * own), which a scrape turns into metrics. prom-client keeps nothing between scrapes and is loaded at the first.
  */
 
+import { GOAL_MS } from '../../../common/status/terms.js'
 import type { Measurements } from '../../../node/1-base/api/administration.js'
 import { METRICS, type MetricName, type Series } from '../../../node/1-base/metrics.js'
 import {
@@ -89,6 +90,11 @@ function requestFamilies(transport: 'http' | 'websocket', measurements: RequestM
 function malformedFamily({ malformed }: RequestMetrics): MetricFamily {
   const help = 'Requests that the HTTP parser refused, or that did not arrive in time'
   return counter(`${PREFIX}http_malformed_total`, help, malformed)
+}
+
+function inTimeFamily({ measurements, socketMetrics }: ServerState): MetricFamily {
+  const help = `Requests for keys that were answered within ${GOAL_MS} ms and did not fail, without waits for locks`
+  return counter(`${PREFIX}requests_in_time_total`, help, measurements.inTime + socketMetrics.inTime)
 }
 
 function versionsFamily({ readVersions }: ServerState): MetricFamily {
@@ -228,6 +234,7 @@ export function familiesOf(server: ServerState): MetricFamily[] {
     ...requestFamilies('http', server.measurements),
     malformedFamily(server.measurements),
     ...requestFamilies('websocket', server.socketMetrics),
+    inTimeFamily(server),
     versionsFamily(server),
     ...bucketFamilies(server),
     ...nodeFamilies(server.database.measurements()),

@@ -65,12 +65,19 @@ inChromium(
 
     await n3!.kill()
     await untilText(page, 'h1', /^n3 has been unreachable for \d+ s/)
+    t.regex(await page.run('document.title'), /^n1: \d to do now/)
     await untilText(page, '.verdict', /Clients are served: each key has at least 2 of its 3 copies/)
     await press(page, 'Data')
     await untilText(page, 'main > .notice', /^n3 has been unreachable/)
     await press(page, 'What to do')
     n3!.launch()
     await untilText(page, 'h1', /^All is well/)
+
+    await type(page, '#change', 'copies')
+    await type(page, '#copies-copies', '1')
+    await press(page, 'Show the plan')
+    await untilText(page, '.planned', /1 copy instead of 3, and the others are deleted.*loses them for good/)
+    await untilText(page, '.planned .danger', /replication factor to 1/)
 
     n4!.launch()
     await untilText(page, '.members', /n4/)
@@ -302,6 +309,8 @@ inChromium(
       return /reads\s+[1-9]/.test(await page.run("document.querySelector('#traffic').innerText"))
     })
 
+    await untilText(page, '#traffic', /within 300 ms\s+[1-9]/)
+
     await press(page, 'Cluster')
     process.kill(second(), 'SIGSTOP')
     await untilText(page, '.members tbody', /^n1[\s\S]*n1\/2 (silent|down) for \d+ s/)
@@ -414,6 +423,7 @@ inChromium(
     await until('it is hidden', () => last.run('document.hidden'))
     await node.request('POST', '/v1/cluster/weight', { body: '{"member":"n1","weight":2}' })
     for (const page of pages.slice(0, -1)) await untilText(page, '.members', /weight 2/)
+    t.is(await last.run('document.title'), 'n1 · Rotunda')
     t.notRegex(await last.run("document.querySelector('.members').textContent"), /weight 2/)
     await last.send('Page.bringToFront')
     await untilText(last, '.members', /weight 2/)
@@ -422,6 +432,9 @@ inChromium(
     await untilText(first, 'h1', /^n1 has not answered since/)
     process.kill(node.pid, 'SIGCONT')
     await untilText(first, 'h1', /^All is well/)
+    await press(first, 'Activity')
+    const line = "document.querySelector('.line.is-first')?.getAttribute('d') ?? ''"
+    await until('the line of the reads has a gap', async () => /L.*M/.test(await first.run(line)))
   },
 )
 
@@ -737,7 +750,7 @@ inChromium(
     }
     for (const view of ['cluster', 'activity']) {
       await visit(page, `#/${view}`)
-      await untilText(page, 'main', /one copy of their values|Heaviest keys/)
+      await untilText(page, 'main', /one copy of their values|Heaviest callers/)
       t.true(await fits(), view)
     }
   },
