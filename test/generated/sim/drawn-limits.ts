@@ -180,6 +180,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
   'a promise ends where it is reached, and the checkers go by its real value': [
     'atomicNames',
     'documentCuts',
+    'documentUpdates',
     'documentPuts',
     'inheritedCreators',
     'forwardsRemembered',

@@ -536,7 +536,7 @@ test.serial(
     t.is(await ids(screens.dueBetween(new Date('2030-03-02'), new Date('2030-03-03'))), '1000,990')
     t.is(await ids(screens.overdue(now)), '990,7')
     const dueNext = await screens.dueNext()
-    t.regex([...dueNext.values()].map(({ id }) => id).join(), /^990,7/)
+    t.is([...dueNext.values()].map(({ id }) => id).join(), '990,7')
     await dueNext.close()
 
     const due = '2030-01-01T00:00:00.000Z'
