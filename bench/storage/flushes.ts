@@ -60,10 +60,10 @@ function page(): Promise<ScanResult> {
   })
 }
 
-function longScanUs(quick: boolean): Promise<number> {
+function longScanUs(): Promise<number> {
   let from: Uint8Array = Buffer.from('d')
   return costUs(100, async () => {
-    from = (await scan({ from, quick, maxRows: 512, maxBytes: 1 << 20 })).rows.at(-1)!.key
+    from = (await scan({ from, maxRows: 512, maxBytes: 1 << 20 })).rows.at(-1)!.key
   })
 }
 
@@ -82,5 +82,5 @@ printTable(`${keys} rows in ${engine.room.tables.length} tables`, ['scan', 'µs'
 const print = (name: string, us: number, beside: string, besideUs: number) =>
   printRow([name, us.toFixed(0), beside, besideUs.toFixed(0), (us / besideUs).toFixed(2)])
 print('a page after a flush', median(busy), 'a quiet one', median(quiet))
-print('a page of a long scan', await longScanUs(false), 'an unverified one', await longScanUs(true))
+print('a page of a long scan', await longScanUs(), 'a quiet short one', median(quiet))
 await toPromise<void>((done) => engine.close(done))

@@ -486,7 +486,7 @@ export const limits = {
   storageQueueScans: 1_024,
   storageScanRows: 4_096,
   storageScanBytes: 4 * MiB,
-  /** A listing that asks for up to this many keys relies on the scrub. Others verify the blocks that they read. */
+  /** A listing that asks for up to this many keys is cached, and does not wait behind long scans. */
   quickScanRows: 256,
   /** The cache of listings that return no more than that: the keys of one range, and the scans that may fill it at a time. */
   rangeCacheSpanKeys: 1_024,

@@ -54,7 +54,7 @@ export interface ScanRange {
   readonly maxRows: number
   /** Stop after the row that reaches this many bytes of keys and values. */
   readonly maxBytes: number
-  /** A short scan that is made often. It may rely on an earlier check of the files, where others check what they read. */
+  /** A short scan of small rows, such as the entries of an index. The engine verifies fewer bytes ahead. */
   readonly quick?: boolean
 }
 

@@ -102,66 +102,61 @@ test.serial(
   },
 )
 
-test.serial(
-  'quick scans of the tail rely on it as soon as it is verified, and never run into the rows',
-  async (t) => {
-    const path = join(directory, 'tail')
-    const rowKeyOf = (index: number) => Buffer.from(`d-${String(index).padStart(5, '0')}`)
-    const put = (key: Buffer, index: number) => ({ type: 'put', key, value: valueAt(index) }) as const
-    const del = (key: Buffer) => ({ type: 'del', key }) as const
-    const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
-    // Nothing is live between the middle of the rows and key 100.
-    for (const operations of [
-      [
-        ...numbers(0, KEYS).map((at) => put(rowKeyOf(at), at)),
-        ...numbers(0, 400).map((at) => put(keyOf(at), at)),
-      ],
-      [...numbers(KEYS / 2, KEYS).map(rowKeyOf), ...numbers(0, 100).map(keyOf)].map(del),
-      [],
-    ]) {
-      const engine = new RocksdbEngine(path)
-      await toPromise<void>((done) => engine.open(done))
-      await toPromise<void>((done) => engine.batch(operations, false, done))
-      await close(engine)
-    }
-    const engine = new RocksdbEngine(path, LAZY)
+test.serial('scans of the tail never run into the rows, which are verified later', async (t) => {
+  const path = join(directory, 'tail')
+  const rowKeyOf = (index: number) => Buffer.from(`d-${String(index).padStart(5, '0')}`)
+  const put = (key: Buffer, index: number) => ({ type: 'put', key, value: valueAt(index) }) as const
+  const del = (key: Buffer) => ({ type: 'del', key }) as const
+  const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
+  // Nothing is live between the middle of the rows and key 100.
+  for (const operations of [
+    [
+      ...numbers(0, KEYS).map((at) => put(rowKeyOf(at), at)),
+      ...numbers(0, 400).map((at) => put(keyOf(at), at)),
+    ],
+    [...numbers(KEYS / 2, KEYS).map(rowKeyOf), ...numbers(0, 100).map(keyOf)].map(del),
+    [],
+  ]) {
+    const engine = new RocksdbEngine(path)
     await toPromise<void>((done) => engine.open(done))
-    verified.clear()
-    let steps = 0
-    while (await toPromise<ScrubStep>((done) => engine.scrub('suspects', done)).then((step) => step.isUrgent))
-      steps++
-    const tailBytes = verifiedBytes(path)
-    t.true(steps > 0 && tailBytes < tableBytes(path) / 4, `${tailBytes} of ${tableBytes(path)} bytes`)
-    t.teardown(spoilDuringIterators(path))
-    const expectKeys = async (from: number, to: number, reverse: boolean, firstLive: number) => {
-      const range = {
-        from: keyOf(from),
-        to: keyOf(to),
-        reverse,
-        quick: true,
-        maxRows: 256,
-        maxBytes: 1 << 20,
-      }
-      const wanted = numbers(Math.max(from, firstLive), to).map(keyOf)
-      const { rows } = await scan(engine, range)
-      t.deepEqual(
-        rows.map(({ key }) => key),
-        reverse ? wanted.reverse() : wanted,
-      )
-    }
-    await expectKeys(0, 120, false, 100)
-    for (let from = 101; from < 380; from += 30)
-      for (const reverse of [false, true]) await expectKeys(from, from + 20, reverse, 100)
-    t.is(verifiedBytes(path), tailBytes, 'these scans verify nothing')
-    // The key that stopped the reverse scans is deleted.
-    await toPromise<void>((done) => engine.batch(numbers(100, 200).map(keyOf).map(del), false, done))
-    await expectKeys(150, 220, true, 200)
-    t.true(verifiedBytes(path) > tailBytes)
-    await expectKeys(200, 220, true, 200)
-    await expectKeys(201, 220, true, 200)
+    await toPromise<void>((done) => engine.batch(operations, false, done))
     await close(engine)
-  },
-)
+  }
+  const engine = new RocksdbEngine(path, LAZY)
+  await toPromise<void>((done) => engine.open(done))
+  verified.clear()
+  let steps = 0
+  while (await toPromise<ScrubStep>((done) => engine.scrub('suspects', done)).then((step) => step.isUrgent))
+    steps++
+  const tailBytes = verifiedBytes(path)
+  t.true(steps > 0 && tailBytes < tableBytes(path) / 4, `${tailBytes} of ${tableBytes(path)} bytes`)
+  t.teardown(spoilDuringIterators(path))
+  const expectKeys = async (from: number, to: number, reverse: boolean, firstLive: number) => {
+    const range = {
+      from: keyOf(from),
+      to: keyOf(to),
+      reverse,
+      quick: true,
+      maxRows: 256,
+      maxBytes: 1 << 20,
+    }
+    const wanted = numbers(Math.max(from, firstLive), to).map(keyOf)
+    const { rows } = await scan(engine, range)
+    t.deepEqual(
+      rows.map(({ key }) => key),
+      reverse ? wanted.reverse() : wanted,
+    )
+  }
+  await expectKeys(0, 120, false, 100)
+  for (let from = 101; from < 380; from += 30)
+    for (const reverse of [false, true]) await expectKeys(from, from + 20, reverse, 100)
+  // The key that stopped the reverse scans is deleted.
+  await toPromise<void>((done) => engine.batch(numbers(100, 200).map(keyOf).map(del), false, done))
+  await expectKeys(150, 220, true, 200)
+  await expectKeys(200, 220, true, 200)
+  await expectKeys(201, 220, true, 200)
+  await close(engine)
+})
 
 test.serial('the first scan for one row verifies a small part of the database', async (t) => {
   const engine = await opened(database)
@@ -254,18 +249,20 @@ test.serial(
   },
 )
 
-test.serial('a long scan finds damage that has appeared in a trusted table', async (t) => {
-  for (const reverse of [false, true]) {
-    const { engine, path } = await trusted(`long-${reverse}`)
-    const range = { from: keyOf(5_000), reverse, maxRows: 500, maxBytes: 1 << 20 }
-    await scan(engine, range)
-    damage(path)
-    await t.throwsAsync(scan(engine, range), { message: /damaged/ })
-    await close(engine)
-  }
+test.serial('every scan finds damage that has appeared in a trusted table', async (t) => {
+  for (const reverse of [false, true])
+    for (const quick of [false, true]) {
+      const { engine, path } = await trusted(`any-${reverse}-${quick}`)
+      const range = { from: keyOf(5_050), to: keyOf(5_450), reverse, quick, maxRows: 256, maxBytes: 1 << 20 }
+      await scan(engine, range)
+      damage(path)
+      await t.throwsAsync(scan(engine, range), { message: /damaged/ })
+      await close(engine)
+    }
 })
 
-test.serial('long scans of trusted tables give the same pages as quick ones', async (t) => {
+test.serial('scans of trusted tables give the same pages as those of others', async (t) => {
+  const untrusted = await opened(database)
   const { engine } = await trusted('same')
   for (let seed = 0; seed < 120; seed++) {
     const first = below(KEYS, `first ${seed}`)
@@ -277,22 +274,20 @@ test.serial('long scans of trusted tables give the same pages as quick ones', as
       maxRows: [1, 10, 300][seed % 3]!,
       maxBytes: 9_000,
     }
-    t.true(
-      isDeepStrictEqual(await scan(engine, range), await scan(engine, { ...range, quick: true })),
-      `seed ${seed}`,
-    )
+    const wanted = await scan(untrusted, range)
+    for (const quick of [false, true])
+      t.true(isDeepStrictEqual(await scan(engine, { ...range, quick }), wanted), `seed ${seed}`)
   }
-  await close(engine)
+  await Promise.all([engine, untrusted].map(close))
 })
 
-test.serial('a quick scan verifies nothing after a flush', async (t) => {
-  const path = join(directory, 'flushed')
-  const engine = new RocksdbEngine(path, { ...LAZY, writeBufferBytes: 64 * 1024 })
-  await toPromise<void>((done) => engine.open(done))
-  while (engine.room.tables.length === 0) await fillBuffer(engine)
+test.serial('a quick scan verifies a few blocks of each table that it reads', async (t) => {
+  const { engine, path } = await trusted('few')
+  const range = { from: keyOf(100), quick: true, maxRows: 10, maxBytes: 1 << 20 }
+  await scan(engine, range)
   verified.clear()
-  t.is((await scan(engine, { from: keyOf(0), quick: true, maxRows: 2, maxBytes: 1 << 20 })).rows.length, 2)
-  t.is(verified.size, 0)
+  t.is((await scan(engine, range)).rows.length, 10)
+  t.true(verifiedBytes(path) > 0 && verifiedBytes(path) < 40_000, `${verifiedBytes(path)} bytes`)
   await close(engine)
 })
 

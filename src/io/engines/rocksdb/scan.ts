@@ -11,11 +11,11 @@
  * The iterator ends at the stop. If the page is not full by then, the scan begins again with a stop twice as far. A
  * reverse scan needs a second stop above its range, because it begins with a forward seek.
  *
- * Once all tables are trusted, a quick scan verifies nothing. Any other still verifies its range, since a disk may go
- * bad at any time. But it takes any key for a stop, and relies on the scrub for deleted rows beyond it.
+ * Once all tables are trusted, a scan still verifies its range, since a disk may go bad at any time. But it takes any key
+ * for a stop, and relies on the scrub for deleted rows beyond it.
  *
  * The tail of the keys is trusted much sooner. A forward scan that begins there never leaves it. A reverse one could,
- * so it takes the first live key of the tail for its stop.
+ * so the first key of the tail, its *floor*, must be live.
  */
 
 import { type ScanRange, type ScanResult, TAIL_KEY } from '../../../ports/engine.js'
@@ -46,46 +46,60 @@ interface Edge {
 }
 
 const BLOCK_BYTES = 4096
+/** About what a row of a quick scan takes in a table. */
+const ENTRY_BYTES = 48
 /** The keys of one table that are tried at a time. */
 const CANDIDATES = 8
 
 export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<ScanResult> {
-  const { from, to, reverse } = range
-  const areAllTrusted = await deps.verified.areTrusted(deps.tables())
-  const isInTail = deps.verified.isTailTrusted && Buffer.compare(from, TAIL_KEY) >= 0
-  const isTrusted = areAllTrusted || (isInTail && !reverse)
-  if (isTrusted && range.quick) return readAll(deps.cursor(range))
-  const inTail = isInTail && range.quick ? await readAboveFloor(deps, range) : undefined
-  if (inTail !== undefined) return inTail
-  const reach = 2 * Math.min(range.maxBytes, (range.maxRows + 1) * BLOCK_BYTES)
-  const find = isTrusted ? edgesFrom : stopsFrom
-  const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach)
-  for (;;) {
-    const { value: stop } = await stops.next()
-    const cut = shortened(range, stop)
+  const { verified } = deps
+  const areAllTrusted = await verified.areTrusted(deps.tables())
+  const isInTail = verified.isTailTrusted && Buffer.compare(range.from, TAIL_KEY) >= 0
+  const isTrusted = areAllTrusted || (isInTail && !range.reverse)
+  const floor = isInTail && !isTrusted ? await floorBelow(deps, range.from) : undefined
+  if (floor !== undefined)
+    for await (const cut of cutsOf(deps, range, edgesFrom)) {
+      const result = await readBetween(deps, cut, { low: cut.from, high: cut.to, stops: [floor] })
+      verified.floor = result && floor
+      if (result === undefined) break
+      if (isPage(cut, result)) return result
+    }
+  for (const cuts = cutsOf(deps, range, isTrusted ? edgesFrom : stopsFrom); ; ) {
+    const { value: cut } = await cuts.next()
     const result = isTrusted
       ? await readTrusted(deps, cut)
-      : await readBetween(deps, cut, await spanOf(deps, range, stop))
-    if (result !== undefined && (cut === range || !result.done)) return result
+      : await readBetween(deps, cut, await spanOf(deps, cut))
+    if (result !== undefined && isPage(cut, result)) return result
   }
 }
 
-function readAll(cursor: Cursor): Promise<ScanResult> {
-  return cursor.read().finally(() => cursor.end())
+/** The part of a range before a stop. */
+interface Cut extends ScanRange {
+  readonly stop: Buffer | undefined
+  readonly isWhole: boolean
 }
 
-/** Undefined if no live key of the tail is known to lie below the range. */
-async function readAboveFloor(deps: ScanDeps, range: ScanRange): Promise<ScanResult | undefined> {
-  const { verified } = deps
-  let { floor } = verified
-  if (floor === undefined || floor.compare(range.from) >= 0) {
-    const [first] = (await readAll(deps.cursor({ from: TAIL_KEY, maxRows: 1, maxBytes: 1 }))).rows
-    floor = first && Buffer.from(first.key)
+/** Yields ever larger parts of the range. */
+async function* cutsOf(deps: ScanDeps, range: ScanRange, find: typeof stopsFrom): AsyncGenerator<Cut, never> {
+  const { from, to, reverse, maxBytes, maxRows, quick } = range
+  const reach = 2 * Math.min(maxBytes, (maxRows + 1) * (quick ? ENTRY_BYTES : BLOCK_BYTES))
+  for (const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach); ; ) {
+    const { value: stop } = await stops.next()
+    const cut = shortened(range, stop)
+    yield { ...cut, stop, isWhole: cut === range }
   }
-  if (floor === undefined || floor.compare(range.from) >= 0) return undefined
-  const result = await readBetween(deps, range, { low: floor, high: range.to, stops: [floor] })
-  verified.floor = result && floor
-  return result
+}
+
+function isPage({ isWhole }: Cut, { done }: ScanResult): boolean {
+  return isWhole || !done
+}
+
+/** Undefined if no live key of the tail is known to lie below `key`. */
+async function floorBelow(deps: ScanDeps, key: Uint8Array): Promise<Buffer | undefined> {
+  const { floor } = deps.verified
+  if (floor !== undefined && floor.compare(key) < 0) return floor
+  const [first] = (await scanVerified(deps, { from: TAIL_KEY, to: key, maxRows: 1, maxBytes: 1 })).rows
+  return first && Buffer.from(first.key)
 }
 
 /** A table that appears during the check has just been written. */
@@ -97,7 +111,8 @@ async function readTrusted(deps: ScanDeps, range: ScanRange): Promise<ScanResult
     return run.slice(Math.max(0, first), last < 0 ? run.length : Math.max(first, last) + 1)
   })
   for (const table of tables) await deps.verified.checkBlocks(table, from, to)
-  return readAll(deps.cursor(range))
+  const cursor = deps.cursor(range)
+  return cursor.read().finally(() => cursor.end())
 }
 
 /** The part of the range before the stop. */
@@ -108,7 +123,7 @@ function shortened(range: ScanRange, stop: Buffer | undefined): ScanRange {
   return range.to !== undefined && stop.compare(range.to) >= 0 ? range : { ...range, to: stop }
 }
 
-/** The keys between which an iterator stays, provided that `stops` are live. */
+/** The keys to verify. An iterator reads nothing untrusted beyond them, provided that `stops` are live. */
 interface Span {
   readonly low: Uint8Array
   /** Undefined is the end. */
@@ -116,11 +131,7 @@ interface Span {
   readonly stops: readonly Buffer[]
 }
 
-async function spanOf(
-  deps: ScanDeps,
-  { from, to, reverse }: ScanRange,
-  stop: Buffer | undefined,
-): Promise<Span> {
+async function spanOf(deps: ScanDeps, { from, to, reverse, stop }: Cut): Promise<Span> {
   const above = reverse && to !== undefined ? await stopsFrom(deps, 1, to, undefined, 1).next() : undefined
   const [low, high] = reverse ? [stop, above?.value] : [undefined, stop]
   return { low: reverse ? (low ?? Buffer.alloc(0)) : from, high, stops: [low ?? [], high ?? []].flat() }
@@ -137,8 +148,7 @@ async function readBetween(deps: ScanDeps, range: ScanRange, span: Span): Promis
     const isSame = deps.tables() === tables
     const live = (await Promise.all([before, after])).flat()
     if (!isSame || live.includes(false)) return undefined
-    for (const table of touched(tables, span))
-      await deps.verified.checkBlocks(table, span.low, span.high, range.quick)
+    for (const table of touched(tables, span)) await deps.verified.checkBlocks(table, span.low, span.high)
     return await cursor.read()
   } finally {
     await cursor.end()

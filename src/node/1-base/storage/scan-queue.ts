@@ -68,7 +68,7 @@ interface Bounds {
 
 /** A queued engine scan. */
 interface Waiting {
-  readonly range: ScanRange & { readonly isWanted?: IsWanted | undefined; readonly isShort?: boolean }
+  readonly range: ScanRange & { readonly isWanted?: IsWanted | undefined }
   readonly done: (result: ScanResult | undefined) => void
 }
 
@@ -134,9 +134,8 @@ export class ScanQueue {
   }
 
   /**
-   * Most listings without a limit end after a few keys, so they are first tried in the lane of pages. The try verifies
-   * its blocks: a damaged one could end a quick scan early, and with it an export or a clear. What a long listing finds
-   * would flood the cache, so only a try that ends is kept.
+   * Most listings without a limit end after a few keys, so they are first tried in the lane of pages. What a long listing
+   * finds would flood the cache, so only a try that ends is kept.
    */
   #tryShort(asked: IndexRange, whole: TextRange, done: (page: IndexPage) => void): void {
     const { ranges, turn } = this.#deps
@@ -156,13 +155,11 @@ export class ScanQueue {
   #scanIndex(asked: IndexRange, part: TextRange, done: (page: IndexPage) => void): void {
     const { reverse, maxRows } = part
     const [from, to] = [Buffer.from(part.from, 'latin1'), Buffer.from(part.to, 'latin1')]
-    const quick = asked.maxRows <= limits.quickScanRows
     const range = {
       from,
       to,
       reverse,
-      quick,
-      isShort: maxRows <= limits.quickScanRows,
+      quick: maxRows <= limits.quickScanRows,
       maxRows,
       maxBytes: limits.storageScanBytes,
       isWanted: asked.isWanted,
@@ -192,7 +189,7 @@ export class ScanQueue {
     return page
   }
 
-  /** A quick scan may have read a damaged block. Its keys may be wrong then, so its start is looked at too. */
+  /** A block may have gone bad since its check. Its keys may be wrong then, so its start is looked at too. */
   #doubt({ from, to, reverse }: Bounds, { rows }: Pick<ScanResult, 'rows'>): void {
     const damaged = rows.find(({ key, value }) => openRecord(key, value) === 'damaged')
     this.#deps.engine.doubt([reverse ? to : from, ...(damaged ? [damaged.key] : [])])
@@ -263,7 +260,7 @@ export class ScanQueue {
   }
 
   #enqueue(range: Waiting['range'] | undefined, done: (result: ScanResult | undefined) => void): void {
-    const lane = range?.quick || range?.isShort ? this.#quick : this.#long
+    const lane = range?.quick ? this.#quick : this.#long
     if (range === undefined || lane.waiting.length >= limits.storageQueueScans) {
       this.#deps.turn.after(() => done(undefined))
       return
@@ -274,7 +271,7 @@ export class ScanQueue {
 
   #start(lane: Lane<Waiting>): true {
     const {
-      range: { isWanted, isShort, ...range },
+      range: { isWanted, ...range },
       done,
     } = lane.waiting.shift()!
     if (!this.#deps.mayRead() || isWanted?.() === false) {

@@ -176,21 +176,6 @@ test('a listing is cached by what it returns, whatever its limit', (t) => {
   for (const _ of [1, 2]) t.is(scans('many', limits.quickScanRows + 1), 2)
 })
 
-test('a listing with a high limit never takes its end from a scan that verifies nothing', (t) => {
-  const world = opened({ cacheBytes: 1 << 20 })
-  for (const key of ['a', 'b', 'c']) world.put(key, 'v')
-  world.timeline.run()
-  const scan = world.engine.scan.bind(world.engine)
-  // As RocksDB at a block that has gone bad since the last scrub.
-  world.engine.scan = (range, done) =>
-    scan(range, (_, { rows }) =>
-      range.quick
-        ? done(undefined, { rows: rows.slice(0, 1), done: true })
-        : done(new EngineError('corrupt', 'a table is damaged'), { rows: [], done: false }),
-    )
-  t.like(pageOf(world, { maxRows: 501, isListing: true }), { failed: true, keys: [] })
-})
-
 test('a page of keys that has failed is not remembered', (t) => {
   const world = opened({ cacheBytes: 1 << 20 })
   world.put('a', 'v')

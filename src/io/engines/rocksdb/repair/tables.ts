@@ -12,9 +12,12 @@ import { Damage } from './table-file.js'
 export interface VerificationBounds {
   /** If no more than this is unverified, a scan verifies it all. That is cheaper than finding out what it needs. */
   readonly atOnceBytes: number
-  /** Memory for the indexes of tables that are verified in part. One takes about half a megabyte. */
+  /**
+   * Memory for the indexes of tables that are verified in part. One takes about half a megabyte. Those of the tail are
+   * kept beside it, as RocksDB keeps all, because any listing may need them.
+   */
   readonly indexBytes: number
-  /** A long scan relies on a check of a block for this long, because its pages overlap. */
+  /** A scan relies on a check of a block for this long, because its pages overlap. */
   readonly freshMs: number
   /** The pause between two searches of all tables. A full disk fails compactions again and again. */
   readonly searchPauseMs: number
@@ -47,8 +50,8 @@ interface TablesDeps {
  * a table can crash the open.
  *
  * So the ends of all tables are verified before an open, and scans verify blocks before they read them (../scan.ts).
- * Quick scans skip that for *trusted* tables: those that RocksDB has written since the open, and those that have been
- * verified whole since then. The scrub reads all tables again and again, because disks age.
+ * That is simpler in *trusted* tables: those that RocksDB has written since the open, and those that have been verified
+ * whole since then. The scrub reads all tables again and again, because disks age.
  *
  * *Suspects* are scrubbed first: the tables found at the open, and all tables after a sign of damage. After an open
  * their tails (`TAIL_KEY`) go before all else, because listings read nothing but those.
@@ -174,16 +177,8 @@ export class RocksdbTables {
   }
 
   /** Verifies the blocks that an iterator reads between two keys (`TableBlocks.verify`). */
-  async checkBlocks(
-    table: Table,
-    low: Uint8Array,
-    high: Uint8Array | undefined,
-    isQuick = false,
-  ): Promise<void> {
-    if (isQuick && !this.#untrusted.has(table.number)) return
-    if (isQuick && this.isTailTrusted && hasTail(table) && Buffer.compare(low, TAIL_KEY) >= 0) return
-    const maxAgeMs = isQuick ? Number.POSITIVE_INFINITY : this.#bounds.freshMs
-    await this.withBlocks(table, (blocks) => blocks.verify(low, high, maxAgeMs))
+  async checkBlocks(table: Table, low: Uint8Array, high: Uint8Array | undefined): Promise<void> {
+    await this.withBlocks(table, (blocks) => blocks.verify(low, high, this.#bounds.freshMs))
   }
 
   /** Rejects with `corrupt` if `use` meets damage. Undefined if the file is gone: a compaction has just replaced it. */
@@ -212,11 +207,13 @@ export class RocksdbTables {
 
   async #load(table: Table): Promise<TableBlocks> {
     const blocks = await TableBlocks.load(join(this.#directory, nameOf(table)))
-    const live = new Set(this.#deps.tables().map(({ number }) => number))
+    const live = new Map(this.#deps.tables().map((one) => [one.number, one]))
     let bytes = blocks.memoryBytes
     for (const [number, { memoryBytes }] of [...this.#blocks].reverse()) {
-      if (live.has(number)) bytes += memoryBytes
-      if (!live.has(number) || bytes > this.#bounds.indexBytes) this.#blocks.delete(number)
+      const kept = live.get(number)
+      if (kept !== undefined && hasTail(kept)) continue
+      if (kept !== undefined) bytes += memoryBytes
+      if (kept === undefined || bytes > this.#bounds.indexBytes) this.#blocks.delete(number)
     }
     return blocks
   }
