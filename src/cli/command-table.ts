@@ -494,6 +494,7 @@ const RESTORE_CHOICES = [
   'at',
   'overwrite',
   'writtenAfter',
+  'revive',
   'noRevive',
   'prune',
   'into',

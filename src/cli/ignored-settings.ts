@@ -23,7 +23,7 @@ const RANGE = ['prefix', 'start', 'end', 'limit', 'conflicts'] as const
 
 /** The commands that replace or delete something. Each has what would narrow that, besides --dry-run. */
 export const NARROWED_BY: Readonly<Record<string, readonly SettingKey[]>> = {
-  restore: [...RANGE, 'bucket', 'at', 'writtenAfter', 'noRevive', 'into'],
+  restore: [...RANGE, 'bucket', 'at', 'writtenAfter', 'revive', 'noRevive', 'into'],
   clear: [...RANGE, 'atomic', 'key64', 'exact', 'writtenAfter'],
   import: [...RANGE, 'atomic', 'into'],
   put: ['atomic'],

@@ -985,12 +985,18 @@ export const SETTINGS = {
   writtenAfter: {
     flag: 'written-after',
     shape: 'TIME',
-    help: 'With --overwrite: only keys that were written or deleted after this time, or whose time of deletion is unknown.',
+    help: 'With --overwrite: only keys that were written or deleted after this time.',
     parse: time,
   },
   noCreate: {
     flag: 'no-create',
     help: 'Fail if the document does not exist. A concurrent delete wins over such a change.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  revive: {
+    flag: 'revive',
+    help: 'With --written-after: keys whose time of deletion is unknown come back, even if users deleted them before that time.',
     parse: toggle,
     fallback: 'false',
   },

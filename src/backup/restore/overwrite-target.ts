@@ -244,13 +244,13 @@ export class OverwriteTarget implements RestoreTarget {
 
   /** --written-after narrows the window further. */
   async #send(rows: Page, tally: Tally, { afterMs, beforeMs }: Window = {}): Promise<void> {
-    const { overwrite, writtenAfter, noRevive, dryRun } = this.#settings
+    const { overwrite, writtenAfter, revive, dryRun } = this.#settings
     const timesMs = [afterMs ?? [], writtenAfter === undefined ? [] : Date.parse(writtenAfter)].flat()
     const query = {
       values: overwrite ? undefined : 'keep',
       writtenAfter: timesMs.length === 0 ? undefined : String(Math.max(0, ...timesMs)),
       writtenBefore: beforeMs?.toString(),
-      undated: noRevive ? 'keep' : undefined,
+      undated: writtenAfter === undefined || revive ? undefined : 'keep',
     }
     for (let [left, failures] = [rows, 0]; left.length > 0; ) {
       const { effects, reason, code, undated = 0, spared = 0 } = await this.#ask(left, query)

@@ -12,6 +12,15 @@ import { count, keysOf } from './progress-bar.js'
 
 type Totals = Required<Counts> & { readonly differ: number }
 
+/** The flags do not say what becomes of keys whose time of deletion is unknown. */
+export function leavesUndatedOpen({ writtenAfter, revive, noRevive }: Settings): boolean {
+  return writtenAfter !== undefined && !revive && !noRevive
+}
+
+export function undatedText(keys: number): string {
+  return `the cluster cannot tell whether ${keysOf(keys)} ${keys === 1 ? 'was' : 'were'} deleted before --written-after. Add --no-revive to leave such keys deleted, or --revive to bring them all back`
+}
+
 /** Returns exit code 1 if part of the backup was not restored, or the point was not chosen and is from after a loss. */
 export async function report(outcome: RestoreOutcome, invocation: Invocation): Promise<number> {
   const { backup, tally, skipped, canTell, properties, indexes } = outcome
@@ -58,6 +67,9 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
       `${keysOf(failed)} could not be written: remove the cause that is named above, and run the same command again`,
     )
   if (held > 0) printError(heldText(held, canTell))
+  // Outside a dry run, their tombstones have gone since the command checked.
+  const undecided = leavesUndatedOpen(invocation.settings) ? totals.undated : 0
+  if (undecided > 0) printError(undatedText(undecided))
   if (atomic > 0)
     printError(
       `${count(atomic)} atomic ${atomic === 1 ? 'key was' : 'keys were'} left out: --atomic writes them too, and spent tokens then come back`,
@@ -65,7 +77,8 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
   for (const warning of warnings) printError(warning)
   if (afterLoss.length > 0 && backup.manifest.series !== undefined && at === undefined) return 1
-  return held + failed + damaged.length + properties.failed.length + indexes.failed.length > 0 ? 1 : 0
+  const unset = properties.failed.length + indexes.failed.length
+  return held + failed + undecided + damaged.length + unset > 0 ? 1 : 0
 }
 
 const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {
@@ -83,10 +96,8 @@ function linesOf(
   settings: Settings,
 ): string[] {
   const { keys, differ, removed, same, deleted, newer, expired, notCompared, undated, spared } = totals
-  const { dryRun: isDryRun, noRevive, into } = settings
-  const fate = noRevive
-    ? 'These stay deleted'
-    : `These ${isDryRun ? 'would come' : 'came'} back, even if deleted before --written-after; --no-revive leaves them deleted`
+  const { dryRun: isDryRun, revive, into } = settings
+  const fate = revive ? `These ${isDryRun ? 'would come' : 'came'} back` : 'These stay deleted'
   const unless0 = (amount: number, text: string) => (amount === 0 ? '' : `, ${count(amount)} ${text}`)
   const would = isDryRun ? 'would be ' : ''
   const restored = `${count(differ - removed + notCompared)} ${would}restored${unless0(removed, `${would}deleted`)}`

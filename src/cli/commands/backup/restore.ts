@@ -13,7 +13,7 @@ import { HttpMembers } from '../../remote/http-members.js'
 import { printError } from '../../terminal.js'
 import { recordRecovery } from './cluster-record.js'
 import { TERMINAL } from './progress-bar.js'
-import { report } from './restore-report.js'
+import { leavesUndatedOpen, report, undatedText } from './restore-report.js'
 
 /** A time may come from another machine's clock. A wrong zone is off by much more. */
 const CLOCK_SLACK_MS = 5 * 60_000
@@ -29,6 +29,11 @@ export async function restore(invocation: Invocation): Promise<number> {
     const begunMs = members.nowMs
     checkTimes(backup, settings, begunMs)
     await checkBackup(backup, settings)
+    if (leavesUndatedOpen(settings) && !settings.dryRun) {
+      const preview = new Restore(backup, members, { ...settings, dryRun: true, prune: false }, TERMINAL)
+      const { undated } = (await preview.run(begunMs)).tally.counts
+      if (undated) throw new Fault(`nothing was restored: ${undatedText(undated)}`)
+    }
     mayContinue = !settings.dryRun
     const outcome = await new Restore(backup, members, settings, TERMINAL).run(begunMs)
     mayContinue = false
@@ -62,13 +67,15 @@ async function setupNotes({ backup, properties }: RestoreOutcome, settings: Sett
 }
 
 function checkFlags(settings: Settings): void {
-  const { bucket, prefix, overwrite, into, prune, writtenAfter, allowReaped, salvage } = settings
+  const { bucket, prefix, overwrite, into, prune, writtenAfter, revive, noRevive, allowReaped, salvage } =
+    settings
   const needs = (other: string, flags: Record<string, unknown>) => {
     const flag = Object.keys(flags).find((name) => flags[name] !== undefined && flags[name] !== false)
     if (flag !== undefined) throw new UsageError(`--${flag} needs --${other}`)
   }
   if (!overwrite) needs('overwrite', { prune, 'written-after': writtenAfter })
-  if (writtenAfter === undefined) needs('written-after', { 'no-revive': settings.noRevive })
+  if (writtenAfter === undefined) needs('written-after', { revive, 'no-revive': noRevive })
+  if (revive && noRevive) throw new UsageError('give only one of --revive and --no-revive')
   if (bucket === undefined) needs('bucket', { overwrite, into, prefix })
   if (into !== undefined && into === bucket) throw new UsageError('--into names another bucket than --bucket')
   // An unset shell variable must not choose the whole bucket.

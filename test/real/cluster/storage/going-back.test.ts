@@ -220,6 +220,7 @@ test.serial(
     const refusals: readonly [string, number, RegExp][] = [
       ['--overwrite', 2, /--overwrite needs --bucket/],
       ['--bucket b --prune', 2, /--prune needs --overwrite/],
+      ['--bucket b --overwrite --written-after 2001-01-01 --revive --no-revive', 2, /only one of --revive/],
       ['--bucket b --overwrite --prune --salvage', 2, /give only one/],
       ['--bucket b --overwrite --prune --prefix=', 2, /--prefix is empty/],
       ['--bucket typo --overwrite --prune', 1, /no key of the bucket typo/],
@@ -235,9 +236,9 @@ test.serial(
 )
 
 test.serial(
-  'keys whose time of deletion is unknown are counted apart, and --no-revive leaves them',
+  'a restore changes nothing while it lacks the choice for keys whose time of deletion is unknown',
   async (t) => {
-    const { db, backups, run, restore, shown } = await world(t, 1)
+    const { db, backups, node, run, restore, shown } = await world(t, 1)
     await db.bucket<string>('b').setMany(['deleted', 'overwritten', 'traceless'].map((key) => [key, 'good']))
     await run('backup', backups)
     const time = new Date().toISOString()
@@ -246,13 +247,21 @@ test.serial(
     await copy.setMany(['deleted', 'overwritten'].map((key) => [key, 'bad']))
     const flags = ['--bucket', 'b', '--into', 'copy', '--overwrite', '--written-after', time]
     await copy.delete('deleted')
+    const before = await shown('copy')
+    for (const more of [[], ['--dry-run']]) {
+      const { code, stderr } = await rotunda(['restore', backups, ...flags, ...more, '--url', node.url])
+      t.is(code, 1)
+      t.regex(stderr, /whether 1 key was deleted before .* --no-revive .* --revive /)
+    }
+    t.deepEqual(await shown('copy'), before)
     t.like(await restore(...flags, '--no-revive'), { changed: 1, returned: 1, deleted: 1, undated: 1 })
     t.deepEqual(Object.keys(await shown('copy')), ['deleted', 'overwritten'])
     t.regex(
-      (await run('restore', backups, ...flags, '--dry-run')).said,
+      (await run('restore', backups, ...flags, '--revive', '--dry-run')).said,
       /unknown for 1 key\. These would come back/,
     )
-    t.like(await restore(...flags), { returned: 1, undated: 1 })
+    t.like(await restore(...flags, '--revive'), { returned: 1, undated: 1 })
+    t.like(await restore(...flags), { same: 3, undated: 0 })
   },
 )
 

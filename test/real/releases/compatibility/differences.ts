@@ -186,6 +186,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: PER_FIELD,
     },
     {
+      file: 'real/cluster/storage/going-back',
+      title: 'keys whose time of deletion is unknown are counted apart, and --no-revive leaves them',
+      announced: '`restore --written-after` refuses if it cannot tell when a key was deleted.',
+    },
+    {
       file: 'real/conformance/client-calls',
       title: 'a look-up that outlasts the timeout is made once, and serves the client and peer connections',
       internal: 'It reads a field of a peer connection that is gone.',
