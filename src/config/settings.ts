@@ -835,7 +835,7 @@ export const SETTINGS = {
     shape: 'NAME',
     help: 'The encoding of a file of records, such as windows-1250 or shift_jis.',
     parse: textEncoding,
-    without: 'UTF-8, UTF-16 or Windows-1252',
+    without: 'UTF-8, or UTF-16 with a byte-order mark',
   },
   under: {
     flag: 'under',

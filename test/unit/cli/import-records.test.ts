@@ -20,7 +20,6 @@ for (const [form, file] of Object.entries({
   'a BOM and CRLF': `\ufeff${CSV.replaceAll('\n', '\r\n')}`,
   'CR alone': CSV.replaceAll('\n', '\r'),
   'UTF-16': Buffer.from(`\ufeff${CSV}`, 'utf16le'),
-  'Windows-1252': Buffer.from(GERMAN.replace('€', '\x80'), 'latin1'),
   gzip: gzipSync(CSV),
   'a title, empty rows and an empty column': `sep=;\n[Stock], May, by id\n\n${GERMAN.replaceAll('\n', ';\n;;;\n')}`,
   'its header twice': `${CSV}id,name,n`,
@@ -97,22 +96,22 @@ test(
   /^1 {"id":"1"}\|line 3: "5 kg" .* not a number$/,
   N,
 )
-test(
-  'mixed encodings name the line',
-  gives,
-  latin('id\n\xc3\xa4\n\xe4\n'),
-  /line 3 of f is not in UTF-8, unlike/,
-)
-test('Cyrillic is not taken for Windows-1252', gives, latin('id\n\xca\xe8\xe5\xe2'), /^line 2 .*--encoding/)
+test('mixed encodings name the line', gives, latin('id\n\xc3\xa4\n\xe4\n'), /line 3 of f is not in UTF-8/)
+test('no encoding is guessed', gives, latin('id\nWa\xb3\xeasa'), /^line 2 of f is not in UTF-8.*--encoding/)
+test('Windows-1250 is read by its name', gives, latin('id\nWa\xb3\xeasa'), /^Wałęsa /, {
+  encoding: 'windows-1250',
+})
+test('Windows-1252 has its euro sign', gives, latin('id\n\x80\xe4'), /^€ä /, { encoding: 'windows-1252' })
 test('--encoding reads it', gives, latin('id\n\xca\xe8\xe5\xe2'), /^Киев /, { encoding: 'windows-1251' })
 test('a broken JSON line fails alone', gives, '{"id":1\n{"id":2}', /^line 1: it is not JSON.*\|2 /)
 test('a broken array names the line', gives, '[{"id":1},\n{"id":2 3}]', /^1 .*\|line 2 of f is not JSON/)
 test('a truncated array is reported', gives, '[{"id":1},\n{"id":2}', /line 2 of f: the file ends/)
 test('records within an object get advice', gives, '{"data":[{"id":1}]}', /jq -c '.data\[\]'/)
 
-test('a duplicate key and the first byte of Windows-1252 are found beyond the sample', async (t) => {
+test('a duplicate key and a line that is not UTF-8 are found beyond the sample', async (t) => {
   const rows = Array.from({ length: 5_000 }, (_, id) => `${id},${'x'.repeat(60)}\n`)
-  const lines = await read(latin(`id,a\n${rows.join('')}\xe4,\n3,`))
+  const lines = await read(`id,a\n${rows.join('')}ä,\n3,`)
   t.deepEqual(lines.slice(5_000), ['ä {"id":"ä","a":""}', 'line 5003: its key "3" is also that of line 5'])
   t.is(lines.filter((line) => line.startsWith('line')).length, 1)
+  t.regex((await read(latin(`id,a\n${rows.join('')}\xe4,`))).at(-1)!, /^line 5002 of f is not in UTF-8/)
 })

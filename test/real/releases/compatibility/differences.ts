@@ -190,6 +190,15 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       title: 'keys whose time of deletion is unknown are counted apart, and --no-revive leaves them',
       announced: '`restore --written-after` refuses if it cannot tell when a key was deleted.',
     },
+    ...[
+      'a table with Windows-1252 gives the clean records',
+      'mixed encodings name the line',
+      'a duplicate key and the first byte of Windows-1252 are found beyond the sample',
+    ].map((title) => ({
+      file: 'unit/cli/import-records',
+      title,
+      announced: '`import` needs `--encoding` for text that is not UTF-8',
+    })),
     {
       file: 'real/conformance/client-calls',
       title: 'a look-up that outlasts the timeout is made once, and serves the client and peer connections',

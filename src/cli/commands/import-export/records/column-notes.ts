@@ -1,11 +1,10 @@
 /** Looks at the cells that any dialect has produced, and names at the end the columns that look misread. */
 import { unknownEscapeIn } from './dump-rows.js'
-import { WESTERN_TOPIC } from './encoding.js'
 import { hasBareText, type Layout } from './layout.js'
 import type { RecordOptions } from './options.js'
 import { DUMP_ADVICE, ENCLOSED_ADVICE, type Row } from './record.js'
 
-type Sign = 'CR' | 'rows' | 'lost quotes' | 'escapes' | 'not ASCII' | 'ObjectId' | 'NULL' | '\\N' | '' | '""'
+type Sign = 'CR' | 'rows' | 'lost quotes' | 'escapes' | 'ObjectId' | 'NULL' | '\\N' | '' | '""'
 
 const LOST_QUOTES = 'lose their double quotes'
 
@@ -37,7 +36,6 @@ export class ColumnNotes {
     if (bare.length === cell.length) this.#weighQuotes(bare, at)
     else if (holdsRows(bare, row, at, reader.delimiter, this.#options.shortRows)) this.#see('rows', row, at)
     else if (reader.hasEscapes || /^[^"\t\r\n]+$/.test(cell)) this.#see('lost quotes', row, at)
-    if (dialect === 'mysql' && /[^\0-\x7f]/.test(cell)) this.#see('not ASCII', row, at)
     if (dialect !== undefined) return
     if (/^ObjectId\(\w{24}\)$/.test(cell)) this.#see('ObjectId', row, at)
     if (!cell.includes('\\')) return
@@ -86,12 +84,6 @@ export class ColumnNotes {
       notes.say(`cells of ${inQuotes} keep their double quotes; if these are no part of them, ${unquote}`)
     if (reader.hasEscapes && (reader.delimiter === '\t' || hasBareText(rows)))
       tell('lost quotes', LOST_QUOTES, `--dialect postgres-text keeps them, or ${ENCLOSED_ADVICE}`)
-    if (notes.has(WESTERN_TOPIC))
-      tell(
-        'not ASCII',
-        'are read as Windows-1252',
-        'if a column is binary, dump it in hexadecimal, as HEX(COLUMN)',
-      )
     if (dialect === 'mysql' && nullText === undefined && !signs.has('\\N'))
       tell('NULL', 'are the text NULL', `if mysql --batch wrote ${name}, give --null NULL`)
     if (dialect !== undefined) return

@@ -27,10 +27,6 @@ export class Notes {
     this.say = say
   }
 
-  has(topic: string): boolean {
-    return this.#topics.has(topic)
-  }
-
   once(topic: string, text: () => string): void {
     if (this.#topics.has(topic)) return
     this.#topics.add(topic)
