@@ -184,7 +184,6 @@ function membershipOptions(config: NodeConfig) {
     awaitMembers: config.awaitMembers,
     ...(config.cores !== undefined && { cores: config.cores }),
     ...(config.place !== undefined && { place: config.place }),
-    lastChanceMs: config.lastChanceMs ?? 0,
     ...(config.n !== undefined && { n: config.n }),
     ...(config.partitions !== undefined && { partitions: config.partitions }),
   } satisfies Partial<NodeOptions>

@@ -9,11 +9,6 @@ export function isInteractive(): boolean {
   return process.stdout.isTTY === true
 }
 
-/** Time to press Ctrl-C before data is lost. It is no question, which would hang a script that runs in a terminal. */
-export function lastChanceMs(): number {
-  return process.stdin.isTTY && process.stderr.isTTY ? 10_000 : 0
-}
-
 let hasPrintedToFile = false
 let isOutputLost = false
 let isVerdict = false

@@ -56,8 +56,6 @@ export interface NodeConfig {
   readonly isFounder?: boolean
   /** The dead member that this node replaces. */
   readonly place: ReplacedMember | undefined
-  /** Time to cancel a replacement that loses data, if an operator is watching. */
-  readonly lastChanceMs?: number
   /** True in the command. A program that embeds a node may change its working directory. */
   readonly keepsWorkingDirectory?: boolean
   readonly zone: string

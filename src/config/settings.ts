@@ -1049,6 +1049,12 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  loseData: {
+    flag: 'lose-data',
+    help: 'Go ahead although the member has, or may have, the last copy of partitions. Only a backup brings their keys back.',
+    parse: toggle,
+    fallback: 'false',
+  },
   forceFit: {
     flag: 'force',
     longName: 'force-fit',

@@ -73,7 +73,6 @@ export const LOG_EVENTS = {
   'rebuild-begun': 'a refill runs: this replica fetches the rows that it lost from other replicas',
   'rebuild-complete': 'the refill has ended: this replica is complete again and counts for reads',
   rebuilding: 'this replica has lost rows and does not count for reads until it has them again',
-  'replace-loses-data': 'the member that this node is about to replace has the last copy of some partitions',
   'request-failed': 'a bug in Rotunda: the client got the error INTERNAL',
   'ring-changed': 'the ring has changed: members, owners or the replication factor',
   'repaired-without-quorum':

@@ -58,7 +58,7 @@ export interface ReplacedMember {
 export interface JoinAnswer {
   readonly type: 'joinAnswer'
   readonly id: number
-  /** `warned`: the replacement would lose data. It is made if the node asks again. */
+  /** `warned`: the replacement would lose data. Only 0.10.0 sends it, and makes it if the node asks again. */
   readonly verdict: 'accepted' | 'later' | 'refused' | 'warned'
   /** A sentence, unless accepted. */
   readonly reason: string

@@ -17,7 +17,7 @@ import {
 import { ask, errorBody, json, postJson } from '../remote/http.js'
 import { isFromMember } from '../remote/member-routes.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
-import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
+import { printError, printJson, printLine } from '../terminal.js'
 
 /** The response to every kind of change. */
 export interface Changed {
@@ -96,26 +96,26 @@ export const leave = (invocation: Invocation): Promise<number> =>
   change('leave', invocation, invocation.settings.cancel ? { cancel: true } : {})
 
 export async function removeMember(invocation: Invocation): Promise<number> {
-  await warnOfLoss(invocation)
+  await checkLoss(invocation)
   return change('remove', invocation, {})
 }
 
-/** Says which partitions the member's removal leaves without a copy or a majority. If there is no plan, the change reports why. */
-async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
+/** Throws Fault if the member's removal leaves partitions without a copy within reach, unless --lose-data permits that. */
+async function checkLoss({ settings, operands }: Invocation): Promise<void> {
   const { url, timeout: timeoutMs } = settings
   const member = operands[0]!
   const query = { change: 'remove', member }
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  if (answer.status !== 200) return
+  // The change itself says what is wrong with the request.
+  if (answer.status === 400 || answer.status === 404) return
   const { loss, majorityLoss } = json<PlanJson>(answer, url, [])
   // Without --force, the refusal says it.
   if (majorityLoss !== undefined && !majorityLoss.joining && settings.force)
     printError(`warning: ${majorityLossForecast(member, majorityLoss)}`)
   if (loss === undefined) return
-  printError(`warning: ${forecastText(member, loss)}`)
-  if (loss.partitions === 0 || lastChanceMs() === 0) return
-  printError(`continuing in ${lastChanceMs() / 1_000} s; press Ctrl-C to cancel`)
-  await sleep(lastChanceMs())
+  const forecast = forecastText(member, loss)
+  if (!settings.loseData) throw new Fault(`${forecast} Nothing was changed; --lose-data gives up these keys.`)
+  printError(`warning: ${forecast}`)
 }
 
 /** `rotunda acknowledge-loss`: ends the reports of a loss of data. */
@@ -130,7 +130,7 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
 }
 
 export async function replaceMember(invocation: Invocation): Promise<number> {
-  await warnOfLoss(invocation)
+  await checkLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
   const start = (await hasClusterCa(invocation))
     ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}. End the old host's tokens with "rotunda token revoke": admin-${member} and status-${member}`

@@ -17,7 +17,6 @@ import { hostPort, hostPortText } from '../../config/parsers.js'
 import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
 import type { StartFailure } from '../../node/1-base/options.js'
-import { lastChanceMs } from '../terminal.js'
 import { fatalExit } from './fatal-exit.js'
 
 /** A longer stop counts as hung. Requests in flight get half of this, and the rest is fast. */
@@ -90,13 +89,17 @@ async function runOnce({
   onServing,
 }: Run): Promise<End> {
   await checkPeerListen(config.peerListen)
-  const ofCommand = { lastChanceMs: lastChanceMs(), keepsWorkingDirectory: true }
   const first = readFirstStart(config)
-  const composed = await composeNode({ ...withFirstStart(config, first), ...ofCommand }, secret, log, {
-    processes,
-    cores,
-    settingsFile,
-  })
+  const composed = await composeNode(
+    { ...withFirstStart(config, first), keepsWorkingDirectory: true },
+    secret,
+    log,
+    {
+      processes,
+      cores,
+      settingsFile,
+    },
+  )
   const { node, api } = composed
   node.supervisor.onCores = (names) => cores?.want(names)
   const broken = new Promise<End>((resolve) => {

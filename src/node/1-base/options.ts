@@ -84,8 +84,6 @@ export interface NodeOptions {
   readonly whyUnreachable?: string | undefined
   /** The dead member (name or id) to replace on joining, and whether to inherit its weight and zone. */
   readonly place?: ReplacedMember
-  /** How long to wait after a warning that this replacement loses data. Default 0. */
-  readonly lastChanceMs?: number
   /** How long a member must be missing before the seeds are dialled. Default `limits.seedsAfterMs`. */
   readonly seedsAfterMs?: number
   /** The number of processes for this member. Default: unchanged. */

@@ -305,7 +305,6 @@ export class Supervisor {
         unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
         hearMs: limits.hearMembersMs,
-        lastChanceMs: this.#options.lastChanceMs ?? 0,
         begin: () => startup.found(nodeId, report),
         accepted: (...told) => startup.joined(...told, report),
         refused: (message) => this.#startDone({ kind: 'fault', message }),

@@ -17,7 +17,6 @@
  */
 
 import { isCoreName } from '../../common/core-names.js'
-import { limits } from '../../common/limits.js'
 import type { SupportedVersions } from '../../formats/version-ranges.js'
 import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
@@ -107,8 +106,6 @@ interface AcceptedJoin {
 export class Sponsor {
   readonly removals = new AgreedRemovals()
   readonly #membership: Membership
-  /** Nodes that have been warned of a loss of data, the oldest first. */
-  readonly #warned = new Set<string>()
   #round: Round | undefined
   /** Accepted, but not yet on this node's disk. */
   #accepted: AcceptedJoin | undefined
@@ -311,24 +308,20 @@ export class Sponsor {
     const command = `replace ${place.of} ${request.name}`
     if (turnout.got < turnout.needed)
       return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
-    if (this.#warnsOfLoss(attempt, old, out)) return
+    const { lost } = forecastLoss(state, [old.id], view.isUp)
+    if (lost > 0)
+      return decline(
+        out,
+        from,
+        request,
+        'later',
+        lastCopyText(old.name, lost, this.#membership.ring.partitions, command),
+      )
     if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
       const reason = majorityLossText(this.#membership, [old.id], old.name, command)
       return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
     }
     this.#begin('place', attempt, old, others, out)
-  }
-
-  /** Warns a node once if `old` has the last copy of any partition. */
-  #warnsOfLoss({ from, request, view }: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): boolean {
-    if (this.#warned.has(request.nodeId)) return false
-    const { state, ring } = this.#membership
-    const { lost } = forecastLoss(state, [old.id], view.isUp)
-    if (lost === 0) return false
-    this.#warned.add(request.nodeId)
-    if (this.#warned.size > limits.members) this.#warned.delete(this.#warned.values().next().value!)
-    decline(out, from, request, 'warned', lastCopyText(old.name, lost, ring.partitions))
-    return true
   }
 
   #begin(
@@ -440,8 +433,8 @@ function nameTakenText(name: string): string {
   return `A member named ${name} is alive; names are unique in a cluster.`
 }
 
-function lastCopyText(name: string, lost: number, partitions: number): string {
-  return `${name} has the last copy of ${lost} of ${partitions} partitions: if it is replaced, their keys are lost, and only a backup brings them back. If its disk has survived, start a node on that instead.`
+function lastCopyText(name: string, lost: number, partitions: number, command: string): string {
+  return `${name} has the last copy of ${lost} of ${partitions} partitions: if it is replaced, their keys are lost, and only a backup brings them back. If its disk has survived, start a node on that instead. Otherwise: rotunda ${command} --lose-data`
 }
 
 function sameNameText(name: string): string {

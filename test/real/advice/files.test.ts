@@ -205,7 +205,7 @@ test.serial('a backup of a disk that has survived ends a loss of data', async (t
   await stage.put(KEYS)
   await n2.kill()
   await Advice.on(stage, /^n2 has been unreachable/)
-  await stage.must('remove', 'n2', '--force')
+  await stage.must('remove', 'n2', '--force', '--lose-data')
   const lost = await Advice.on(stage, /^Data is lost/)
   const OUT = join(stage.cluster.directory, 'saved')
   await lost.run('has survived, run "rotunda backup --data', { OLD: n2.setup.directory, OUT })

@@ -39,7 +39,7 @@ for (const [state, leftMs] of [
 const LOSSES: Readonly<Record<string, (stage: VirtualStage) => Promise<unknown>>> = {
   'a removal': (stage) => {
     stage.kill('n2', 'n3')
-    return stage.must('remove', 'n2,n3', '--force')
+    return stage.must('remove', 'n2,n3', '--force', '--lose-data')
   },
   'empty disks': async (stage) => {
     stage.wipe('n2', 'n3')

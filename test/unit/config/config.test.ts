@@ -73,7 +73,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     valueBytes: '2MiB', cacheBytes: '1GiB', hintBytes: '1MiB', scrubPeriod: '7d', freeSpaceFloor: '4096', logLevel: 'debug', stopWithParent: 'true',
     nodes: '5', port: '1234', url: 'http://h:1/', timeout: '10', r: 'one', w: 'all', context: 'abc', showContext: 'true',
     operation: 'op', ttl: '30m', contentType: 'text/plain', meta: 'a=b', file: 'f', versions: 'true', watch: 'true', json: 'true',
-    forceKeep: 'true', adopt: 'true', revive: 'true', noRevive: 'true', noCreate: 'true',
+    forceKeep: 'true', adopt: 'true', loseData: 'true', revive: 'true', noRevive: 'true', noCreate: 'true',
     series: 'true', keep: '7d', upload: 'true', waitForMembers: '2m', overdueAfter: '3h', verify: 'true', from: 'b', at: '2030-01-31', bucket: 'b', overwrite: 'true',
     writtenAfter: '2030-01-31', prune: 'true', into: 'c', restoreAtomic: 'true', dryRun: 'true',
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', majorityOnly: 'true', transferRate: '1MiB', transfers: '5',

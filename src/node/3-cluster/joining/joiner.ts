@@ -49,8 +49,6 @@ interface JoinerDeps {
   readonly knownIn: string | undefined
   /** How long listed addresses that have not answered yet are waited for. They may lead to another cluster. */
   readonly hearMs: number
-  /** How long to wait after a warning that the replacement loses data. */
-  readonly lastChanceMs: number
   /** Called when no cluster exists and this node is to found it. */
   begin(): void
   /** `storageInUse`: the sponsor's storage version. `progress`: its record of the members' progress, if it keeps one. */
@@ -74,8 +72,6 @@ export class Joiner {
   #progress: Uint8Array | undefined
   #id = 0
   #retryAtMs = 0
-  /** After a warning of data loss: when to ask again, or `due` until the next tick tells the time. */
-  #pausedUntilMs: number | 'due' | undefined
   #logAtMs = 0
   #redialAtMs = 0
   #reason = 'no member has answered yet'
@@ -199,8 +195,7 @@ export class Joiner {
     }
     if (this.#retryAtMs === -1) this.#backOff(nowMs)
     this.#seen.tick(nowMs)
-    if (this.#pausedUntilMs === 'due') this.#pausedUntilMs = nowMs + this.#deps.lastChanceMs
-    const sponsors = nowMs < Math.max(this.#retryAtMs, this.#pausedUntilMs ?? 0) ? [] : this.#sponsors(nowMs)
+    const sponsors = nowMs < this.#retryAtMs ? [] : this.#sponsors(nowMs)
     if (sponsors.length === 0) return
     this.#retryAtMs = nowMs + ANSWER_MS
     this.#ask(sponsors[this.#deps.random.below(sponsors.length)]!)
@@ -281,22 +276,11 @@ export class Joiner {
     this.#asked = ''
     if (answer.verdict === 'accepted')
       this.#end(() => this.#deps.accepted(answer, storageInUse, this.#progress))
-    else if (answer.verdict === 'refused') this.#end(() => this.#deps.refused(answer.reason))
-    else {
+    else if (answer.verdict === 'later') {
       this.#reason = answer.reason
       this.#retryAtMs = -1
-      if (answer.verdict === 'warned') this.#warn(answer.reason)
-      else this.#deps.log.debug('join-later', { reason: answer.reason })
-    }
-  }
-
-  /** Each sponsor warns once. Only the first warning counts. */
-  #warn(reason: string): void {
-    if (this.#pausedUntilMs !== undefined) return
-    this.#pausedUntilMs = 'due'
-    const { log, lastChanceMs } = this.#deps
-    const advice = `continuing in ${lastChanceMs / 1000} s; press Ctrl-C to cancel`
-    log.warn('replace-loses-data', { reason, ...(lastChanceMs > 0 && { advice }) })
+      this.#deps.log.debug('join-later', { reason: answer.reason })
+    } else this.#end(() => this.#deps.refused(answer.reason))
   }
 
   #end(tell: () => void): void {

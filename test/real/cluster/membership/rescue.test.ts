@@ -87,7 +87,7 @@ test.serial(
     await n1.kill()
     n3.launch()
     await sees(n2, 'n3', /up/)
-    t.like(await run('remove', 'n1', '--wait', '--url', n2.url), { code: 0 })
+    t.like(await run('remove', 'n1', '--lose-data', '--wait', '--url', n2.url), { code: 0 })
     const out = join(cluster.directory, 'rescued')
     t.like(await run('backup', '--data', n1.setup.directory, out), { code: 0 })
     t.like(await run('restore', out, '--url', n2.url), { code: 0 })

@@ -77,7 +77,15 @@ test('a removal that loses partitions says so, and every member repeats it until
   // n2 misses the removal.
   await Promise.all([n2.stop(), n3.kill()])
   await until('n1 is alone', async () => (await n1.metric('peers_connected')) === 0)
-  const removal = await run(n1, 'remove', 'n3', '--force')
+  for (const change of [
+    ['remove', 'n3'],
+    ['replace', 'n3', 'n4'],
+  ]) {
+    const { code, stderr } = await run(n1, ...change, '--force')
+    t.is(code, 1)
+    t.regex(stderr, /n3 has the last copy .* Nothing was changed; --lose-data/)
+  }
+  const removal = await run(n1, 'remove', 'n3', '--force', '--lose-data')
   t.is(removal.code, 0)
   t.regex(
     removal.stderr,

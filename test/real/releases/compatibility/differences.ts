@@ -185,11 +185,6 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       title: 'an update of merged siblings keeps the unknown fields of each',
       announced: PER_FIELD,
     },
-    {
-      file: 'real/cluster/storage/going-back',
-      title: 'keys whose time of deletion is unknown are counted apart, and --no-revive leaves them',
-      announced: '`restore --written-after` refuses if it cannot tell when a key was deleted.',
-    },
     ...[
       'a table with Windows-1252 gives the clean records',
       'mixed encodings name the line',

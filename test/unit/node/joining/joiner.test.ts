@@ -8,7 +8,7 @@ import { encodeMessage } from '../../../../src/wire/messages.js'
 const OURS = 'c'.repeat(32)
 
 function joinerOf(addresses: readonly string[], knownIn?: string) {
-  const [dialled, asked, warnings]: [string[], string[], string[]] = [[], [], []]
+  const [dialled, asked, refusals]: [string[], string[], string[]] = [[], [], []]
   const network = {
     dial: (address: string) => dialled.push(address),
     undial() {},
@@ -20,15 +20,15 @@ function joinerOf(addresses: readonly string[], knownIn?: string) {
     ...{ boot: 1, incarnation: '', place: undefined },
   }
   const joiner: Joiner = new Joiner({
-    ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0, lastChanceMs: 10_000 },
+    ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0 },
     awaitCallersMs: 0,
     random: { below: () => 0, bytes: () => new Uint8Array() },
-    log: { debug() {}, info() {}, warn: (event) => void warnings.push(event), error() {} },
+    log: { debug() {}, info() {}, warn() {}, error() {} },
     begin() {},
     accepted() {},
-    refused() {},
+    refused: (reason) => void refusals.push(reason),
   })
-  return { joiner, dialled, asked, warnings }
+  return { joiner, dialled, asked, refusals }
 }
 
 function callOf(peerAddress: string, clusterId: string): Hello {
@@ -84,31 +84,18 @@ test('a copy that calls under the id of a listed member is not taken for that me
   t.deepEqual(asked, [member.nodeId])
 })
 
-test('a warning of data loss pauses the join once, whatever connects meanwhile', (t) => {
-  const { joiner, asked, warnings } = joinerOf(['b:2'])
+test('a node that is warned of data loss does not ask again', (t) => {
+  const { joiner, asked, refusals } = joinerOf(['b:2'])
   const hello = callOf('b:2', OURS)
-  const warn = () => {
-    const writer = new ByteWriter(256)
-    const empty = { nodeId: '', bootBase: 0, state: new Uint8Array(0) }
-    encodeMessage(writer, { type: 'joinAnswer', id: 1, verdict: 'warned', reason: 'the last copy', ...empty })
-    joiner.frame(hello.nodeId, writer.take())
-  }
-  const requestsBy = (...times: number[]) => {
-    for (const nowMs of times) joiner.tick(nowMs)
-    return asked.length
-  }
   joiner.peerUp(hello.nodeId, hello)
   joiner.dialReached('b:2', hello.nodeId)
-  t.is(requestsBy(0), 1)
-  warn()
-  t.is(requestsBy(100), 1)
-  joiner.peerDown(hello.nodeId)
-  joiner.peerUp(hello.nodeId, hello)
-  t.is(requestsBy(10_099), 1)
-  t.is(requestsBy(10_100), 2)
-  warn()
-  t.is(requestsBy(10_200, 10_400), 3)
-  t.deepEqual(warnings, ['replace-loses-data'])
+  joiner.tick(0)
+  const writer = new ByteWriter(256)
+  const empty = { nodeId: '', bootBase: 0, state: new Uint8Array(0) }
+  encodeMessage(writer, { type: 'joinAnswer', id: 1, verdict: 'warned', reason: 'the last copy', ...empty })
+  joiner.frame(hello.nodeId, writer.take())
+  for (const nowMs of [100, 60_000]) joiner.tick(nowMs)
+  t.deepEqual([asked.length, refusals], [1, ['the last copy']])
 })
 
 test('a node joins although two members named different members in their first handshakes', (t) => {

@@ -402,7 +402,7 @@ test('a node that starts with --replace waits for a majority', (t) => {
   )
 })
 
-test('a node that would replace the last copy of a partition is warned once', (t) => {
+test('a node that would replace the last copy of a partition waits for the operator', (t) => {
   const request: JoinRequest = {
     ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n4', address: 'n4:1', peerAddress: 'n4:2' },
     ...{ zone: '', weight: 1, boot: 1, incarnation: 'f'.repeat(16) },
@@ -417,9 +417,11 @@ test('a node that would replace the last copy of a partition is warned once', (t
     for (const nowMs of [0, 1]) sponsor.request('x', request, view, nowMs, out)
     return out.flatMap((effect) => (effect.kind === 'tell' ? effect.message : []))
   }
-  const [warning, question] = answers(1)
-  t.like(warning, { type: 'joinAnswer', verdict: 'warned' })
-  t.regex((warning as JoinAnswer).reason, /^n3 has the last copy of [23] of 8 partitions/)
-  t.like(question, { type: 'joinPrepare', nodeId: N3 })
+  const declined = answers(1)
+  t.like(declined, [{ verdict: 'later' }, { verdict: 'later' }])
+  t.regex(
+    (declined[1] as JoinAnswer).reason,
+    /^n3 has the last copy of [23] of 8 partitions.*rotunda replace n3 n4 --lose-data$/,
+  )
   t.like(answers(2)[0], { type: 'joinPrepare' })
 })
