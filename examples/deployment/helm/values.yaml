@@ -4,6 +4,8 @@ pullPolicy: IfNotPresent
 
 # Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/operate/kubernetes-changes.md#add-and-remove-pods).
 replicas: 3
+# Permits one upgrade to remove pods that a failed revision or kubectl has added. The chart's refusal names the number.
+shrinkInRevision: 0
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
 secretName: rotunda

@@ -12,13 +12,14 @@
 {{- $hosts = append $hosts (printf "%s.%s%s" $host $.Release.Namespace $ending) -}}
 {{- end -}}
 {{- end -}}
-{{- $otherValues := list .Chart.Version (omit .Values "replicas") | toJson | sha256sum | trunc 16 -}}
 {{- $grownIn := .Release.Revision -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- $running := int .spec.replicas -}}
-{{- $noted := default (dict) .metadata.annotations -}}
-{{- if le (int $.Values.replicas) $running -}}
-{{- $grownIn = int (default (sub $.Release.Revision 1) (get $noted "rotunda/grown-in-revision")) -}}
+{{- $listed := dig "data" "join" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name) -}}
+{{- /* The number that Helm last applied. It knows nothing of `kubectl scale`. */ -}}
+{{- $applied := ternary (len (splitList "," $listed)) $running (ne $listed "") -}}
+{{- if le (int $.Values.replicas) $applied -}}
+{{- $grownIn = int (default (sub $.Release.Revision 1) (dig "metadata" "annotations" "rotunda/grown-in-revision" "" .)) -}}
 {{- end -}}
 {{- /* Fewer replicas stop members, so they must not be the side effect of another change. */ -}}
 {{- if lt (int $.Values.replicas) $running -}}
@@ -27,17 +28,15 @@
 {{- if ne $.Values.image $image -}}
 {{- fail (printf "This upgrade changes the image, and also lowers replicas from %d to %d. To keep your values, add --reset-then-reuse-values --set replicas=%[1]d. To remove nodes, lower replicas first, with image=%[3]s." $running (int $.Values.replicas) $image) -}}
 {{- end -}}
-{{- /* Helm reuses the values of the last revision that succeeded. It knows nothing of `kubectl scale` either. */ -}}
-{{- if ne $otherValues (get $noted "rotunda/other-values") -}}
-{{- $isForgotten := true -}}
+{{- /* Helm reuses the values of the last revision that succeeded. It prunes any other, but never that one. */ -}}
+{{- $isKnown := false -}}
 {{- range untilStep $grownIn $.Release.Revision 1 -}}
 {{- $revision := lookup "v1" "Secret" $.Release.Namespace (printf "sh.helm.release.v1.%s.v%d" $name .) -}}
-{{- $isForgotten = and $isForgotten (eq (dig "metadata" "labels" "status" "" $revision) "failed") -}}
+{{- $isKnown = or $isKnown (eq (dig "metadata" "labels" "status" "" $revision) "deployed") -}}
 {{- end -}}
-{{- $listed := dig "data" "join" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name) -}}
-{{- if or $isForgotten (and $listed (lt (len (splitList "," $listed)) $running)) -}}
-{{- fail (printf "This upgrade lowers replicas from %d to %d beside another change. The pods were added by a failed revision or by kubectl, so Helm does not reuse their number. To keep them, add --set replicas=%[1]d. To remove nodes, let them leave, and lower replicas in an upgrade that changes nothing else." $running (int $.Values.replicas)) -}}
-{{- end -}}
+{{- /* The permit names a revision, because Helm keeps values for later upgrades. */ -}}
+{{- if and (or (not $isKnown) (lt $applied $running)) (ne (int $.Values.shrinkInRevision) $.Release.Revision) -}}
+{{- fail (printf "This upgrade lowers replicas from %d to %d, perhaps only because Helm does not reuse their number: the pods were added by a failed revision or by kubectl. To keep them, add --set replicas=%[1]d. To remove nodes, let them leave, and add --set shrinkInRevision=%[3]d." $running (int $.Values.replicas) $.Release.Revision) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -58,7 +57,7 @@ metadata:
   name: {{ $name }}
   labels: { app: {{ $name }} }
   # For the check of the next upgrade.
-  annotations: { rotunda/grown-in-revision: '{{ $grownIn }}', rotunda/other-values: '{{ $otherValues }}' }
+  annotations: { rotunda/grown-in-revision: '{{ $grownIn }}' }
 spec:
   serviceName: {{ $name }}
   replicas: {{ .Values.replicas }}

@@ -97,26 +97,32 @@ onKubernetes(
 )
 
 onKubernetes(
-  'pods that Helm has not recorded are removed only by an upgrade that changes nothing else',
+  'pods that Helm has not recorded are removed only by an upgrade that permits it',
   async (t) => {
     const { helm, documentedUpgrade, installed } = await namespace('timed-out')
     const reusing = ['upgrade', 'rotunda', join(ROOT, CHART), '--reset-then-reuse-values', '--set']
     const replicas = async () => (await installed())[0]
     // Without a kubelet no pod gets ready, as during a long join.
     const timeOut = (values: string) =>
-      t.throwsAsync(plane.execute('timed-out', 'helm', ...reusing, values, '--wait', '--timeout=2s'), {
+      t.throwsAsync(plane.execute('timed-out', 'helm', ...reusing, values, '--wait', '--timeout=1s', '--history-max=2'), {
         message: /UPGRADE FAILED/,
       })
-    const refusal = { message: /from 5 to 3 beside another change.*--set replicas=5\./ }
+    const refusal = { message: /from 5 to 3, .*--set replicas=5\./ }
+    const permit = async (refused: Promise<unknown>) =>
+      /shrinkInRevision=\d+/.exec((await t.throwsAsync(refused, refusal))!.message)![0]
     await helm('install', 'rotunda', join(ROOT, CHART))
 
     await timeOut('replicas=5')
-    await t.throwsAsync(helm(...reusing, 'drainSeconds=1'), refusal)
+    // Helm prunes the revision that added the pods.
+    await timeOut('replicas=5')
+    const shrink = await permit(helm(...reusing, 'drainSeconds=1'))
     t.is(await replicas(), 5)
-    await helm(...reusing, 'replicas=3')
+    await helm(...reusing, `replicas=3,${shrink}`)
     t.is(await replicas(), 3)
 
+    // Neither the old permit nor the lack of other changes lets the pods go.
     await timeOut('replicas=5')
+    await t.throwsAsync(helm(...reusing.slice(0, -1)), refusal)
     await documentedUpgrade('--set', 'drainSeconds=2', '--wait=false')
     t.is(await replicas(), 5)
 
@@ -128,7 +134,8 @@ onKubernetes(
     await plane.call('PATCH', '/apis/apps/v1/namespaces/timed-out/statefulsets/rotunda/scale', {
       spec: { replicas: 5 },
     })
-    await t.throwsAsync(helm(...reusing, 'drainSeconds=4'), refusal)
+    await documentedUpgrade('--set', await permit(helm(...reusing, 'drainSeconds=4')), '--wait=false')
+    t.is(await replicas(), 3)
   },
 )
 
