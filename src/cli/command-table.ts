@@ -918,7 +918,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'Clients are served meanwhile. The backup holds every write acknowledged before it started: versions, contexts and deletions included.',
       'One address is enough, also a load balancer’s: any node forwards requests to the others.',
-      'Exit code 1 if some data could not be read from a member, if --keep needs --force, or if --upload fails. The backup is there all the same.',
+      'Exit code 1 if some data could not be read from a member, if --keep needs --force or cannot delete old rows, or if --upload fails. The backup is there all the same.',
       '--keep also spares a point that is being read, the newest old one that is complete, and the last one before a loss of data that is not acknowledged.',
       'If it is interrupted, run it again: it continues, and brings the files that it has up to date. In a series it begins the point again.',
       'With --data it reads the directory of a stopped or removed node instead, without a cluster.',

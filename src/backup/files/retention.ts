@@ -108,7 +108,7 @@ async function deleteUnusedLayers(directory: string, warn: Warn): Promise<void> 
     const manifest = await manifestOf(directory, point)
     if (manifest === undefined)
       return warn(
-        `${join(directory, POINTS, point.name)}.json cannot be read: no rows are deleted while it is there`,
+        `${join(directory, POINTS, point.name)}.json cannot be read, so no old rows are deleted: give this user the files of that point, or delete that file if it is damaged`,
       )
     for (let range = 0; range < RANGES; range++)
       for (const writer of writersOf(manifest.series!, range))

@@ -10,7 +10,7 @@
  * its layers, and deleted before them. So a run may be killed anywhere, and the next one deletes what no point needs.
  */
 
-import { readdir, stat, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, rmdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../config/errors.js'
 import { makeDirectory } from '../../io/files.js'
@@ -117,6 +117,7 @@ export async function withSeries<T>(directory: string, work: () => Promise<T>): 
   const others = (await readdir(directory)).filter((name) => name !== 'lost+found')
   if (others.length > 0 && !(await isSeries(directory)))
     throw new Fault(`${directory} is not empty, and holds no series: name another directory`)
+  if (others.length > 0 && process.geteuid?.() === 0) await checkOwner(directory)
   for (const name of [POINTS, ROWS]) makeDirectory(join(directory, name))
   const lock = join(directory, LOCK)
   await writeFile(lock, '', { flag: 'a', mode: 0o600 })
@@ -130,4 +131,16 @@ export async function withSeries<T>(directory: string, work: () => Promise<T>): 
   } finally {
     unlockFile(lock)
   }
+}
+
+/** Root can add to anybody's series, but its owner could not read the new files. Throws Fault. */
+async function checkOwner(directory: string): Promise<void> {
+  const { uid } = await stat(join(directory, POINTS))
+  if (uid === 0) return
+  // A network file system may give all files one owner.
+  const probe = await mkdtemp(join(directory, 'owner-'))
+  if ((await stat(probe).finally(() => rmdir(probe))).uid === uid) return
+  throw new Fault(
+    `the series in ${directory} belongs to the user ${uid}, who could not read a point that root adds. Start its job instead, or run this with sudo -u '#${uid}'`,
+  )
 }

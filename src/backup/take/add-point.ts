@@ -39,6 +39,8 @@ export interface AddedPoint {
   readonly dropped: number
   /** `keep` was much shorter than this time, in seconds, so nothing was dropped. */
   readonly longerKeep: number | undefined
+  /** Why the rows that no point needs were not deleted. */
+  readonly unpruned?: string | undefined
 }
 
 export function addPoint(
@@ -54,8 +56,19 @@ export function addPoint(
     const last = points.at(-1)
     const earlier = last && (await earlierBackup(directory, last, warn))
     if (!adopt) await checkCluster(directory, points, members)
+    let unpruned: string | undefined
+    const drop = (cutoff: Cutoff) => {
+      unpruned = undefined
+      return dropPoints(
+        directory,
+        (why) => {
+          unpruned = why
+        },
+        cutoff,
+      )
+    }
     // Killed runs must not fill the disk.
-    await dropPoints(directory, warn)
+    await drop(KEEP_ALL)
     const hadSeconds = earlierKeepSeconds(points, earlier?.manifest)
     const longerKeep =
       typeof keep === 'number' && !forceKeep && keep * MUCH_SHORTER < hadSeconds ? hadSeconds : undefined
@@ -81,12 +94,12 @@ export function addPoint(
     for (let dropped = 0; ; ) {
       try {
         const manifest = await writePoint(directory, members, output, point)
-        if (before() !== KEEP_ALL) dropped += await dropPoints(directory, warn, before())
-        return { manifest, dropped, longerKeep }
+        if (before() !== KEEP_ALL) dropped += await drop(before())
+        return { manifest, dropped, longerKeep, unpruned }
       } catch (error) {
         if (!DISK_IS_FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
         // Only now do old points go before the new one exists: otherwise no later run would ever have room.
-        const more = await dropPoints(directory, warn, before())
+        const more = await drop(before())
         if (more === 0) throw withPath(error, directory)
         warn(`the disk of ${directory} is full: the points older than --keep were dropped first`)
         dropped += more

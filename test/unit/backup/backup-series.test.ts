@@ -1,5 +1,14 @@
 /** A series of backups: what a point stores and moves, and that every listed point stays whole. */
-import fs, { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import fs, {
+  chownSync,
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -397,4 +406,28 @@ onSmallDisk('on a full disk, points older than --keep make room, and no others',
   t.deepEqual([await listed(directory), filesIn(directory).size], [before, files])
   await add(KEEP_NONE, directory)
   t.deepEqual([...(await listed(directory)).values()], [now()])
+})
+
+const asRoot = process.geteuid?.() === 0 ? test : test.skip
+
+asRoot(
+  `root adds no point to the series of another user${asRoot === test ? '' : ' (not run: needs root)'}`,
+  async (t) => {
+    const { directory, add } = world(t)
+    await add()
+    chownSync(join(directory, 'points'), 65_534, 65_534)
+    const before = readdirSync(directory, { recursive: true })
+    await t.throwsAsync(add(), { message: /belongs to the user 65534.* sudo -u '#65534'$/ })
+    t.deepEqual(readdirSync(directory, { recursive: true }), before)
+  },
+)
+
+test('a run says that it has deleted no rows, until the unreadable point is gone', async (t) => {
+  const { directory, cluster, add } = world(t)
+  const run = (keep: number) => addPoint(directory, cluster.asMembers, TERMINAL, { keep, forceKeep: true })
+  await add()
+  await add()
+  writeFileSync(join(directory, 'points', `${(await pointsIn(directory))[0]!.name}.json`), '{')
+  t.regex((await run(3_600)).unpruned!, /000001-.*cannot be read, so no old rows are deleted/)
+  t.is((await run(KEEP_NONE)).unpruned, undefined)
 })

@@ -41,7 +41,7 @@ export async function backup({ settings, operands }: Invocation): Promise<number
 
 /** Returns exit code 1 if a member could not be asked, or --keep was not applied. */
 async function report(directory: string, taken: AddedPoint, settings: Settings): Promise<number> {
-  const { manifest, dropped, longerKeep } = taken
+  const { manifest, dropped, longerKeep, unpruned } = taken
   const { absent, losses = [] } = manifest
   const keep =
     typeof settings.keep === 'number' ? durationWords(Math.round(settings.keep * 1_000)) : undefined
@@ -55,6 +55,7 @@ async function report(directory: string, taken: AddedPoint, settings: Settings):
     printError(
       `the point was added, but none was dropped: --keep means ${keep}, and the series has kept points for ${durationWords(Math.round(longerKeep * 1_000))}. Months are written 6mo. If you do mean ${keep}, run it once with --force`,
     )
+  if (unpruned !== undefined) printError(`the point was added, but ${unpruned}`)
   for (const loss of losses)
     printError(
       `warning: ${lossText(loss)}. This backup lacks what is lost, so keep the earlier ones, and see "rotunda doctor"`,
@@ -63,7 +64,8 @@ async function report(directory: string, taken: AddedPoint, settings: Settings):
     printError(
       `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup${settings.series ? '' : ', into another directory,'} when they answer again`,
     )
-  return absent.length === 0 && longerKeep === undefined ? 0 : 1
+  const isKeepApplied = keep === undefined || (longerKeep === undefined && unpruned === undefined)
+  return absent.length === 0 && isKeepApplied ? 0 : 1
 }
 
 async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {

@@ -96,48 +96,48 @@ onKubernetes(
   },
 )
 
-onKubernetes(
-  'pods that Helm has not recorded are removed only by an upgrade that permits it',
-  async (t) => {
-    const { helm, documentedUpgrade, installed } = await namespace('timed-out')
-    const reusing = ['upgrade', 'rotunda', join(ROOT, CHART), '--reset-then-reuse-values', '--set']
-    const replicas = async () => (await installed())[0]
-    // Without a kubelet no pod gets ready, as during a long join.
-    const timeOut = (values: string) =>
-      t.throwsAsync(plane.execute('timed-out', 'helm', ...reusing, values, '--wait', '--timeout=1s', '--history-max=2'), {
+onKubernetes('pods that Helm has not recorded are removed only by an upgrade that permits it', async (t) => {
+  const { helm, documentedUpgrade, installed } = await namespace('timed-out')
+  const reusing = ['upgrade', 'rotunda', join(ROOT, CHART), '--reset-then-reuse-values', '--set']
+  const replicas = async () => (await installed())[0]
+  // Without a kubelet no pod gets ready, as during a long join.
+  const timeOut = (values: string) =>
+    t.throwsAsync(
+      plane.execute('timed-out', 'helm', ...reusing, values, '--wait', '--timeout=1s', '--history-max=2'),
+      {
         message: /UPGRADE FAILED/,
-      })
-    const refusal = { message: /from 5 to 3, .*--set replicas=5\./ }
-    const permit = async (refused: Promise<unknown>) =>
-      /shrinkInRevision=\d+/.exec((await t.throwsAsync(refused, refusal))!.message)![0]
-    await helm('install', 'rotunda', join(ROOT, CHART))
+      },
+    )
+  const refusal = { message: /from 5 to 3, .*--set replicas=5\./ }
+  const permit = async (refused: Promise<unknown>) =>
+    /shrinkInRevision=\d+/.exec((await t.throwsAsync(refused, refusal))!.message)![0]
+  await helm('install', 'rotunda', join(ROOT, CHART))
 
-    await timeOut('replicas=5')
-    // Helm prunes the revision that added the pods.
-    await timeOut('replicas=5')
-    const shrink = await permit(helm(...reusing, 'drainSeconds=1'))
-    t.is(await replicas(), 5)
-    await helm(...reusing, `replicas=3,${shrink}`)
-    t.is(await replicas(), 3)
+  await timeOut('replicas=5')
+  // Helm prunes the revision that added the pods.
+  await timeOut('replicas=5')
+  const shrink = await permit(helm(...reusing, 'drainSeconds=1'))
+  t.is(await replicas(), 5)
+  await helm(...reusing, `replicas=3,${shrink}`)
+  t.is(await replicas(), 3)
 
-    // Neither the old permit nor the lack of other changes lets the pods go.
-    await timeOut('replicas=5')
-    await t.throwsAsync(helm(...reusing.slice(0, -1)), refusal)
-    await documentedUpgrade('--set', 'drainSeconds=2', '--wait=false')
-    t.is(await replicas(), 5)
+  // Neither the old permit nor the lack of other changes lets the pods go.
+  await timeOut('replicas=5')
+  await t.throwsAsync(helm(...reusing.slice(0, -1)), refusal)
+  await documentedUpgrade('--set', 'drainSeconds=2', '--wait=false')
+  t.is(await replicas(), 5)
 
-    // Helm knows these five, so neither a later failure nor another change stands in the way.
-    await timeOut('drainSeconds=3')
-    await helm(...reusing, 'replicas=3')
-    t.is(await replicas(), 3)
+  // Helm knows these five, so neither a later failure nor another change stands in the way.
+  await timeOut('drainSeconds=3')
+  await helm(...reusing, 'replicas=3')
+  t.is(await replicas(), 3)
 
-    await plane.call('PATCH', '/apis/apps/v1/namespaces/timed-out/statefulsets/rotunda/scale', {
-      spec: { replicas: 5 },
-    })
-    await documentedUpgrade('--set', await permit(helm(...reusing, 'drainSeconds=4')), '--wait=false')
-    t.is(await replicas(), 3)
-  },
-)
+  await plane.call('PATCH', '/apis/apps/v1/namespaces/timed-out/statefulsets/rotunda/scale', {
+    spec: { replicas: 5 },
+  })
+  await documentedUpgrade('--set', await permit(helm(...reusing, 'drainSeconds=4')), '--wait=false')
+  t.is(await replicas(), 3)
+})
 
 for (const release of MIXED)
   onKubernetes(
