@@ -265,16 +265,16 @@ const TAKEN = 'cores'
 
 /**
  * A new node uses all cores by default, unless its peers are on loopback and share them. An existing member keeps its
- * count, and a replacement inherits it.
+ * count. A replacement is a new node: the ring gives it one process, whatever the dead member had.
  */
 export function withCores(config: NodeConfig): NodeConfig {
-  const { cores, place, peerListen, dataDirectory } = config
+  const { cores, peerListen, dataDirectory } = config
   const record = join(dataDirectory, TAKEN)
   if (cores !== undefined && existsSync(record)) {
     rmSync(record)
     syncDirectoryNow(dataDirectory)
   }
-  if (cores !== undefined || place !== undefined || isLoopback(peerListen.host)) return config
+  if (cores !== undefined || isLoopback(peerListen.host)) return config
   if (!hasData(dataDirectory)) writeDurablyNow(record, `${usableCores()}\n`)
   const taken = takenIn(record)
   return taken > 0 ? { ...config, cores: taken } : config

@@ -31,7 +31,7 @@ test('a new member takes all cores, unless it was told otherwise or shares its m
   t.teardown(() => rmSync(directory, { recursive: true }))
   t.is(withCores(configOf(directory)).cores, usableCores())
   t.is(withCores(configOf(directory, { peerListen: LOOPBACK })).cores, undefined)
-  t.is(withCores(configOf(directory, { place: 'n2' as never })).cores, undefined)
+  t.is(withCores(configOf(directory, { place: 'n2' as never })).cores, usableCores())
 })
 
 test('started again it goes on with these, also if it was no member yet, until it is told a number', (t) => {
