@@ -36,7 +36,7 @@ function poolTakesSize() {
 if (process.env.UV_THREADPOOL_SIZE === undefined) {
   // It stays set in any case, for the processes that this one starts.
   process.env.UV_THREADPOOL_SIZE = String(POOL_THREADS)
-  if (!poolTakesSize()) process[Symbol.for('rotunda.poolThreads')] = 4
+  process[Symbol.for('rotunda.poolThreads')] = poolTakesSize() ? POOL_THREADS : 4
 }
 
 /** A node allocates many small, short-lived buffers. Larger slabs save a measured 5% of a put's CPU time. */

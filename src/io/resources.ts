@@ -173,9 +173,16 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
 
 /** The threads of libuv's pool that lookups and scans share. Six stay free for syncs, files and idle lanes, or two of Node's four. */
 export function readThreads(): number {
-  // The command (native/rotunda.cjs) notes the real size if it has set the variable too late.
-  const size = Reflect.get(process, Symbol.for('rotunda.poolThreads')) ?? process.env.UV_THREADPOOL_SIZE
+  // The command (native/rotunda.cjs) notes the real size if it has set the variable itself.
+  const size = Reflect.get(process, Symbol.for('rotunda.poolThreads')) ?? poolSizeAtStart()
   return Math.max(2, (Number.parseInt(size, 10) || 0) - 6)
+}
+
+/** A program that sets the variable in its code usually comes too late. Only Linux tells what the process began with. */
+function poolSizeAtStart(): string | undefined {
+  const environment = systemFile('/proc/self/environ')
+  if (environment === '') return process.env.UV_THREADPOOL_SIZE
+  return /(?:^|\0)UV_THREADPOOL_SIZE=([^\0]*)/.exec(environment)?.[1]
 }
 
 /** The cores that a member can use, limited by CPU affinity, a CPU quota, and memory for one process each. */

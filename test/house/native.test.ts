@@ -257,6 +257,10 @@ onProc('lookups leave threads free even if a preloaded module has started the po
   t.is(lookups(['--require', './idle.cjs']), '18 24\n')
   t.is(lookups(['--import', './reads.mjs']), '2 24\n')
   t.is(lookups(['--import', './reads.mjs'], { UV_THREADPOOL_SIZE: '18' }), '12 18\n')
+  // A program that embeds a node, and sets the variable as dotenv does.
+  writeFileSync(path.join(folder, 'app.mjs'), `process.env.UV_THREADPOOL_SIZE = '24'\n${main}`)
+  t.is(node(folder, ['app.mjs'], {}).out, '2 24\n')
+  t.is(node(folder, ['app.mjs'], { UV_THREADPOOL_SIZE: '18' }).out, '12 24\n')
 })
 
 test('the command and the sources change no flag of a running V8, except to reach gc', (t) => {
