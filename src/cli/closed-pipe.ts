@@ -1,5 +1,5 @@
 /** Notices that the reader of an output has gone, for commands that may not write again for a long time. */
-import { type BigIntStats, fstatSync } from 'node:fs'
+import { type BigIntStats, fstatSync, statSync } from 'node:fs'
 
 const CHECK_MS = 200
 
@@ -7,8 +7,8 @@ const CHECK_MS = 200
  * Node's module loader looks at the result of the last plain `stat`. If that was of a pipe, it stops following symbolic
  * links, and a linked CommonJS package, as pnpm installs it, has no exports. `bigint` results are kept apart.
  */
-export function statOf(descriptor: number): BigIntStats {
-  return fstatSync(descriptor, { bigint: true })
+export function statOf(file: number | string): BigIntStats {
+  return typeof file === 'number' ? fstatSync(file, { bigint: true }) : statSync(file, { bigint: true })
 }
 
 export function isPipe(descriptor: number): boolean {

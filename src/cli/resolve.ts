@@ -2,7 +2,6 @@
  * Resolves a command's settings from flags, ROTUNDA_ variables, the configuration file and saved clusters. The result
  * is frozen. Invalid input throws UsageError.
  */
-import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { isConnectionString } from '../common/network/connection-string.js'
 import { UsageError } from '../config/errors.js'
@@ -16,7 +15,7 @@ import {
   setting,
   settingKeys,
 } from '../config/settings.js'
-import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
+import { placeText, readFileOrPipe, readTextFile, TextFileError } from '../io/text-file.js'
 import { type ClusterSources, chooseCluster, conflictWithChoice } from './choose-cluster.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { type Environment, ignoredSettings, refuseIgnored } from './ignored-settings.js'
@@ -29,7 +28,7 @@ interface SettingSources {
   readonly readBytes: (path: string) => Uint8Array
 }
 
-const processSources: SettingSources = { env: process.env, readBytes: (path) => readFileSync(path) }
+const processSources: SettingSources = { env: process.env, readBytes: readFileOrPipe }
 
 export function resolve(command: Command, args: readonly string[], from = processSources): Invocation {
   const { flags, operands } = readArguments(command, args)

@@ -3,7 +3,7 @@
  * shells save it. Code pages have no mark and are not guessed.
  */
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { asBuffer } from '../common/encoding/bytes.js'
 
 /** Why a file is of no use, to follow its name in a sentence: "does not exist". */
@@ -15,7 +15,7 @@ export class TextFileError extends Error {
 export function readTextFile(
   path: string,
   mostBytes: number,
-  readBytes: (path: string) => Uint8Array = readFileSync,
+  readBytes: (path: string) => Uint8Array = readFileOrPipe,
 ): string {
   let bytes: Uint8Array
   try {
@@ -25,6 +25,13 @@ export function readTextFile(
   }
   if (bytes.length > mostBytes) throw new TextFileError(`is too large: it may have ${mostBytes} bytes`)
   return decodeText(asBuffer(bytes))
+}
+
+/** `readFileSync` makes a plain `stat`, and that of a pipe must not be the last one: see `statOf` in src/cli/closed-pipe.ts. */
+export function readFileOrPipe(path: string): Buffer {
+  const bytes = readFileSync(path)
+  statSync('/')
+  return bytes
 }
 
 /** What the system says of a file that cannot be read, to follow its name in a sentence. */

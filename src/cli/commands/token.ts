@@ -1,6 +1,6 @@
 /** `rotunda token create`, `list` and `revoke`. */
 import { randomBytes } from 'node:crypto'
-import { fstatSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { createDurablyNow, writeDurablyNow } from '../../io/durable-file.js'
@@ -64,7 +64,7 @@ export async function createToken(invocation: Invocation): Promise<number> {
       printsToken ? text : `The ${connectionString ? 'connection string' : 'token'} is in ${out}.`,
     )
   if (!asJson) printError(`${made.name} ${allows}`)
-  if (printsToken && isReadableByAll(fstatSync(process.stdout.fd)))
+  if (printsToken && isReadableByAll(process.stdout.fd))
     printError(
       'others may read the file that the token went to: run chmod 600 on it, or use --out FILE next time',
     )

@@ -4,11 +4,11 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import { type Stats, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { UsageError } from '../../config/errors.js'
 import { readSettingFile } from '../../config/setting-file.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
+import { statOf } from '../closed-pipe.js'
 import { printError } from '../terminal.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'
@@ -27,13 +27,14 @@ export function useToken(path: string | undefined, ofVariable: string | undefine
     throw new UsageError(`${origin} holds a connection string, which belongs in ROTUNDA_URL`)
   if (!/^[!-~]+$/.test(found)) throw new UsageError(`${origin} must hold one API token and nothing else`)
   token = found
-  if (path !== undefined && isReadableByAll(statSync(path)))
+  if (path !== undefined && isReadableByAll(path))
     printError(`others may read the token file ${path}; run: chmod 600 ${path}`)
 }
 
 /** A group may read a token, as it may read the secret. Modes say nothing about pipes, or on Windows. */
-export function isReadableByAll(file: Stats): boolean {
-  return process.platform !== 'win32' && file.isFile() && (file.mode & 0o004) !== 0
+export function isReadableByAll(pathOrDescriptor: string | number): boolean {
+  const file = statOf(pathOrDescriptor)
+  return process.platform !== 'win32' && file.isFile() && (file.mode & 0o004n) !== 0n
 }
 
 export function hasToken(): boolean {

@@ -1,7 +1,8 @@
-import { existsSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { LAUNCHER } from '../../common/package-files.js'
 import { systemFile } from '../../io/cgroups.js'
 import { execArgvWithV8Flags, V8_FLAGS } from '../../io/v8-flags.js'
+import { statOf } from '../closed-pipe.js'
 import { inheritedDescriptors } from '../inherited-descriptors.js'
 
 const O_CLOEXEC = 0o2000000
@@ -37,7 +38,7 @@ function isPlainStart(): boolean {
   const options = [...execArgv, ...(env.NODE_OPTIONS?.match(/\S+/g) ?? [])]
   if (!options.every((option) => V8_FLAGS.includes(option) || HEAP_OPTION.test(option))) return false
   const files = FILE_VARIABLES.flatMap((name) => env[name] ?? [])
-  if (files.some((file) => existsSync(file) && statSync(file).isFIFO())) return false
+  if (files.some((file) => existsSync(file) && statOf(file).isFIFO())) return false
   // A loader such as ld.so hides its own words from Node, and `execPath` is then the loader.
   return systemFile('/proc/self/cmdline').split('\0').length - 1 === execArgv.length + argv.length
 }

@@ -7,9 +7,17 @@ import test from 'ava'
 
 const CLI = new URL('../../../src/cli/', import.meta.url)
 
+const HAS_SHELL = process.platform !== 'win32'
+const READERS = [
+  ['remote/credentials.js', 'useToken("/dev/stdin")'],
+  ['../io/text-file.js', 'readTextFile("/dev/stdin", 99)'],
+]
+
 for (const [file, call] of [
   ['closed-pipe.js', 'isPipe(1)'],
   ['terminal.js', 'print("")'],
+  ['remote/credentials.js', 'isReadableByAll(1)'],
+  ...(HAS_SHELL ? READERS : []),
 ])
   test(`imports follow symbolic links after ${call} on a pipe`, (t) => {
     const folder = realpathSync(mkdtempSync(join(tmpdir(), 'rotunda-linked-')))
@@ -20,8 +28,8 @@ for (const [file, call] of [
     const program = `await (await import(${JSON.stringify(new URL(file!, CLI))})).${call}
       process.stdout.write(import.meta.resolve('./link/package.cjs'))`
     writeFileSync(join(folder, 'main.mjs'), program)
-    t.regex(
-      execFileSync(process.execPath, [join(folder, 'main.mjs')], { encoding: 'utf8' }),
-      /real\/package\.cjs$/,
-    )
+    // The standard input that Node gives a child is a socket, which cannot be opened by name.
+    const shell = HAS_SHELL ? ['sh', '-c', 'echo token | "$@"', 'sh'] : []
+    const [command, ...args] = [...shell, process.execPath, join(folder, 'main.mjs')]
+    t.regex(execFileSync(command!, args, { encoding: 'utf8' }), /real\/package\.cjs$/)
   })
