@@ -556,3 +556,29 @@ test('a narrow token has live windows on what it may query, until it ends', asyn
   await new Promise<void>((resolve) => brief.subscribeToStatus(() => brief.error && resolve()))
   t.like(brief.error, { code: 'UNAUTHENTICATED' })
 })
+
+test.serial(
+  'live windows are bounded for a subject and for a node, and a closed one makes room',
+  async (t) => {
+    const url = await realNode(t)
+    const { windows, subjectWindows } = limits
+    t.teardown(() => Object.assign(limits, { windows, subjectWindows }))
+    const shop = await connect(url, { token: tokenOf('shop') })
+    t.teardown(() => shop.close())
+    const windowOf = async (subject: string, timeoutMs = 30_000) => {
+      const { token } = await shop.narrowToken({ subject, allow: [{ bucket: 'carts', prefix: 'all/' }] })
+      const user = await connect(url, { token })
+      t.teardown(() => user.close())
+      return user.bucket('carts').mirror({ prefix: 'all/', limit: 1, timeoutMs })
+    }
+    Object.assign(limits, { subjectWindows: 1 })
+    const first = await windowOf('alice')
+    await t.throwsAsync(windowOf('alice', 500), { message: /OVERLOADED: This caller has 1 live windows/ })
+    await windowOf('bob')
+    Object.assign(limits, { windows: 1 })
+    await t.throwsAsync(windowOf('carol', 500), { message: /OVERLOADED: This node serves 1 live windows/ })
+    Object.assign(limits, { windows })
+    await first.close()
+    t.true((await windowOf('alice')).isCurrent)
+  },
+)
