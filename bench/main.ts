@@ -51,6 +51,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
     'disk reads and CPU of a page beyond the memory, grouped or not, also after a kill',
   ],
   indexes: ['features/indexes', 'writes, queries and builds of indexes, beside plain writes, pages and gets'],
+  screens: ['features/screens', 'live windows and oneOf, beside pages, writes and watches'],
   tenants: ['features/tenants', "rows read for one tenant's screens, with a grouped index and a plain one"],
   watch: ['features/watch/main', 'what watches cost, and how fast they are'],
   documents: ['features/documents/cost', 'a change of a document, beside a put of it'],
