@@ -9,7 +9,7 @@ import { bytesText, count } from '../diagnostics/amounts.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
-import { button, type Child, columnHead, html, submitted } from './dom.js'
+import { button, type Child, columnHead, html, refusal, submitted } from './dom.js'
 import { Form } from './form.js'
 
 /** Form values, sent as the query of a plan and as the body of a change. */
@@ -189,7 +189,8 @@ export class ChangesPanel {
   #result(cluster: ClusterJson): Child[] {
     const shown = this.#shown
     if (shown === undefined) return []
-    if (shown.is === 'told') return [html('p', { class: shown.mood }, shown.text)]
+    if (shown.is === 'told')
+      return [shown.mood === 'refused' ? refusal(shown.text) : html('p', { class: shown.mood }, shown.text)]
     const { change, values, plan } = shown
     const text = change.elsewhere?.(values, cluster.condition?.hasClusterCa ? undefined : peersOf(cluster))
     return [
@@ -232,6 +233,7 @@ export class ChangesPanel {
   async #plan(): Promise<void> {
     const [change, typed] = [this.#change, this.#fields.values]
     const values = valuesOf(change, typed)
+    this.#show(undefined)
     const shown = await planOf(change, values).then(
       (plan): Shown => ({ is: 'planned', change, values, plan }),
       (error: Error): Shown => ({ is: 'told', mood: 'refused', text: error.message }),

@@ -63,6 +63,14 @@ export function link(text: string, href: string, style?: string): Node {
   return html('a', { href, class: style }, text)
 }
 
+/** Why something was not done. It belongs beside its control, and scrolls into sight when it appears. */
+export function refusal(text: string | undefined, id = 'refusal'): Child {
+  if (!text) return undefined
+  const element = html('p', { id, class: 'refused', role: 'alert' }, text)
+  queueMicrotask(() => element.isConnected && element.scrollIntoView({ block: 'nearest' }))
+  return element
+}
+
 /** A handler for `onsubmit`. */
 export function submitted(send: () => void): (event: SubmitEvent) => void {
   return (event) => {

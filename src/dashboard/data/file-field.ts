@@ -1,7 +1,7 @@
 /** The part of a form that replaces a value by the bytes of a file. */
 import { limits } from '../../common/limits.js'
 import { bytesText } from '../../diagnostics/amounts.js'
-import { type Child, html } from '../dom.js'
+import { type Child, html, refusal } from '../dom.js'
 import { Form } from '../form.js'
 import type { Version } from './keys.js'
 import { visible } from './names.js'
@@ -50,7 +50,7 @@ export class FileField {
         html('label', { class: 'quiet' }, 'Choose a file …', input),
         file ? `${visible(file.name)}, ${size}` : `Without one, the present ${size} stay.`,
       ),
-      this.#refusal && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
+      refusal(this.#refusal, 'file-refusal'),
       file &&
         html(
           'div',

@@ -6,13 +6,13 @@
  */
 import { isJson } from '../../common/encoding/json-scan.js'
 import { timeText } from '../../diagnostics/storage/replicas.js'
-import { button, type Child, focus, html, mayDiscard, submitted } from '../dom.js'
+import { button, type Child, focus, html, mayDiscard, refusal, submitted } from '../dom.js'
 import { hasDocument, isStillDocument, OverlapError, writeDocument } from './document-edit.js'
 import { editable, rebased } from './draft.js'
 import { Editor } from './editor.js'
 import { ExpiryField } from './expiry-field.js'
 import { FileField } from './file-field.js'
-import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
+import { type Found, isSame, isSameVersion, read, remove, replace, type Version } from './keys.js'
 import { shownValue, textIn } from './value-text.js'
 
 export type Intent =
@@ -71,37 +71,54 @@ export class KeyAction {
     )
   }
 
-  /** `found` is the state that the page shows beside it. */
-  panel(found: Found): Node {
-    const [intent, refusal] = [this.#intent, this.#refusal]
+  /** What keeping a sibling does to this one. Undefined for other actions, and for a version that came later. */
+  fateOf(version: Version): 'stays' | 'is discarded' | undefined {
+    const intent = this.#intent
+    const isIt = (one: Version) => (one.document && version.document) || isSameVersion(one, version)
+    if (intent.to !== 'keep' || !this.#seen.versions.some(isIt)) return undefined
+    const documents = this.#seen.versions.filter(({ document }) => document).length
+    return (documents > 1 ? isSameVersion(intent.version, version) : isIt(intent.version))
+      ? 'stays'
+      : 'is discarded'
+  }
+
+  /** `found` is the state that the page shows beside it. `describe` tells a version from its siblings. */
+  panel(found: Found, describe: (version: Version, among: readonly Version[]) => Child[]): Node {
+    const [intent, error] = [this.#intent, this.#refusal]
     const { title, does } = WORDS[intent.to]
     const merges = intent.to !== 'delete' && isStillDocument(this.#seen, found)
     // While it writes, the change may be its own.
     const hasChanged = !this.#isWriting && !merges && !isSame(found, this.#seen)
-    const overlaps = merges && refusal instanceof OverlapError
+    const overlaps = merges && error instanceof OverlapError
     return html(
       'form',
       { id: 'action', class: 'version action', onsubmit: submitted(() => void this.#write(false)) },
       html('h3', {}, title),
       this.#editor?.panel(title, this.#isWriting),
-      intent.to === 'keep' &&
+      intent.to === 'keep' && [
+        ...describe(intent.version, this.#seen.versions),
         html('pre', { tabindex: 0, 'aria-label': title }, shownValue(intent.version).text),
+      ],
       intent.to === 'upload' && this.#file!.panel(intent.version),
       (intent.to === 'edit' || intent.to === 'upload') &&
         this.#expiry.panel(this.#usualExpiry(intent.version)),
       html('p', { class: 'note' }, this.#effect()),
       html(
         'div',
-        { id: 'confirmation', class: 'row' },
+        { id: 'decision', class: 'stack' },
+        !overlaps && refusal(error?.message),
+        (hasChanged || overlaps) && this.#choices(found, overlaps ? error.message : undefined),
         html(
-          'button',
-          { class: intent.to === 'delete' ? 'danger' : 'main', disabled: hasChanged || this.#isWriting },
-          does,
+          'div',
+          { id: 'confirmation', class: 'row' },
+          html(
+            'button',
+            { class: intent.to === 'delete' ? 'danger' : 'main', disabled: hasChanged || this.#isWriting },
+            does,
+          ),
+          button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#listener.ended(undefined)),
         ),
-        button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#listener.ended(undefined)),
       ),
-      refusal && !overlaps && html('p', { class: 'refused', role: 'alert' }, refusal.message),
-      (hasChanged || overlaps) && this.#choices(found, overlaps ? refusal.message : undefined),
       this.#unapplied.length > 0 && html('p', { class: 'notice is-soon', role: 'alert' }, UNAPPLIED),
       this.#unapplied.map((text) => html('pre', { tabindex: 0, 'aria-label': 'Your earlier text' }, text)),
     )
@@ -119,6 +136,8 @@ export class KeyAction {
     if (intent.to === 'delete') return 'This deletes the key for all clients.'
     const { length } = this.#seen.versions
     if (length === 0) return 'It creates the key again.'
+    if (intent.to === 'keep' && !intent.version.document)
+      return `The other ${length === 2 ? 'sibling is' : `${length - 1} siblings are`} discarded.`
     if (length === 1 && intent.version.document)
       return 'Only the fields that you edit are written. Other clients’ changes stay.'
     const place = `It takes the place of ${length === 1 ? 'one version' : `${length} versions`}`

@@ -14,6 +14,7 @@ import { KeyFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
 import { type Bucket, type Found, type Key, mayWrite, type Version } from './keys.js'
 import { nameOf } from './names.js'
+import { comparison } from './siblings.js'
 import { shownValue } from './value-text.js'
 
 export class KeyPanel {
@@ -41,18 +42,20 @@ export class KeyPanel {
     const { bucket, versions } = found
     this.#hadValue ||= versions.length > 0
     const { versions: known, held } = lettered(explained?.replicas ?? [])
-    const letters = versions.map((version) => {
+    const letterOf = (version: Version) => {
       const alike = known.filter(
         ({ version: { writtenAt, number, valueBytes } }) =>
           (bucket.atomic ? number === version.version : writtenAt === version.writtenAt) &&
           valueBytes === version.value.length,
       )
       return alike.length === 1 ? alike[0]!.letter : undefined
-    })
+    }
+    const letters = versions.map(letterOf)
+    const describe = (version: Version, among: readonly Version[]) => description(version, among, letterOf)
     // Versions that a replica still holds, but that reads no longer return.
     const unshown = known.filter(({ letter }) => !letters.includes(letter))
-    const cards = versions.map((version, index) => this.#version(found, version, letters[index]))
-    const action = this.#action?.panel(found)
+    const cards = versions.map((version) => this.#version(found, version, describe(version, versions)))
+    const action = this.#action?.panel(found, describe)
     return [
       this.#done !== undefined && html('p', { class: 'done', role: 'status' }, this.#done),
       html(
@@ -88,16 +91,9 @@ export class KeyPanel {
     ]
   }
 
-  #version(found: Found, version: Version, letter: string | undefined): Node {
-    const { value, contentType, contentEncoding, meta } = version
+  #version(found: Found, version: Version, described: readonly Child[]): Node {
     const { kind, text, isCut } = shownValue(version)
-    const marks = [
-      version.document && 'document',
-      contentType,
-      contentEncoding,
-      kind === 'bytes' && 'shown in hex',
-      ...Object.entries(meta).map(([name, mark]) => `${name}: ${mark}`),
-    ]
+    const fate = this.#action?.fateOf(version)
     const hasSiblings = found.versions.length > 1
     const begin = (words: string, to: 'keep' | 'edit' | 'upload') =>
       this.#action === undefined &&
@@ -106,13 +102,8 @@ export class KeyPanel {
     return html(
       'article',
       { class: 'version' },
-      html(
-        'p',
-        {},
-        letter !== undefined && html('b', { class: 'letter' }, letter),
-        html('span', {}, ` ${bytesText(value.length)}, ${originText(version)}`),
-      ),
-      html('small', {}, marks.filter(Boolean).join(' · ')),
+      fate && html('b', { class: fate === 'stays' ? 'done' : 'refused' }, `This one ${fate}`),
+      described,
       html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
       isCut && html('p', { class: 'note' }, 'Only the start is shown. Download it to see the rest.'),
       html(
@@ -146,7 +137,38 @@ export class KeyPanel {
     this.#done = undefined
     this.#draw()
     focus('.action textarea, #confirmation .quiet')
+    // The button that was pressed may be far below.
+    for (const part of ['#action', '#action h3'])
+      document.querySelector(part)?.scrollIntoView({ block: 'nearest' })
   }
+}
+
+/** Its letter, origin and headers, and where it differs from the first of its siblings. */
+function description(
+  version: Version,
+  among: readonly Version[],
+  letterOf: (version: Version) => string | undefined,
+): Child[] {
+  const { value, contentType, contentEncoding, meta } = version
+  const marks = [
+    version.document && 'document',
+    contentType,
+    contentEncoding,
+    shownValue(version).kind === 'bytes' && 'shown in hex',
+    ...Object.entries(meta).map(([name, mark]) => `${name}: ${mark}`),
+  ]
+  const [letter, other] = [letterOf(version), among.find((one) => one !== version)]
+  return [
+    html(
+      'p',
+      {},
+      letter !== undefined && html('b', { class: 'letter' }, letter),
+      html('span', {}, ` ${bytesText(value.length)}, ${originText(version)}`),
+    ),
+    html('small', {}, marks.filter(Boolean).join(' · ')),
+    other &&
+      comparison(version, other, letterOf(other) ?? `the ${other === among[0] ? 'first' : 'second'} sibling`),
+  ]
 }
 
 function originText({ writtenAt, version, expiresAt }: Version): string {

@@ -1,7 +1,7 @@
 /** The form that creates a key, and with it a bucket. */
 import { isJson, withoutSpaces } from '../../common/encoding/json-scan.js'
 import { go, type Place } from '../address.js'
-import { button, html, mayDiscard, submitted } from '../dom.js'
+import { button, html, mayDiscard, refusal, submitted } from '../dom.js'
 import { Form } from '../form.js'
 import { Editor } from './editor.js'
 import { ExpiryField } from './expiry-field.js'
@@ -45,12 +45,16 @@ export class NewKey {
       html('small', {}, 'Value'),
       this.#editor.panel('Value', this.#isWriting),
       this.#expiry.panel('As the bucket says'),
-      this.#refusal && html('p', { class: 'refused', role: 'alert' }, this.#refusal),
       html(
         'div',
-        { id: 'confirmation', class: 'row' },
-        html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create'),
-        button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#end({ bucket: chosen, range })),
+        { id: 'decision', class: 'stack' },
+        refusal(this.#refusal),
+        html(
+          'div',
+          { id: 'confirmation', class: 'row' },
+          html('button', { class: 'main', 'aria-disabled': `${this.#isWriting}` }, 'Create'),
+          button('Cancel', () => mayDiscard(this.hasUnsavedText) && this.#end({ bucket: chosen, range })),
+        ),
       ),
     )
   }
@@ -65,6 +69,7 @@ export class NewKey {
     const { bucket, atomic, key, type } = this.#form.values
     const [{ text }, { ttl }] = [this.#editor, this.#expiry]
     this.#isWriting = true
+    this.#refusal = undefined
     this.#changed()
     try {
       if (type === JSON_TYPE && !isJson(text))

@@ -15,22 +15,42 @@ export interface Readable {
 }
 
 export function readable(value: Uint8Array, contentType: string, contentEncoding = ''): Readable {
-  const text = contentEncoding === '' ? textIn(value) : undefined
-  if (text === undefined) return { kind: 'bytes', text: hex(value), isCut: value.length > HEX_BYTES }
-  const mayBeJson = /\bjson\b/i.test(contentType) || /^\s*[{[]/.test(text) || CONTROL.test(text)
-  const laidOut = mayBeJson ? reindented(text)?.replace(INVISIBLE, escaped) : undefined
-  const whole = laidOut ?? text
-  const isCut = whole.length > TEXT_LETTERS
+  const whole = laidOut(value, contentType, contentEncoding)
+  if (whole === undefined)
+    return { kind: 'bytes', text: hex(value.subarray(0, HEX_BYTES)), isCut: value.length > HEX_BYTES }
   return {
-    kind: laidOut === undefined ? 'text' : 'json',
-    text: isCut ? whole.slice(0, TEXT_LETTERS) : whole,
-    isCut,
+    kind: whole.kind,
+    text: whole.text.slice(0, TEXT_LETTERS),
+    isCut: whole.text.length > TEXT_LETTERS,
   }
 }
 
-export const shownValue = cached(
-  (version: { value: Uint8Array; contentType: string; contentEncoding?: string }) =>
-    readable(version.value, version.contentType, version.contentEncoding),
+/** Undefined for bytes. */
+function laidOut(
+  value: Uint8Array,
+  contentType: string,
+  contentEncoding: string,
+): Omit<Readable, 'isCut'> | undefined {
+  const text = contentEncoding === '' ? textIn(value) : undefined
+  if (text === undefined) return undefined
+  const mayBeJson = /\bjson\b/i.test(contentType) || /^\s*[{[]/.test(text) || CONTROL.test(text)
+  const json = mayBeJson ? reindented(text)?.replace(INVISIBLE, escaped) : undefined
+  return json === undefined ? { kind: 'text', text } : { kind: 'json', text: json }
+}
+
+interface Stored {
+  readonly value: Uint8Array
+  readonly contentType: string
+  readonly contentEncoding?: string
+}
+
+/** As it is shown, but not cut. */
+export function wholeText({ value, contentType, contentEncoding = '' }: Stored): string {
+  return laidOut(value, contentType, contentEncoding)?.text ?? hex(value)
+}
+
+export const shownValue = cached((version: Stored) =>
+  readable(version.value, version.contentType, version.contentEncoding),
 )
 
 /** Undefined if the value is not text. Of texts with control characters only JSON counts, where they can be escaped. */
@@ -54,8 +74,8 @@ export function cached<From extends object, Result>(compute: (from: From) => Res
 
 function hex(value: Uint8Array): string {
   const lines: string[] = []
-  for (let at = 0; at < Math.min(value.length, HEX_BYTES); at += HEX_A_LINE) {
-    const bytes = [...value.subarray(at, Math.min(at + HEX_A_LINE, HEX_BYTES))]
+  for (let at = 0; at < value.length; at += HEX_A_LINE) {
+    const bytes = [...value.subarray(at, at + HEX_A_LINE)]
     lines.push(bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(' '))
   }
   return lines.join('\n')

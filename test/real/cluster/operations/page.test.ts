@@ -891,8 +891,54 @@ inChromium(
     await until('the form is closed', () => page.run("document.querySelector('#key') === null"))
     t.deepEqual(answers, [])
     t.is(await page.run("document.querySelector('#unsaved')"), null)
+    await chooseAmongLongSiblings(t, page, node)
   },
 )
+
+/** True if nothing covers the element, and it needs no scrolling. */
+function isInSight(page: Page, selector: string): Promise<boolean> {
+  return page.run(`{
+    const element = document.querySelector('${selector}')
+    const { x, top, bottom } = element.getBoundingClientRect()
+    ;[top + 3, bottom - 3].every((y) => element.contains(document.elementFromPoint(x + 3, y)))
+  }`)
+}
+
+/** They differ only beyond what their cards show. */
+async function chooseAmongLongSiblings(t: ExecutionContext, page: Page, node: TestNode): Promise<void> {
+  const path = '/v1/kv/carts/bob'
+  const cart = (city: string) => JSON.stringify({ items: Array.from({ length: 900 }, (_, at) => at), city })
+  for (const city of ['Oslo', 'Turin']) await node.request('PUT', path, { body: cart(city) })
+  await page.send('Emulation.setDeviceMetricsOverride', {
+    width: 360,
+    height: 640,
+    deviceScaleFactor: 1,
+    mobile: false,
+  })
+  await visit(page, '#/data/carts/bob')
+  await untilText(
+    page,
+    '#versions',
+    /differs from B:\s+Line 904\s+"city": "Oslo".*differs from A:\s+Line 904\s+"city": "Turin"/s,
+  )
+
+  await press(page, 'Merge by hand')
+  await type(page, 'textarea', '', /}$/)
+  await press(page, 'Write')
+  await untilText(page, '#refusal', /The value was JSON/)
+  t.true(await isInSight(page, '#refusal'))
+  await page.run('void (window.confirm = () => true)')
+  await press(page, 'Cancel')
+
+  await page.run('scrollTo(0, document.body.scrollHeight)')
+  await pressIn(page, 'Turin', 'Keep')
+  await untilText(page, '#versions', /to keep\s+B.*"Turin".*This one is discarded\s+A.*This one stays\s+B/s)
+  for (const part of ['#action .letter', '#action mark', '#confirmation'])
+    t.true(await isInSight(page, part), part)
+  await press(page, 'Keep this one')
+  await untilText(page, '#key', /Written at/)
+  t.is(`${(await node.request('GET', path)).body}`, cart('Turin'))
+}
 
 inChromium('records show as a table, with odd names, expiries and a count (needs Chromium)', async (t) => {
   const node = await singleNode(t)
