@@ -2,7 +2,8 @@
  * The address says what is shown, so links, Back and reload all work: `#/cluster`, `#/activity` or
  * `#/data/BUCKET/KEY?atomic&prefix=…`. The short form `#BUCKET/KEY` is read too.
  */
-import { type Bucket, bucketNamed, type Key, RANGE_FIELDS, type Range } from './data/keys.js'
+import { RANGE_FIELDS, type Range } from './data/filter.js'
+import { type Bucket, bucketNamed, type Key } from './data/keys.js'
 
 export const VIEWS = { cluster: 'Cluster', data: 'Data', activity: 'Activity' } as const
 export type View = keyof typeof VIEWS

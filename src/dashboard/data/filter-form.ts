@@ -2,10 +2,10 @@
 import type { IndexJson } from '../../common/status/cluster-json.js'
 import { fieldLabel, indexStateText } from '../../diagnostics/storage/indexes.js'
 import { go, type Place } from '../address.js'
-import { html, submitted } from '../dom.js'
+import { html, refusal, submitted } from '../dom.js'
 import { Form } from '../form.js'
+import { GROUPED, mistakeIn, type Range } from './filter.js'
 import type { ListFollower } from './followers.js'
-import { GROUPED, type Range } from './keys.js'
 
 const EMPTY = {
   prefix: '',
@@ -21,9 +21,16 @@ const EMPTY = {
 
 export class FilterForm {
   readonly #form: Form<keyof typeof EMPTY>
+  readonly #changed: () => void
+  /** Why the last search was not made. Typing removes it. */
+  #mistake: string | undefined
 
   constructor({ cursor: _, ...range }: Range, changed: () => void) {
-    this.#form = new Form({ ...EMPTY, ...range }, changed)
+    this.#changed = changed
+    this.#form = new Form({ ...EMPTY, ...range }, () => {
+      this.#mistake = undefined
+      changed()
+    })
   }
 
   panel(place: Place, { range, indexes }: ListFollower): Node {
@@ -32,9 +39,13 @@ export class FilterForm {
     const hasQuery = indexes.length > 0 || index !== undefined
     const fields = indexes.map((one) => [indexName(one), fieldLabel(one)] as const)
     const onsubmit = submitted(() => {
-      // A value is meant for the only index.
-      if (form.values.equals && indexes.length === 1) form.fill({ index: indexName(indexes[0]!) })
-      go({ ...place, range: form.values })
+      const { index, equals, from, below, startsWith } = form.values
+      // A condition is meant for the only index.
+      if (!index && (equals || from || below || startsWith) && indexes.length === 1)
+        form.fill({ index: indexName(indexes[0]!) })
+      this.#mistake = mistakeIn(form.values)
+      if (this.#mistake === undefined) go({ ...place, range: form.values })
+      this.#changed()
     })
     return html(
       'form',
@@ -68,6 +79,7 @@ export class FilterForm {
             form.input('startsWith', 'Field starts with'),
           ),
       ),
+      refusal(this.#mistake, 'mistake'),
       indexes.map((one) => !one.ready && html('small', {}, `${fieldLabel(one)}: ${indexStateText(one)}`)),
     )
   }

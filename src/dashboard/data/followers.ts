@@ -8,6 +8,7 @@
 import { RotundaError } from '../../client/errors.js'
 import type { IndexJson } from '../../common/status/cluster-json.js'
 import { type Explained, lettered } from '../../diagnostics/storage/replicas.js'
+import type { Range } from './filter.js'
 import {
   type Bucket,
   callNode,
@@ -17,7 +18,6 @@ import {
   type Key,
   type Keys,
   listKeys,
-  type Range,
   read,
   watchBucket,
   watchKey,

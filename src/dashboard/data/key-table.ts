@@ -6,8 +6,9 @@ import { timeText } from '../../diagnostics/storage/replicas.js'
 import { addressOf, go, type Place } from '../address.js'
 import { button, type Child, columnHead, html } from '../dom.js'
 import { columnsOf } from './columns.js'
+import { missHint, type Range } from './filter.js'
 import type { ListFollower } from './followers.js'
-import type { Key, Keys, Range, Version } from './keys.js'
+import type { Key, Keys, Version } from './keys.js'
 import { nameOf, visible } from './names.js'
 import { cached, textIn } from './value-text.js'
 
@@ -122,18 +123,15 @@ function expiry(versions: readonly Version[]): Node {
 export function emptyText({ cursor, reverse: _, ...bounds }: Range, page: Keys): string {
   if (page.cursor != null) return 'This page has no keys, but the next may have some.'
   if (cursor !== undefined) return 'There are no more keys.'
-  return Object.keys(bounds).length > 0 ? 'No key matches.' : 'This bucket has no keys.'
+  return Object.keys(bounds).length > 0
+    ? `No key matches. ${missHint(bounds) ?? ''}`.trim()
+    : 'This bucket has no keys.'
 }
-
-/** A listing only goes forward, so this remembers from which page each cursor came. A reload forgets it. */
-const earlier = new Map<string | undefined, string>()
 
 export function pager(place: Place, { range, keys: page }: ListFollower): Node {
   const step = (words: string, cursor: string | undefined) => {
     const onclick = () => {
-      if (cursor == null) return
-      if (words === 'Next') earlier.set(cursor, range.cursor ?? '')
-      go({ ...place, range: { ...range, cursor } })
+      if (cursor != null) go({ ...place, range: { ...range, cursor } })
     }
     // A disabled button would lose the focus.
     return html('button', { class: 'quiet', 'aria-disabled': `${cursor == null}`, onclick }, words)
@@ -142,9 +140,8 @@ export function pager(place: Place, { range, keys: page }: ListFollower): Node {
     'nav',
     { id: 'pager', class: 'row', 'aria-label': 'Pages' },
     html('small', { role: 'status' }, page && `${count(page.keys.length, 'key')} shown`),
-    range.cursor && !earlier.has(range.cursor)
-      ? step('First', '')
-      : step('Previous', earlier.get(range.cursor)),
+    // An address may have a cursor that the node refuses.
+    range.cursor && !page ? step('First', '') : step('Previous', page?.previous),
     step('Next', page?.cursor),
   )
 }

@@ -4,6 +4,7 @@ import { amended, RotundaError } from '../../client/errors.js'
 import type { Fields, Reply } from '../../client/transport/target.js'
 import type { Explained } from '../../diagnostics/storage/replicas.js'
 import { ApiError, ask, token } from '../api.js'
+import { GROUPED, hasNumberBounds, mistakeIn, type Range, termsOf, textOf } from './filter.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -46,14 +47,9 @@ export interface Keys {
   /** The versions of each key. */
   readonly values: readonly (readonly Version[])[]
   readonly cursor: string | undefined
+  /** The cursor of the page before. */
+  readonly previous: string | undefined
 }
-
-const TERMS = ['equals', 'from', 'below', 'startsWith'] as const
-export const RANGE_FIELDS = ['prefix', 'start', 'end', 'reverse', 'index', ...TERMS, 'cursor'] as const
-/** Which keys a page shows, as the user typed it. */
-export type Range = { readonly [Name in (typeof RANGE_FIELDS)[number]]?: string }
-/** Begins the name of a grouped index in a range. No field begins with a dot. */
-export const GROUPED = '.'
 
 const KEYS_PER_PAGE = 25
 /** A silent replica is shown as such after this time, well before the request itself is given up. */
@@ -127,24 +123,45 @@ export async function explain(bucket: Bucket, key: Key, signal: AbortSignal): Pr
 }
 
 export async function listKeys(bucket: Bucket, range: Range): Promise<Keys> {
-  const page = await callNode({
-    op: 'list',
-    ...bucket,
-    ...range,
-    ...Object.fromEntries(TERMS.map((name) => [name, range[name] && termJson(name, range[name])])),
-    ...(range.index?.startsWith(GROUPED) && { index: range.index.slice(1), grouped: true }),
-    reverse: range.reverse !== undefined,
-    values: true,
-    limit: KEYS_PER_PAGE,
-  })
+  const mistake = mistakeIn(range)
+  if (mistake !== undefined) throw new Error(mistake)
+  const { prefix, start, end, cursor, index, reverse } = range
+  const field = index?.startsWith(GROUPED) ? { index: index.slice(1), grouped: true } : { index }
+  const scope = { op: 'list', ...bucket, ...field, prefix }
+  const paged = { start, end, cursor, reverse: reverse !== undefined, values: true, limit: KEYS_PER_PAGE }
+  const page = await query(scope, paged, range)
   const values = (page.entries as Reply[]).map((entry) => foundIn(entry, bucket, '').versions)
   return { ...(page as unknown as Keys), values }
 }
 
-/** A term needs quotes only if it is a text that would read as something else. */
-function termJson(name: string, typed: string): string {
-  const isLiteral = /^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$/.test(typed)
-  return /^".*"$/.test(typed) || (isLiteral && name !== 'startsWith') ? typed : JSON.stringify(typed)
+async function query(scope: Fields, paged: Fields, range: Range): Promise<Reply> {
+  const listing = { ...scope, ...paged }
+  const { equals, from, below, startsWith } = range
+  if (equals === undefined) {
+    // A range has one type. `2030` may also be where a date begins, or a postcode.
+    const isOfNumbers = hasNumberBounds(range) && (await hasNumbers(scope))
+    const json = (typed: string | undefined) =>
+      typed && JSON.stringify(isOfNumbers ? Number(typed) : textOf(typed))
+    return callNode({ ...listing, from: json(from), below: json(below), startsWith: json(startsWith) })
+  }
+  const terms = termsOf(equals)
+  const likeliest = () => callNode({ ...listing, equals: JSON.stringify(terms[0]) })
+  if (terms.length === 1) return likeliest()
+  return callNode({ ...listing, oneOf: JSON.stringify(terms) }).catch((error: Error) => {
+    // Members of 0.10.0 know no `oneOf`. Any other mistake is refused again.
+    if (error instanceof RotundaError && error.code === 'BAD_PARAM') return likeliest()
+    throw error
+  })
+}
+
+/** True if the index has a number. */
+async function hasNumbers(scope: Fields): Promise<boolean> {
+  for (let cursor: unknown; cursor !== null; ) {
+    const page = await callNode({ ...scope, from: `${-Number.MAX_VALUE}`, limit: 1, cursor })
+    if ((page.keys as Key[]).length > 0) return true
+    cursor = page.cursor
+  }
+  return false
 }
 
 /** The state of a key now and after each change. Unlike a bucket's own `watch`, it leaves values as they are stored. */

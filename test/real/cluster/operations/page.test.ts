@@ -677,7 +677,11 @@ inChromium(
       await untilText(page, '.keys tbody', rows)
     }
     await reload()
-    await untilText(page, '#data', /k35.*5 keys shown\s+First.*of 12/s)
+    await untilText(page, '#data', /k35.*5 keys shown\s+Previous.*of 12/s)
+    await press(page, 'Previous')
+    await untilText(page, '.keys tbody', /^k10\s.*k34\s+of 34\s+5 B$/s)
+    await press(page, 'Next')
+    await untilText(page, '.keys tbody', /^k35/)
     await type(page, '#range [name=prefix]', 'k2')
     await press(page, 'Search')
     await untilText(page, '#keys', /k20.*10 keys shown/s)
@@ -708,18 +712,11 @@ inChromium(
     // A short address names a bucket, even one that is called like a view.
     const page = await open(t, `${node.url}/#data`, 360)
     await until('the address is complete', () => page.run("location.hash === '#/data/data'"))
-    await type(page, '#query select', 'status')
-    for (const [term, shown] of Object.entries({
-      paid: /status\s+x\s.*1 key/s,
-      7: /status\s+z\s.*1 key/s,
-      '"7"': /No key matches/,
-    })) {
-      await type(page, '#query [name=equals]', term)
-      await press(page, 'Search')
-      await untilText(page, '#keys', shown)
-    }
+    await filterAsTyped(page, node)
     await type(page, '#query select', '.status')
     await type(page, '#query [name=equals]', '')
+    await press(page, 'Search')
+    await untilText(page, '#range', /Type the group as “Key prefix”/)
     await type(page, '#range [name=prefix]', 'acme/')
     await press(page, 'Search')
     await untilText(page, '.keys tbody', /^acme\/1\s+new\s*$/)
@@ -755,6 +752,29 @@ inChromium(
     }
   },
 )
+
+/** The bucket `data` has an index on `status`, which is `paid`, `open`, `new` or the number 7. */
+async function filterAsTyped(page: Page, node: TestNode): Promise<void> {
+  const put = (key: string, status: unknown) =>
+    node.request('PUT', `/v1/kv/data/${key}?replace=true`, { body: JSON.stringify({ status }) })
+  const search = async (name: string, text: string, selector: string, shown: RegExp) => {
+    await type(page, `#range [name=${name}]`, text)
+    await press(page, 'Search')
+    await untilText(page, selector, shown)
+  }
+  await search('equals', 'paid', '#range', /Choose a field under “Filter by”/)
+  await search('index', 'status', '.keys tbody', /^x\s+paid\s*$/)
+  await search('equals', '7', '.keys tbody', /^z\s+7\s*$/)
+  await put('text', '7')
+  await untilText(page, '.keys tbody', /^z\s+7\s+text\s+7\s*$/)
+  await search('equals', '"7"', '.keys tbody', /^text\s+7\s*$/)
+  await search('from', '5', '#range', /“equals” and “Field from” cannot be combined/)
+  await search('equals', '', '.keys tbody', /^z\s+7\s*$/)
+  // Without a number in the field, the bound is a text.
+  await put('z', '1')
+  await untilText(page, '.keys tbody', /^text\s+7\s.*paid/s)
+  await type(page, '#range [name=from]', '')
+}
 
 /** Presses a button of the version that shows this text. */
 function pressIn(page: Page, text: string, words: string): Promise<void> {
