@@ -6,11 +6,12 @@
 import type { ClusterJson, PlanJson, ShareJson } from '../common/status/cluster-json.js'
 import { zoneCopiesText } from '../common/status/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { currentMembers, isUp } from '../diagnostics/members.js'
+import { currentMembers } from '../diagnostics/members.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
 import { button, type Child, columnHead, html, refusal, submitted } from './dom.js'
 import { Form } from './form.js'
+import { joinSteps } from './join-steps.js'
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -28,10 +29,10 @@ interface Change {
   /** The label in the list of changes. */
   readonly words: string
   readonly fields: readonly Field[]
-  /** The label of the confirm button. Undefined if the change is made only as `elsewhere` describes. */
+  /** The label of the confirm button. Undefined if the change is made only by starting a new node. */
   readonly does?: (values: Values) => string
-  /** Instructions for steps on another host. */
-  readonly elsewhere?: (values: Values, peer: string | undefined) => string
+  /** The flags of the new node, if the change needs one. */
+  readonly newNode?: (values: Values) => Values
 }
 
 const field = (name: string, words: string, kind: Field['kind'], isRequired = true): Field => ({
@@ -42,18 +43,6 @@ const field = (name: string, words: string, kind: Field['kind'], isRequired = tr
 })
 const MEMBER = field('member', 'Member', 'member')
 
-/** The shell command that adds a node. `join` is undefined where the cluster has its own CA. */
-function start(flags: Values): string {
-  const given = Object.entries(flags).filter(([, value]) => value !== undefined)
-  const command = flags.join === undefined ? 'rotunda join INVITATION' : 'rotunda start'
-  const words = [command, ...given.map(([name, value]) => `--${name} ${quoted(`${value}`)}`), '…'].join(' ')
-  return flags.join === undefined ? `${words} Get the INVITATION on a member: rotunda invite` : words
-}
-
-function quoted(text: string): string {
-  return /^[\w.,:[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
-}
-
 const CHANGES: readonly Change[] = [
   {
     kind: 'join',
@@ -63,8 +52,7 @@ const CHANGES: readonly Change[] = [
       field('weight', 'Weight', 'number', false),
       field('zone', 'Zone', 'text', false),
     ],
-    elsewhere: ({ member: name, weight, zone }, join) =>
-      `On the new machine: ${start({ name, join, weight, zone })}`,
+    newNode: ({ member: name, weight, zone }) => ({ name, weight, zone }),
   },
   { kind: 'leave', words: 'A member leaves', fields: [MEMBER], does: ({ member }) => `Let ${member} leave` },
   {
@@ -84,8 +72,7 @@ const CHANGES: readonly Change[] = [
     words: 'A new machine replaces a dead member',
     fields: [MEMBER, field('by', 'Name of the new machine', 'text')],
     does: ({ member, by }) => `Replace ${member} by ${by} permanently`,
-    elsewhere: ({ by: name }, join) =>
-      `Then, on the new machine with an empty directory: ${start({ name, join })}`,
+    newNode: ({ by: name }) => ({ name }),
   },
   {
     kind: 'remove',
@@ -113,7 +100,7 @@ function planOf({ kind }: Change, values: Values): Promise<PlanJson> {
 }
 
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
-async function make({ kind }: Change, values: Values): Promise<Shown> {
+async function make({ kind }: Change, values: Values): Promise<Extract<Shown, { is: 'told' }>> {
   const request = { method: 'POST', body: JSON.stringify(values) } as const
   const { loss, warning } = await ask<Pick<PlanJson, 'loss'> & { warning?: string }>(
     `v1/cluster/${kind}`,
@@ -129,7 +116,12 @@ async function make({ kind }: Change, values: Values): Promise<Shown> {
 
 type Shown =
   | undefined
-  | { readonly is: 'told'; readonly mood: 'refused' | 'done' | 'note'; readonly text: string }
+  | {
+      readonly is: 'told'
+      readonly mood: 'refused' | 'done' | 'note'
+      readonly text: string
+      readonly newNode?: Values | undefined
+    }
   | { readonly is: 'planned'; readonly change: Change; readonly values: Values; readonly plan: PlanJson }
 
 export class ChangesPanel {
@@ -190,9 +182,11 @@ export class ChangesPanel {
     const shown = this.#shown
     if (shown === undefined) return []
     if (shown.is === 'told')
-      return [shown.mood === 'refused' ? refusal(shown.text) : html('p', { class: shown.mood }, shown.text)]
+      return [
+        shown.mood === 'refused' ? refusal(shown.text) : html('p', { class: shown.mood }, shown.text),
+        ...(shown.newNode ? commands(shown.newNode, cluster) : []),
+      ]
     const { change, values, plan } = shown
-    const text = change.elsewhere?.(values, cluster.condition?.hasClusterCa ? undefined : peersOf(cluster))
     return [
       plan.loss !== undefined &&
         html('p', { class: 'refused' }, html('strong', {}, forecastText(`${values.member}`, plan.loss))),
@@ -215,7 +209,6 @@ export class ChangesPanel {
           `${count(plan.moving, 'partition')} ${plan.moving === 1 ? 'is' : 'are'} already moving; this plan starts from their new owners.`,
         ),
       shares(plan),
-      text !== undefined && html('p', { class: 'command' }, text),
       change.does !== undefined &&
         html(
           'div',
@@ -227,6 +220,7 @@ export class ChangesPanel {
           ),
           button('Change nothing', () => this.#show(undefined)),
         ),
+      ...(change.newNode ? commands(change.newNode(values), cluster) : []),
     ]
   }
 
@@ -244,7 +238,7 @@ export class ChangesPanel {
   async #make(change: Change, values: Values): Promise<void> {
     this.#show({ is: 'told', mood: 'note', text: 'Recording …' })
     await make(change, values).then(
-      (shown) => this.#show(shown),
+      (told) => this.#show({ ...told, newNode: change.newNode?.(values) }),
       (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
     )
   }
@@ -253,6 +247,13 @@ export class ChangesPanel {
     this.#shown = shown
     this.#changed()
   }
+}
+
+function commands(flags: Values, cluster: ClusterJson): Node[] {
+  return joinSteps(flags, cluster).flatMap(([words, command]) => [
+    html('p', {}, words),
+    html('p', { class: 'command' }, command),
+  ])
 }
 
 function isForEver({ kind }: Change): boolean {
@@ -269,15 +270,6 @@ function valuesOf({ fields }: Change, form: Record<string, string>): Values {
       return [name, value]
     }),
   )
-}
-
-/** The value of `--join` for a new node. */
-function peersOf({ members }: ClusterJson): string {
-  const up = members.filter((member) => isUp(member) && member.peerAddress !== '')
-  return up
-    .slice(0, 3)
-    .map(({ peerAddress }) => peerAddress)
-    .join()
 }
 
 function moved({ movedPartitions, movedBytes }: PlanJson): string {

@@ -3,7 +3,7 @@
  * browser has to navigate there. It can still check beforehand that the member answers.
  */
 import type { MemberJson } from '../common/status/cluster-json.js'
-import { urlOf } from '../diagnostics/members.js'
+import { currentMembers, urlOf } from '../diagnostics/members.js'
 import { token } from './api.js'
 import type { Snapshot } from './cluster-state.js'
 import { button, type Child, html } from './dom.js'
@@ -28,8 +28,11 @@ export class Failover {
   /** Called whenever the page is drawn. */
   consider({ isLost, cluster }: Snapshot): void {
     if (!isLost) this.#forget()
+    // A member that was down or just joining may answer by now.
     else if (this.#found === undefined || (this.#found === 'nobody' && performance.now() >= this.#retryMs))
-      this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
+      this.#search(
+        currentMembers(cluster.members).filter(({ id, address }) => id !== cluster.self && address !== ''),
+      )
   }
 
   /** The failover notice and its buttons. */

@@ -47,6 +47,9 @@ function narrowed(index: number, first: string, second: string): Difference {
   let [start, rest] = [0, 0]
   while (start < most && own[start] === other[start]) start++
   while (start + rest < most && own.at(-1 - rest) === other.at(-1 - rest)) rest++
+  // `12` against `2` is another number, not a missing digit.
+  start -= wordLength(own.slice(Math.max(0, start - CONTEXT_LETTERS), start).reverse())
+  rest -= wordLength(own.slice(own.length - rest, own.length - rest + CONTEXT_LETTERS))
   const head = own.slice(0, start)
   const before = head.slice(head.lastIndexOf('\n') + 1)
   const after = own.slice(own.length - rest)
@@ -58,6 +61,12 @@ function narrowed(index: number, first: string, second: string): Difference {
     other: clipped(other.slice(start, other.length - rest), MARKED_LETTERS),
     after: clipped(after.includes('\n') ? after.slice(0, after.indexOf('\n')) : after, CONTEXT_LETTERS),
   }
+}
+
+/** The length of the word that they begin with. 0 if it does not end among them. */
+function wordLength(letters: readonly string[]): number {
+  const end = letters.findIndex((letter) => !/[\p{L}\p{N}]/u.test(letter))
+  return end >= 0 ? end : letters.length < CONTEXT_LETTERS ? letters.length : 0
 }
 
 function clipped(letters: readonly string[], most: number): string {

@@ -1,9 +1,6 @@
 /** The field for a value. Its text is kept here, and outlasts the text area. */
 import { html } from '../dom.js'
 
-/** A larger text is not wrapped, which makes typing in it much quicker. */
-const WRAPPED_LETTERS = 50_000
-
 let editors = 0
 
 export class Editor {
@@ -23,7 +20,6 @@ export class Editor {
       id: this.#id,
       name: 'text',
       rows: 10,
-      wrap: this.text.length > WRAPPED_LETTERS && 'off',
       // Or the browser saves the text for Back with each letter.
       autocomplete: 'off',
       spellcheck: 'false',

@@ -33,10 +33,10 @@ export class FilterForm {
     })
   }
 
-  panel(place: Place, { range, indexes }: ListFollower): Node {
+  panel(place: Place, { indexes }: ListFollower): Node {
     const form = this.#form
-    const { prefix: _, cursor: __, index, equals, ...folded } = range
-    const hasQuery = indexes.length > 0 || index !== undefined
+    const { prefix: _, index, equals: __, ...folded } = form.values
+    const hasQuery = indexes.length > 0 || index !== ''
     const fields = indexes.map((one) => [indexName(one), fieldLabel(one)] as const)
     const onsubmit = submitted(() => {
       const { index, equals, from, below, startsWith } = form.values
@@ -62,7 +62,12 @@ export class FilterForm {
       html(
         'details',
         {},
-        html('summary', {}, 'Range', Object.keys(folded).length > 0 && html('b', { class: 'tag' }, 'in use')),
+        html(
+          'summary',
+          {},
+          'Range',
+          Object.values(folded).some(Boolean) && html('b', { class: 'tag' }, 'in use'),
+        ),
         html(
           'div',
           { class: 'row' },

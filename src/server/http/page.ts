@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises'
 import { DASHBOARD_FOLDER } from '../../common/package-files.js'
 import type { Exchange } from './exchange.js'
 import { matchesIfNoneMatch } from './representation.js'
-import { defineRoute, maySeeStatus, type Route } from './route.js'
+import { defineRoute, type Route } from './route.js'
 import { TEXT } from './schema.js'
 
 /** Browsers get this for `GET /`. It has no trailing slash, so relative links work from both paths. */
@@ -17,35 +17,22 @@ export const PAGE_PATH = '/page'
 const OK = 200
 const NOT_MODIFIED = 304
 
-/** Where the page may look for another member. A browser loads the page without its token, so the policy then names the probe's path and no address. */
-function probeSources(exchange: Exchange): string[] {
-  if (!maySeeStatus(exchange)) return ['http://*:*/health/live', 'https://*:*/health/live']
-  const { members } = exchange.server.database.cluster()
-  return members.slice(0, MEMBERS_NAMED).flatMap(({ address, tls }) => {
-    // No policy can name an IPv6 address.
-    return /^[\w.-]+:\d+$/.test(address) ? [`${tls ? 'https' : 'http'}://${address}`] : []
-  })
-}
-
 /**
  * The Content-Security-Policy: only the node's own script and style, no forms, frames or HTML from strings, and
- * requests only to the node and `others`.
+ * requests only to the node. The page may also probe any address for a member, since some join after it was loaded.
  */
-function policy(others: readonly string[]): string {
-  return [
-    "default-src 'none'",
-    "script-src 'self'",
-    "style-src 'self'",
-    "img-src 'self'",
-    `connect-src ${["'self'", ...others].join(' ')}`,
-    "base-uri 'none'",
-    "form-action 'none'",
-    "frame-ancestors 'none'",
-    "require-trusted-types-for 'script'",
-    "trusted-types 'none'",
-  ].join('; ')
-}
-const MEMBERS_NAMED = 64
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "connect-src 'self' http://*:*/health/live https://*:*/health/live",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+  "trusted-types 'none'",
+].join('; ')
 
 function file(name: string, type: string, summary: string): Route {
   return defineRoute({
@@ -84,7 +71,7 @@ function send(exchange: Exchange, type: string, bytes: Uint8Array): void {
       'Accept',
     ],
     ...['X-Content-Type-Options', 'nosniff', 'Referrer-Policy', 'no-referrer'],
-    ...['Content-Security-Policy', policy(probeSources(exchange))],
+    ...['Content-Security-Policy', POLICY],
   ]
   const known = exchange.request.fields['if-none-match']
   if (known !== undefined && matchesIfNoneMatch(known, etag)) exchange.send(NOT_MODIFIED, headers)

@@ -54,15 +54,14 @@ test('all that it needs comes from the node, and nothing in it is inline', async
   }
 })
 
-test('its policy lets it load its own files, and talk to members alone', async (t) => {
+test('its policy lets it load its own files, and only probe other addresses', async (t) => {
   const { headers } = await server.get('/', { accept: BROWSER })
   const policy = String(headers['content-security-policy']).split('; ')
   t.true(policy.includes("default-src 'none'"))
   t.true(policy.includes("script-src 'self'"))
   t.true(policy.includes("style-src 'self'"))
   t.true(policy.includes("frame-ancestors 'none'"))
-  const { members } = (await server.get('/v1/cluster')).json
-  t.true(policy.includes(`connect-src 'self' http://${members[0].address}`))
+  t.true(policy.includes("connect-src 'self' http://*:*/health/live https://*:*/health/live"))
 })
 
 test('where tokens are demanded the page loads, and all that it would show asks for one', async (t) => {

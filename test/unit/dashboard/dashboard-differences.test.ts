@@ -22,7 +22,7 @@ test('differences names each changed place with its line, also after an insertio
     [...differences(edited, lines)],
     [
       { line: 1, before: '', own: 'new\n', other: '', after: '' },
-      { line: 802, before: 'item 800: ', own: 'vo', other: 'pa', after: 'id' },
+      { line: 802, before: 'item 800: ', own: 'void', other: 'paid', after: '' },
     ],
   )
 })

@@ -84,12 +84,29 @@ inChromium(
     await untilText(page, 'h1', /^All is well/)
 
     await press(page, 'Activity')
-    await n1.kill()
+    // Only the member that joined after the page was loaded is left.
+    await Promise.all([n1, n2!, n3!].map((node) => node.kill()))
     await untilText(page, 'h1', /^n1 has not answered since \d\d:\d\d:\d\d/)
-    await untilText(page, 'header', /as n[234] sees it/)
+    await untilText(page, 'header', /as n4 sees it/)
     t.is(await page.run('location.hash'), '#/activity')
     await press(page, 'Cluster')
-    await untilText(page, 'h1', /^n1 has been unreachable/)
+    await untilText(page, '.members', /n1.*down for/s)
+    await page.send('Emulation.setDeviceMetricsOverride', {
+      width: 320,
+      height: 640,
+      deviceScaleFactor: 1,
+      mobile: false,
+    })
+    t.true(
+      await page.run(
+        "{ const table = document.querySelector('#ring .table'); table.scrollWidth <= table.clientWidth }",
+      ),
+    )
+    t.true(
+      await page.run(
+        "[...document.querySelectorAll('.members th small')].every((address) => address.offsetHeight < 25)",
+      ),
+    )
   },
 )
 
@@ -203,6 +220,14 @@ inChromium(
 async function changeWeight(t: ExecutionContext, page: Page): Promise<void> {
   await press(page, 'Cluster')
   await untilText(page, '#changes', /What changes/)
+  await type(page, '#join-member', 'n2')
+  await type(page, '#join-zone', 'rack b')
+  await press(page, 'Show the plan')
+  await untilText(
+    page,
+    '.command',
+    /^rotunda start --name n2 --zone 'rack b' --join 127.0.0.1:\d+ --config FILE$/,
+  )
   await type(page, '#change', 'zone')
   await type(page, '#zone-zone', 'rack b')
   await press(page, 'Show the plan')

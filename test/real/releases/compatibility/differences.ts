@@ -116,6 +116,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: '`--scope read,write:shop-` is refused',
     },
     {
+      file: 'real/conformance/http-page',
+      title: 'its policy lets it load its own files, and talk to members alone',
+      announced: 'Its security policy now allows `/health/live` at any address.',
+    },
+    {
       file: 'real/conformance/http-keys',
       title: 'the listing has pages in byte order; cursors are bound to bucket and prefix',
       announced: PREVIOUS,
