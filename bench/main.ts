@@ -56,6 +56,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   watch: ['features/watch/main', 'what watches cost, and how fast they are'],
   documents: ['features/documents/cost', 'a change of a document, beside a put of it'],
   rerun: ['features/documents/rerun', 'an update of a document with rerun, beside one without'],
+  schema: ['features/documents/schema', 'a change through a schema, beside one without; sixteen writers'],
   bookkeeping: [
     'features/documents/size',
     'the size of documents after a million changes and a hundred kills',

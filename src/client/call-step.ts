@@ -52,7 +52,7 @@ export interface Terms {
   readonly isWrite: boolean
   /** With one, UNAUTHENTICATED is retried, because the token may have been renewed. */
   readonly token: Pick<TokenSource, 'isFunction'> | undefined
-  readonly deadline: { readonly endMs: number; readonly isOptional: boolean }
+  readonly deadline: { readonly endMs: number }
 }
 
 /** One attempt, as it was sent. */
@@ -132,7 +132,7 @@ function afterTimer({ fields }: Terms, phase: Phase, { sloppyMiss }: History, le
 }
 
 function afterAnswer(
-  { fields, isWrite, token, deadline }: Terms,
+  { fields, isWrite, token }: Terms,
   before: History,
   { sent, reply, startMs }: Extract<Input, { is: 'answer' }>,
   nowMs: number,
@@ -151,7 +151,7 @@ function afterAnswer(
     mayBeWritten: before.writtenSinceMs !== undefined,
     isCheckingMiss: before.sloppyMiss !== undefined,
     isSignedOut: before.signOut !== undefined,
-    mayRenewToken: !!token?.isFunction && !deadline.isOptional && !before.hasNewToken,
+    mayRenewToken: !!token?.isFunction && !before.hasNewToken,
     mayResendToken: token !== undefined && !renewed.includes(sent.target),
   })
   if (meaning.is === 'answer') return { is: 'end', reply: meaning.reply, history: before }

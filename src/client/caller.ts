@@ -1,9 +1,9 @@
 /** The interface between buckets and their client. client.ts implements it. */
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
+import type { KnownDocuments } from './documents/known-documents.js'
 import type { UnsettledChanges } from './documents/unsettled-changes.js'
 import type { CallOptions } from './options/call-options.js'
-import type { Warnings } from './options/option-places.js'
 import type { Platform } from './platform.js'
 import type { KeyQueue } from './queue/key-queue.js'
 import type { CallReply, Fields } from './transport/target.js'
@@ -14,7 +14,7 @@ export interface Caller {
   readonly platform: Platform
   readonly maxPending: number
   readonly unsettled: UnsettledChanges
-  readonly warnings: Warnings
+  readonly known: KnownDocuments
   readonly closing: Closing
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline

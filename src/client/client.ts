@@ -12,6 +12,7 @@ import { Closing } from './closing.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
+import type { KnownDocuments } from './documents/known-documents.js'
 import { UnsettledChanges } from './documents/unsettled-changes.js'
 import { flagIndeterminate, RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
@@ -20,10 +21,10 @@ import { askForToken } from './narrow-request.js'
 import { checkFields } from './options/arguments.js'
 import type { CallOptions, Quorum } from './options/call-options.js'
 import { checkOptions, TAKES } from './options/option-check.js'
-import { Warnings } from './options/option-places.js'
 import type { Platform } from './platform.js'
 import { KeyQueue } from './queue/key-queue.js'
 import { isBlind, type Outcome } from './reply-meaning.js'
+import { RecentValues } from './schemas/recent-values.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
@@ -107,7 +108,7 @@ export class Client implements Caller {
   readonly unsettled = new UnsettledChanges()
   /** Apart, so that they displace no change. */
   readonly #unsettledBlind = new UnsettledChanges()
-  readonly warnings = new Warnings()
+  readonly known: KnownDocuments = new RecentValues()
   readonly #queues = new Map<string, KeyQueue>()
   readonly closing: Closing
   /** Admitted calls of the program. */

@@ -23,10 +23,6 @@ export class Deadline {
   heldBytes = 0
   /** The part of that which an update's last draft takes. Its next run replaces it. */
   draftBytes = 0
-  /** The call stores what its read shows, so a difference between the two is no reason to warn. */
-  isBackfill = false
-  /** The call can do without this request, so FORBIDDEN is no reason to fetch another token. */
-  isOptional = false
   #context: CapturedContext | undefined
 
   constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined, endMs?: number) {

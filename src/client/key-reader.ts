@@ -10,7 +10,7 @@ import { ValueCoder, type ValueOptions } from './value-coder.js'
 
 type Key = string | Uint8Array
 
-const BESIDE_DOCUMENT =
+export const BESIDE_DOCUMENT =
   'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
 
 function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } | undefined {

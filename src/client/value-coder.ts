@@ -2,23 +2,19 @@
 
 import { md5Hex } from '../common/encoding/md5.js'
 import { encoder } from '../common/encoding/msgpack.js'
-import { keepsValue } from '../common/values/same-value.js'
 import type { Caller } from './caller.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
 import { canonicalText } from './merges.js'
 import { checkOption } from './options/arguments.js'
-import { groupOf } from './options/option-places.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
-import { allDifferences, type Difference, differingFields } from './schemas/differing-fields.js'
 import { withStoredDigits } from './schemas/edits.js'
 import { markElements, unmarkElements } from './schemas/elements.js'
-import { newDefaults, type Place, tidiedFields } from './schemas/gaps.js'
+import { newDefaults, tidiedFields } from './schemas/gaps.js'
 import { classesIn, opened } from './schemas/instances.js'
 import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
-import { MATCHES, type Note, OF_READ, surprisesOf, unsafeUses } from './schemas/surprises.js'
-import { allParts, fingerprint, isSame, overlaid, restored, snapshotOf } from './schemas/trees.js'
+import { isSame, overlaid, snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
 
 export interface ValueOptions<Value, Input = unknown> {
@@ -102,11 +98,13 @@ export class ValueCoder<Value> {
   encoded(key: Key, value: unknown, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
     if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
     const earlier = ConvertedReads.of(this.schema).find(this.nameOf(key), value)
-    const search = new SchemaWrite(this.schema, this.codec).whole(value, earlier)
-    return this.#found(key, search, deadline).then(({ bytes, value }) => {
-      this.#warnOfInputs(this.codec.decode(new Uint8Array(bytes)), value, [])
-      return this.#charged(bytes, deadline)
+    const write = new SchemaWrite(this.schema, this.codec)
+    const search = write.whole(value, earlier).then(async (found) => {
+      if ('reason' in found) return found
+      const stored = earlier && this.codec.decode(new Uint8Array(earlier.bytes))
+      return (await write.refusalOf(found, [{ stored, shown: undefined }])) ?? found
     })
+    return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
   }
 
   /** A schema or a program's codec may store the same value as other bytes each time. So the node compares repeats by what the caller gave. */
@@ -151,113 +149,31 @@ export class ValueCoder<Value> {
         return { defaults: undefined, ...finished({ bytes: this.#bytesOf(key, returned), value: returned }) }
       }
       const write = new SchemaWrite(schema, codec, classes)
-      const own = await this.#found(key, write.edited(views, returned), deadline)
+      const search = write
+        .edited(views, returned)
+        .then(async (found) =>
+          'reason' in found ? found : ((await write.refusalOf(found, views, returned)) ?? found),
+        )
+      const own = await this.#found(key, search, deadline)
       const edited = codec.decode(new Uint8Array(own.bytes))
       const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))
       const all =
         normalize && !(isEdited && onlyUnedited)
-          ? await this.#found(key, this.#normalized(write, own, normalize), deadline)
+          ? await this.#found(key, write.normalized(own, normalize), deadline)
           : own
       const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
-      this.#noteRead(key, all.bytes, written, all.value, !!normalize && all === own)
-      const warned = this.#warnOfInputs(written, all.value, inputs)
+      this.#noteRead(key, all.bytes, written, all.value)
       const place = {
         stored: edited,
         read: opened(own.value, classes),
         views,
         returned: opened(returned, classes),
       }
-      if (views[0]) this.#warnOfMoves(place, warned)
       const defaults = isDocument
         ? overlaid(newDefaults(place), tidiedFields(views[0]?.stored, edited, written))
         : undefined
       return { defaults, isEdited, isTidied: !isSame(edited, written), ...finished(all) }
     }
-  }
-
-  async #normalized(write: SchemaWrite, edited: Encoded, named: readonly string[]): Promise<Encoded> {
-    const normalized = await write.normalized(edited, named)
-    for (const path of normalized.kept)
-      this.warn(
-        'kept',
-        path,
-        `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
-      )
-    return normalized
-  }
-
-  /** Warns of what a write stores anew, and reads show as something else. `before` has the versions that it edits. Returns the paths. */
-  #warnOfInputs(written: unknown, shown: unknown, before: readonly unknown[]): string[] {
-    // An update leaves old defaults out on purpose.
-    const inputs = differingFields(written, shown).filter(
-      ({ stored }) => stored !== undefined || before.length === 0,
-    )
-    const old = new Set(
-      inputs[0] &&
-        allParts(before)
-          .slice(1)
-          .map(({ path, input }) => path + fingerprint(input)),
-    )
-    const paths = inputs
-      .filter(({ path, stored }) => !old.has(path + fingerprint(stored)))
-      .map(({ path }) => path)
-    for (const path of paths)
-      this.warn(
-        'input',
-        path,
-        `${path.slice(1) || 'a value'} in ${this.#bucket} is stored as the schema's input, not as reads show it. To store the output, such as a hash, convert it before the write, and let the schema only validate`,
-      )
-    return paths
-  }
-
-  /** Where the schema moves values between fields, an update can lose its edit, or the value of another field. */
-  #warnOfMoves({ views: [view], returned, read }: Place, warned: readonly string[]): void {
-    const converted = (from: unknown, to: unknown) =>
-      differingFields(from, to).filter(({ stored }) => stored !== undefined)
-    const changed = converted(returned, read)
-    if (changed.length === 0) return
-    const old = converted(view!.stored, restored(view!.shown))
-    const shown = new Set(old.flatMap((one) => [one.path, one.path + fingerprint(one.read)]))
-    for (const { path, stored: wanted, read: got } of changed) {
-      const isLost = !keepsValue(wanted, got) && !warned.includes(path)
-      if (shown.has(isLost ? path : path + fingerprint(wanted)))
-        this.warn(
-          'moved',
-          path,
-          `${path.slice(1)} in ${this.#bucket} was not stored as reads showed it, and does not read as an update has returned it. Backfill first, and name these fields in normalize`,
-        )
-    }
-  }
-
-  /** `kind` keeps the warnings about a field apart, so that those of one kind silence no other. */
-  warn(kind: string, path: string, text: string): void {
-    this.#caller.warnings.warn(text, `${kind} ${this.#bucket}/${groupOf(path, 2)}`)
-  }
-
-  /** Warns where a change and a read, in either order, make a surprise. Returns true if an added object may have another form. */
-  noteUses(side: number, notes: readonly Note[]): boolean {
-    let all = 0
-    for (const note of notes) {
-      const uses = note.uses && surprisesOf(this.schema!, `${this.#bucket}`, side, note)
-      if (uses & ~MATCHES) this.warnOfChange(note.path)
-      all |= uses
-    }
-    return (all & MATCHES) > 0
-  }
-
-  noteDifferences(differences: readonly Difference[]): void {
-    this.noteUses(
-      OF_READ,
-      differences.map((one) => ({ path: one.path, uses: unsafeUses(one) })),
-    )
-  }
-
-  warnOfChange(path: string): void {
-    this.warn(
-      'change',
-      path,
-      `change acts on the stored value of ${path.slice(1) || 'documents'} in ${this.#bucket}, which a read has shown as something else. Use update, or backfill first with its option normalize`,
-    )
   }
 
   async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
@@ -308,10 +224,9 @@ export class ValueCoder<Value> {
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
     if (checked.issues === undefined) {
       try {
-        this.#noteRead(key, bytes, value, checked.value, deadline.isBackfill)
+        this.#noteRead(key, bytes, value, checked.value)
       } catch {
         // The output cannot be compared, as when its `toJSON` throws. That fails no read.
-        this.noteUses(OF_READ, [{ path: '', uses: ~0 }])
       }
       return checked.value
     }
@@ -322,11 +237,7 @@ export class ValueCoder<Value> {
     )
   }
 
-  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown, isBackfill = false): void {
-    // A schema may have changed its input in place.
-    const stored = this.codec === CODECS.json ? this.codec.decode(bytes) : input
-    if (this.codec === CODECS.json && isSame(stored, output)) return
-    if (!isBackfill) this.noteDifferences(allDifferences(stored, output))
+  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown): void {
     if (conversions(input, output).length > 0)
       ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }

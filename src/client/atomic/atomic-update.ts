@@ -19,6 +19,8 @@ interface AtomicUpdateCall<Value> {
   readonly change: Updater<Value, unknown>
   readonly deadline: Deadline
   readonly ttl: Fields | undefined
+  /** Applies only if the key is missing. */
+  readonly firstTtl?: Fields | undefined
   readonly normalize: readonly string[] | undefined
 }
 
@@ -49,7 +51,7 @@ export class AtomicUpdate<Value> implements Update {
     this.#key = key
     this.#coder = coder
     this.#call = call
-    this.options = Number(call.ttl?.ttl) > SHARED_TTL_SECONDS ? undefined : 'atomic'
+    this.options = Number((call.ttl ?? call.firstTtl)?.ttl) > SHARED_TTL_SECONDS ? undefined : 'atomic'
   }
 
   async read(): Promise<CallReply> {
@@ -72,7 +74,8 @@ export class AtomicUpdate<Value> implements Update {
     const encoded = await encode(returned, { normalize })
     checkAtomicSize(encoded.bytes)
     this.#result = { value: encoded.value }
-    const expiry = ttl ?? before?.expiry ?? { expiresAt: read.expiresAt ?? undefined }
+    const expiry = ttl ??
+      (stored ? before?.expiry : this.#call.firstTtl) ?? { expiresAt: read.expiresAt ?? undefined }
     return { value: encoded.bytes, contentType: coder.codec.contentType, expiry, namesExpiry: true }
   }
 

@@ -6,7 +6,7 @@ import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { asIndeterminate, type RotundaError } from '../errors.js'
+import { asIndeterminate, RotundaError } from '../errors.js'
 import {
   type ClearOptions,
   checkClear,
@@ -301,7 +301,7 @@ export class AtomicKeys<Value, Input = never> {
 
   /**
    * Adds a safe integer, and resolves with the sum. A missing key counts from 0, and only then does `ttlMs` apply. An
-   * increment that may have counted is never repeated: its error has `isIndeterminate`.
+   * increment that may have counted is never repeated: its error has `isIndeterminate`. With a schema, it is an `update`.
    */
   async increment(key: Key, by = 1, options: AtomicWriteOptions = {}): Promise<AtomicValue<number>> {
     checkOptions(TAKES.atomic.increment, options)
@@ -309,10 +309,28 @@ export class AtomicKeys<Value, Input = never> {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
         throw badArgument('a counter is JSON, which msgpack would misread')
+      if (this.#coder.schema) return this.#checkedIncrement(it, by, options, deadline)
       const fields = { increment: by, ...ttlField(options.ttlMs) }
       const reply = await it.inOrder(deadline, () => it.ask('atomic.increment', fields, deadline))
       return { value: reply.count as number, ...versionIn(reply) }
     })
+  }
+
+  /** Through a schema, it is the update that means the same. */
+  async #checkedIncrement(
+    it: AtomicKey,
+    by: number,
+    { ttlMs }: AtomicWriteOptions,
+    deadline: Deadline,
+  ): Promise<AtomicValue<number>> {
+    const change = (count: unknown = 0) => {
+      if (typeof count === 'number' && Number.isSafeInteger(count + by)) return count + by
+      const message = 'the value is no integer, or the sum is beyond 2^53; nothing was written'
+      throw new RotundaError({ code: 'WRONG_TYPE', message })
+    }
+    const call = { change, deadline, ttl: undefined, firstTtl: ttlField(ttlMs), normalize: undefined }
+    const update = new AtomicUpdate(it, this.#coder, call)
+    return (await update.resultOf(it.update(update, deadline))) as AtomicValue<number>
   }
 
   /**

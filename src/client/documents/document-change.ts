@@ -29,7 +29,7 @@ export type Json<Value> = Value extends NotJson
 
 /** A JSON merge patch (RFC 7396) of a value: objects are patched field by field, and `null` removes a field. */
 export type MergePatch<Value> = Value extends NotJson | JsonHasNoSuchValue
-  ? JsonHasNoSuchValue
+  ? Value
   : Value extends readonly (infer Member)[]
     ? readonly Member[]
     : Value extends object
@@ -41,7 +41,7 @@ export type Increments<Value> = unknown extends Value
   ? number | AnyFields<number>
   : Value extends number
     ? number
-    : Value extends readonly unknown[]
+    : Value extends readonly unknown[] | NotJson
       ? never
       : Value extends object
         ? { readonly [Field in keyof Value]?: Increments<Value[Field]> | undefined }
@@ -59,7 +59,7 @@ export type Members<Value> = unknown extends Value
 /** Each operator mirrors the document, down to the fields that it changes. They are applied in this order. */
 export interface Change<Document> {
   /** Gives each named field exactly this value: what was below it goes, and `null` is stored as a value. */
-  readonly replace?: { readonly [Field in keyof Document]?: Json<Document[Field]> | undefined } | undefined
+  readonly replace?: { readonly [Field in keyof Document]?: Document[Field] | undefined } | undefined
   /** Sets fields, and removes those that are `null`. Of two concurrent values the later one stays. */
   readonly set?: MergePatch<Document> | undefined
   /** Adds to numbers, from 0 if the field is missing. Concurrent increments all count. */

@@ -45,7 +45,8 @@ export function wholeUpdateText(
   return text
 }
 
-function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
+/** Throws a CodecError if `text` has an integer of `stored` as JavaScript has rounded it. */
+export function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))

@@ -18,7 +18,7 @@ type Key = string | Uint8Array
 /** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_CHANGE_BYTES = 1024 * 1024
 
-function digestOf({ versions }: Base): string {
+export function digestOf(versions: Base['versions']): string {
   return md5Hex(versions.length === 1 ? versions[0]!.value : concatBytes(versions.map(({ value }) => value)))
 }
 
@@ -63,7 +63,7 @@ export class DocumentWriter<Document> implements KeyWriter {
         [MAY_BE_SHORT]: !base.hasRivals && w !== 'local' && w !== 'one' && w !== 1,
       }),
     }
-    const digest = base.reruns ? digestOf(base) : undefined
+    const digest = base.reruns ? digestOf(base.versions) : undefined
     let refused: string | undefined
     for (const isBrief of sibling ? [] : [false, true]) {
       // The node would compare what `normalize` has stored with a shortened array.
@@ -106,11 +106,15 @@ export class DocumentWriter<Document> implements KeyWriter {
 
   /** A change without `operation` is that of an `update`, which the program cannot repeat. */
   async change(key: Key, text: string, given: Fields, deadline: Deadline): Promise<CallReply> {
-    const { isCombined, ...how } = given
-    const { unsettled, platform } = this.#reader.caller
+    const { isCombined, parts: _, ...how } = given
+    const { unsettled, known, platform } = this.#reader.caller
+    const id = queueIdOf(this.#reader.name, key)
+    known.delete(id)
     const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
-    const first = name && !isCombined ? unsettled.find(queueIdOf(this.#reader.name, key), name) : undefined
-    const value = encoder.encode(first?.combined ?? text)
+    const first = name && !isCombined ? unsettled.find(id, name) : undefined
+    // Through a schema, the caller has made the combination anew.
+    const combined = first?.parts && 'parts' in given ? undefined : first?.combined
+    const value = encoder.encode(combined ?? text)
     // Sent over WebSocket, a larger one might close the connection with all its other calls.
     checkSize('a change', value.length, MAX_CHANGE_BYTES)
     const operation = name ?? this.#reader.caller.operation()
@@ -130,7 +134,7 @@ export class DocumentWriter<Document> implements KeyWriter {
           ...fields,
           ...how,
           ...(first && { age }),
-          ...(first?.combined && { create: first.create }),
+          ...(combined && { create: first!.create }),
         },
         true,
         deadline,
@@ -144,13 +148,14 @@ export class DocumentWriter<Document> implements KeyWriter {
   }
 
   /** Keeps what a repeat of this change needs. */
-  remember(key: Key, text: string, { operation, isCombined, create }: Fields, sinceMs: number): void {
+  remember(key: Key, text: string, { operation, isCombined, create, parts }: Fields, sinceMs: number): void {
     if (typeof operation !== 'string') return
     const combined = isCombined ? text : undefined
     this.#reader.caller.unsettled.add(queueIdOf(this.#reader.name, key), operation, {
       sinceMs,
       combined,
       create,
+      parts: parts as readonly Fields[] | undefined,
     })
   }
 }

@@ -8,9 +8,7 @@
  */
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, type RotundaError } from '../errors.js'
-import type { KeyReader } from '../key-reader.js'
-import { type Encode, KeyUpdate, type UpdateCall, type UpdateResult } from '../key-update.js'
-import type { KeyWriter } from '../key-writer.js'
+import { type Encode, KeyUpdate, type UpdateResult } from '../key-update.js'
 import type { Base, Draft, RunCallback } from '../queue/key-work.js'
 import { SKIP } from '../skip.js'
 import { type CallReply, markedAs, type Written } from '../transport/target.js'
@@ -27,11 +25,6 @@ export class NormalizingUpdate<Value> extends KeyUpdate<Value> {
   #encoded!: Edited<Value>
   /** The last draft only normalizes a plain value, in an update with `rerun: false`. */
   #needsCondition = false
-
-  constructor(reader: KeyReader<Value>, writer: KeyWriter, call: UpdateCall<Value>) {
-    super(reader, writer, call)
-    call.deadline.isBackfill = true
-  }
 
   get #writesEditsFirst(): boolean {
     return this.#tidiesDocument && !this.call.reruns

@@ -14,6 +14,8 @@ export interface UnsettledChange {
   readonly combined?: string | undefined
   /** The field `create` of a combination's request. */
   readonly create?: unknown
+  /** The changes of a combination through a schema, as their callers gave them. A repeat checks them again. */
+  readonly parts?: readonly Readonly<Record<string, unknown>>[] | undefined
 }
 
 /** Ends the name of a combination, so that any client knows that one call's change does not stand for it. */

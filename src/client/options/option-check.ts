@@ -37,6 +37,7 @@ const SYNONYMS: Readonly<Record<string, RegExp>> = {
   operation: /^(idempoten|operation)/,
   prefix: /^(start|begin)swith$/,
   schema: /^validat/,
+  grouped: /^group/,
   tls: /^(ssl|ca)$/,
   start: /^(gte?|from|after|since)$/,
   end: /^(lte?|to|before|until)$/,

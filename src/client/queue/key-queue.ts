@@ -311,8 +311,15 @@ export class KeyQueue implements TurnHost {
     const { work, deadline, maxShared = MAX_JOBS } = batch[0]!
     const { leftMs } = deadline
     const end = batch.findIndex((job, at) => at > 0 && !(at < maxShared && hasLikeTime(job, leftMs)))
-    const { text, count } = combine((end < 0 ? batch : batch.slice(0, end)).map((job) => job.work.text))
-    const jobs = batch.slice(0, count)
+    const texts = (end < 0 ? batch : batch.slice(0, end)).map((job) => job.work.text)
+    // Through a schema, only the checks can tell which changes combine.
+    const { text, count } = work.schema ? { text: '', count: texts.length } : combine(texts)
+    let jobs = batch.slice(0, count)
+    const keepTaken = () => {
+      for (const job of jobs) if (job.work.isLeft && this.#jobs.has(job)) this.wait(job)
+      jobs = jobs.filter((job) => !job.work.isLeft)
+    }
+    for (const job of jobs) job.work.isLeft = false
     for (const job of jobs) this.begin(job)
     try {
       const reply = await work.send(
@@ -320,20 +327,18 @@ export class KeyQueue implements TurnHost {
         this.sharedDeadline(jobs),
         jobs.map((job) => job.work),
       )
-      for (const job of jobs) job.work.reply = reply
+      keepTaken()
+      for (const job of jobs) {
+        job.work.reply = reply
+        if (job.work.refusal) job.declined = { thrown: [job.work.refusal] }
+      }
       this.resolve(jobs, undefined)
     } catch (error) {
+      keepTaken()
       const code = error instanceof RotundaError && !error.isIndeterminate && error.code
-      // The document stays missing up to the first change that may create it.
-      for (const job of code === 'NOT_FOUND' ? [...jobs] : []) {
-        const refusal = await job.work.ifMissing?.(job.deadline).catch((late) => late)
-        if (refusal === undefined) break
-        this.reject(jobs.shift()!, refusal)
-      }
-      const isRefused = REFUSALS.includes(code) || (code === 'NOT_FOUND' && work.ifMissing)
-      if (!isRefused || count === 1) return this.#rejectAll(jobs, error)
+      if (!REFUSALS.includes(code) || jobs.length === 1) return this.#rejectAll(jobs, error)
       for (const job of jobs) {
-        job.maxShared = Math.ceil(count / 2)
+        job.maxShared = Math.ceil(jobs.length / 2)
         if (this.#jobs.has(job)) this.wait(job)
       }
     }

@@ -112,8 +112,13 @@ export interface DocumentChange extends Shared {
   readonly text: string
   /** One request is checked by one schema. */
   readonly schema: unknown
-  /** Its error if the document is missing, and the schema refuses the one that it would create. */
-  readonly ifMissing: ((deadline: Deadline) => Promise<Error | undefined>) | undefined
+  /** With a schema: a copy of its operators, which may hold a Date or the like. */
+  readonly given: Fields | undefined
+  /** Runs the schema in the async context of the call. */
+  inContext<Result>(work: () => Result): Result
+  /** Set by a `send` through a schema: the error of this change alone, and whether it must wait for another turn. */
+  refusal?: unknown
+  isLeft?: boolean
   /** Sends this change, or its combination with the later `parts`. */
   send(text: string, deadline: Deadline, parts: readonly DocumentChange[]): Promise<CallReply>
   /** Set by the queue before the call resolves. */

@@ -9,6 +9,7 @@
 import { keepsValue } from '../../common/values/same-value.js'
 import { asFields } from './instances.js'
 import {
+  copyOf,
   counterparts,
   fieldOf,
   fingerprint,
@@ -23,6 +24,9 @@ const STORED = Symbol('rotunda')
 const storedForms = new WeakMap<object, unknown>()
 /** The stored elements that have hidden fields. */
 const hidingForms = new WeakSet<object>()
+
+/** Stands for the stored form of an element that has none. */
+const NEW = {}
 
 /** One version, or a part of it. A key with siblings has several, the newest first. */
 export interface View {
@@ -62,6 +66,19 @@ export function markElements({ stored, shown: output }: View): boolean {
   return hiding.length > 0
 }
 
+/** A copy whose elements were made from no stored one, however alike they are. */
+export function markNew<Value>(value: Value): Value {
+  const mark = (part: unknown): void => {
+    for (const [, inner] of isInstance(part) ? [] : partsOf(part)) {
+      if (Array.isArray(part) && isFields(inner)) storedForms.set(inner, NEW)
+      mark(inner)
+    }
+  }
+  const copy = copyOf(value)
+  mark(copy)
+  return copy as Value
+}
+
 /** Takes the symbols off again, and remembers where they led. */
 export function unmarkElements(value: unknown, seen = new Set<unknown>()): void {
   if (typeof value !== 'object' || value === null || seen.has(value)) return
@@ -77,17 +94,21 @@ export function unmarkElements(value: unknown, seen = new Set<unknown>()): void 
 export function asCopyOf<Copy>(original: unknown, copy: Copy): Copy {
   const stored = storedForms.get(original as object)
   if (stored && isFields(copy)) storedForms.set(copy, stored)
-  for (const [name, part] of partsOf(copy)) asCopyOf(Object(original)[name], part)
+  for (const [name, part] of isInstance(copy) ? [] : partsOf(copy)) asCopyOf(Object(original)[name], part)
   return copy
 }
 
 /** For each returned element, the one that it was made from, if any. Throws if hidden fields would depend on a guess. */
 export function sourcesOf(known: readonly View[], returned: readonly unknown[]): (View | undefined)[] {
   const byStored = new Map(known.map((view) => [view.stored, view]))
+  const isNew = returned.map((element) => storedForms.get(element as object) === NEW)
   const marked = returned.map((element) => byStored.get(storedForms.get(element as object)))
   const taken = new Set(marked)
   const left = known.filter((view) => !taken.has(view))
-  const [before, after] = [left.map(({ shown }) => shown), returned.filter((_, at) => !marked[at])]
+  const [before, after] = [
+    left.map(({ shown }) => shown),
+    returned.filter((_, at) => !marked[at] && !isNew[at]),
+  ]
   const found = origins(before, after)
   if (left.some(({ stored }) => hidingForms.has(stored as object))) {
     const isCertain = certainty(
@@ -100,7 +121,7 @@ export function sourcesOf(known: readonly View[], returned: readonly unknown[]):
       )
   }
   let next = 0
-  return marked.map((view) => view ?? left[found[next++] ?? -1])
+  return marked.map((view, at) => (isNew[at] ? undefined : (view ?? left[found[next++] ?? -1])))
 }
 
 /** A rebuilt element is known by its id, by a text that only it has, or by being unchanged. Equal numbers are often chance. */

@@ -59,11 +59,17 @@ export function classesIn(stored: unknown, shown: unknown, classes: Classes = ne
 }
 
 /** A copy with plain objects for the records, and with what `map` gives for the leaves. */
-export function opened(value: unknown, classes: Classes, map = (leaf: unknown) => leaf): unknown {
+export function opened(
+  value: unknown,
+  classes: Classes,
+  map = (leaf: unknown) => leaf,
+  outer: readonly unknown[] = [],
+): unknown {
   return mapLeaves(value, (leaf) => {
-    const names = isInstance(leaf) && classes.get(Object.getPrototypeOf(leaf))
+    // A record may refer to one that holds it.
+    const names = isInstance(leaf) && !outer.includes(leaf) && classes.get(Object.getPrototypeOf(leaf))
     if (!names) return map(leaf)
-    const copy = opened(fieldsOf(leaf, names), classes, map)
+    const copy = opened(fieldsOf(leaf, names), classes, map, [...outer, leaf])
     recordOf.set(copy as Fields, leaf)
     return copy
   })

@@ -3,23 +3,27 @@
  * Programs hold its output, and Standard Schema has no way back. So a few likely inputs are read back on trial, and
  * the first that gives the wanted value is written.
  */
-import { isBytes, isDate, isMap, isSet } from '../../common/values/realms.js'
+import { isDate } from '../../common/values/realms.js'
 import { keepsValue, timeIn } from '../../common/values/same-value.js'
 import { type Codec, issueText, type Schema } from '../codecs.js'
 import { conversions, convertedTwice, type EarlierRead } from './converted-reads.js'
+import { differingFields } from './differing-fields.js'
 import { type Deviation, mapDeviations, withEdits } from './edits.js'
 import { asCopyOf, type View } from './elements.js'
 import { followsEdit, gapPaths, mapGaps, type Place, watched, withoutPath } from './gaps.js'
 import { asFields, type Classes, classesIn, opened, withInputs } from './instances.js'
 import {
   allParts,
+  copyOf,
   counterparts,
   fieldOf,
+  fingerprint,
   isFields,
   isInstance,
   isSame,
   jsonForm,
   jsonOf,
+  jsonTree,
   mapFields,
   mapLeaves,
   restored,
@@ -45,15 +49,6 @@ const FORMS: readonly ((leaf: unknown) => unknown)[] = [
   (leaf) => (isDate(leaf) ? leaf.getTime() : leaf),
 ]
 
-function copyOf(value: unknown): unknown {
-  return mapLeaves(value, (leaf) => {
-    if (isBytes(leaf)) return Uint8Array.prototype.slice.call(leaf)
-    if (isMap(leaf)) return new Map(copyOf([...leaf]) as [])
-    if (isSet(leaf)) return new Set(copyOf([...leaf]) as [])
-    return isDate(leaf) ? new Date(leaf.getTime()) : leaf
-  })
-}
-
 function* otherForms(value: unknown): Generator<unknown> {
   for (const form of FORMS) {
     const converted = mapLeaves(value, form)
@@ -74,7 +69,7 @@ function withDefaults(input: unknown, shown: unknown, keepsAll = false): unknown
 
 /** False if it holds a Date or the like. */
 function isPlain(value: unknown): boolean {
-  return isSame(mapLeaves(value, jsonForm), value)
+  return isSame(jsonTree(value), value)
 }
 
 /** True if the function has plainly returned the schema's input, such as a text for a Date. */
@@ -102,6 +97,10 @@ function differences(stored: unknown, read: unknown): string[] {
   return gapPaths({ stored, read, views: [] })
 }
 
+function isNamed(path: string, named: readonly string[]): boolean {
+  return named.some((field) => `${path}.`.startsWith(field ? `.${field}.` : '.'))
+}
+
 /** Bounds the search in a record with thousands of converted fields. Outer fields are tried first. */
 const MAX_TRIALS = 64
 
@@ -123,7 +122,7 @@ export class SchemaWrite {
   /** For a write of a whole value. Each field is stored as the schema's output if that reads as itself, and else as the input. */
   async whole(value: unknown, earlier?: EarlierRead): Promise<Encoded | Refusal> {
     const given = copyOf(value)
-    const checked = await this.#asInput(given, [])
+    const checked = await this.asInput(given, [])
     // It is no input, so it may be an output, as `get` gave it.
     if ('reason' in checked) {
       const found =
@@ -202,12 +201,9 @@ export class SchemaWrite {
 
   /**
    * Also stores what reads show elsewhere, where that loses nothing or the field is `named`. Any other difference may be a
-   * fallback for a value that the schema does not understand. `kept` has its path.
+   * fallback for a value that the schema does not understand.
    */
-  async normalized(
-    found: Encoded,
-    named: readonly string[],
-  ): Promise<Encoded & { readonly kept: readonly string[] }> {
+  async normalized(found: Encoded, named: readonly string[]): Promise<Encoded> {
     const top = this.#placeOf(found)
     const inputs = new Set<string>()
     const again = await this.#validated(watched(top.stored, inputs))
@@ -220,17 +216,62 @@ export class SchemaWrite {
       ),
     )
     const isDue = ({ stored, read }: Place, path: string) =>
-      named.some((field) => `${path}.`.startsWith(field ? `.${field}.` : '.')) ||
+      isNamed(path, named) ||
       (read !== undefined && (keepsValue(stored, read) || (!!again && path !== '' && !inputs.has(path))))
-    // A converted field, such as seconds that are read as milliseconds, could not be stored if it were named.
-    const others = await this.#closed(
-      found,
-      top,
-      (gap, path) => gap.read !== undefined && !isDue(gap, path),
-      unsteady,
+    return this.#closed(found, top, isDue, unsteady)
+  }
+
+  /** Also stores what reads show in the `named` fields, and nowhere else. */
+  async settled(found: Encoded, named: readonly string[]): Promise<Encoded> {
+    const top = this.#placeOf(found)
+    const isDue = (_: Place, path: string) => isNamed(path, named)
+    if (gapPaths(top, isDue).length === 0) return found
+    const again = await this.#validated(copyOf(top.stored))
+    return this.#closed(found, top, isDue, differences(top.read, again?.value))
+  }
+
+  /** Refuses a write that reads back rightly, and yet stores a secret or loses a value. `views` are what it builds on. */
+  async refusalOf(found: Encoded, views: readonly View[], result?: unknown): Promise<Refusal | undefined> {
+    const { stored, read } = this.#placeOf(found)
+    const converted = (from: unknown, to: unknown) =>
+      differingFields(from, to).filter((one) => one.stored !== undefined)
+    const all = converted(stored, read)
+    const old = new Set(
+      all[0] &&
+        views.flatMap((view) => allParts(view.stored)).map(({ path, input }) => path + fingerprint(input)),
     )
-    const kept = differences(top.stored, this.#placeOf(others).stored)
-    return { ...(await this.#closed(found, top, isDue, unsteady)), kept }
+    const inputs = all.filter((one) => !old.has(one.path + fingerprint(one.stored)))
+    const hashed = inputs.find(
+      (one) =>
+        typeof one.stored === 'string' && typeof one.read === 'string' && !keepsValue(one.stored, one.read),
+    )
+    if (hashed && !(await this.#inverted([], found.value)))
+      return {
+        reason: `the schema turns ${hashed.path.slice(1) || 'the value'} into another text, as a hash does, so it would be stored as you gave it. Convert it before the write and let the schema only validate, or use a two-way schema such as z.codec`,
+      }
+    const [view] = views
+    if (result === undefined || !view) return undefined
+    // The schema may move values between fields, as when it sorts a low and a high one. An edit of one can then lose the other.
+    const before = differingFields(view.stored, restored(view.shown))
+    const moved = converted(this.#opened(result), read).filter(
+      ({ path }) => !before.some((one) => one.path === path && one.stored === undefined),
+    )
+    if (moved.length === 0 || before.every((one) => one.stored === undefined || one.read === undefined))
+      return undefined
+    const unedited = await this.#readBack(view.stored)
+    const tidy = unedited && this.#placeOf(await this.settled(unedited, ['']))
+    const meant =
+      tidy && (await this.edited([{ ...view, stored: tidy.stored }], result).catch(() => undefined))
+    if (!meant || 'reason' in meant) return undefined
+    const unsteady = differences(read, (await this.#validated(copyOf(stored)))?.value)
+    const lost = differences(read, this.#opened(meant.value)).find(
+      (path) => moved.some((one) => one.path === path) && !unsteady.includes(path),
+    )
+    return lost
+      ? {
+          reason: `${lost.slice(1)} depends on fields that are not stored as reads show them. First run a backfill that names them`,
+        }
+      : undefined
   }
 
   #opened(value: unknown): unknown {
@@ -282,13 +323,13 @@ export class SchemaWrite {
     if (exact) return exact
     const inverted = await this.#inverted(views, result)
     if (inverted) return inverted
-    const checked = await this.#asInput(returned, views)
+    const checked = await this.asInput(returned, views)
     if ('reason' in checked) return checked
     return (await this.#normalized({ path: [], views, returned, read: checked.output })) ?? this.#unreadable()
   }
 
   /** The first form that the schema accepts, and whose converted leaves it gives back as they were. */
-  async #asInput(
+  async asInput(
     returned: unknown,
     views: readonly View[],
   ): Promise<{ input: unknown; output: unknown } | Refusal> {

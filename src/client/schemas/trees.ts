@@ -36,6 +36,16 @@ export function mapLeaves(value: unknown, map: (leaf: unknown) => unknown): unkn
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, map)]))
 }
 
+/** Shares only the instances of classes with the value. */
+export function copyOf(value: unknown): unknown {
+  return mapLeaves(value, (leaf) => {
+    if (isBytes(leaf)) return Uint8Array.prototype.slice.call(leaf)
+    if (isMap(leaf)) return new Map(copyOf([...leaf]) as [])
+    if (isSet(leaf)) return new Set(copyOf([...leaf]) as [])
+    return isDate(leaf) ? new Date(leaf.getTime()) : leaf
+  })
+}
+
 /** What an instance of a class held at one time. Instances cannot be copied in general. */
 class Snapshot {
   readonly instance: object
@@ -68,19 +78,41 @@ export function fingerprint(value: unknown): string {
   }
   if (isBytes(value)) return `<${value.join()}>`
   if (isDate(value)) return `<Date${value.getTime()}>`
+  if (printing.has(value)) return '<circular>'
+  printing.add(value)
+  try {
+    return instancePrint(value)
+  } finally {
+    printing.delete(value)
+  }
+}
+
+const printing = new Set<object>()
+
+function instancePrint(value: object): string {
   const content = isMap(value) || isSet(value) ? [...value] : (jsonOf(value) ?? { ...value })
   // A wrapper of a time may hold a zone that its JSON lacks. Without a `toString`, only its fields show that.
   const hasZone = typeof content === 'string' && timeIn(content) && value.toString === {}.toString
   return `<${hasZone ? Object.values(value) : value}${fingerprint(content)}>`
 }
 
+/** Undefined also if `toJSON` throws, as that of a secret may. */
 export function jsonOf(value: unknown): unknown {
-  return (value as { toJSON?(): unknown } | undefined)?.toJSON?.()
+  try {
+    return (value as { toJSON?(): unknown } | undefined)?.toJSON?.()
+  } catch {
+    return undefined
+  }
 }
 
 /** A leaf as JSON can hold it. */
 export function jsonForm(leaf: unknown): unknown {
   return typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)
+}
+
+/** A copy with each leaf as JSON can hold it. */
+export function jsonTree(value: unknown): unknown {
+  return mapLeaves(value, jsonForm)
 }
 
 /** True if a read shows the stored time. A date may also come from seconds, or from a text that is not ISO 8601. */

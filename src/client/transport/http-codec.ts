@@ -15,7 +15,7 @@ const MULTIPLE_CHOICES = 300
 const MISSING_KEY = 'There is nothing here.'
 const META = 'rotunda-meta-'
 /** Fields of a reply that HTTP sends as headers. */
-const MARKS = ['first', 'sick', 'sloppy', 'unordered']
+const MARKS = ['sick', 'sloppy', 'unordered']
 
 /** One character for each byte, as in `btoa` and in headers. */
 function latin1(bytes: Uint8Array): string {

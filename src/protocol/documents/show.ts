@@ -2,6 +2,7 @@
  * A document as JSON. Where concurrent changes gave a field an object, a set or several values, the one with the latest
  * stamp is shown. A number is that value plus all counts; beside any other type counts are hidden.
  */
+import { byShownOrder } from '../../common/values/member-order.js'
 import type { Document } from './document.js'
 import { arrayOf, asMember, elementsOf, surplusOf } from './encoding/json-text.js'
 import { CELL, type Cell, type Field, type Fields } from './fields.js'
@@ -96,14 +97,4 @@ export function showArray(field: Field): string {
   const known = new Set(elements.map(asMember))
   const added = [...members].filter((member) => !known.has(member))
   return arrayOf([...elements, ...added.sort(byShownOrder)])
-}
-
-/** The order of added members: numbers rising, then the rest by their JSON. */
-export function byShownOrder(a: string, b: string): number {
-  const order = isNumber(a) && isNumber(b) ? Number(a) - Number(b) : Number(isNumber(b)) - Number(isNumber(a))
-  return order || (a < b ? -1 : Number(a > b))
-}
-
-function isNumber(text: string): boolean {
-  return /^[-\d]/.test(text)
 }

@@ -2,13 +2,14 @@
  * Splits a JSON object into concurrent versions of a document, which readers are shown joined. Each side of a partition
  * may fill a document up to the limit of a value. Its export is then too large for a put, and is imported in this way.
  */
+
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { byShownOrder } from '../../common/values/member-order.js'
 import { type Document, EMPTY_DOCUMENT, hashOf } from './document.js'
 import { encodeDocument } from './encoding/format.js'
 import { arrayOf, asMember, elementsOf, fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { CELL, type Cell, EMPTY_FIELD, type Field, fieldOf, NO_FIELDS, newCell } from './fields.js'
-import { byShownOrder } from './show.js'
 
 /** More than the bookkeeping of a field or a member. */
 const ENTRY_BYTES = 20

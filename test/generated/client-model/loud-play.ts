@@ -1,16 +1,17 @@
 /**
  * One seed with a generated schema that converts, fills, moves or wraps values. Each step reads a value, and writes:
  *
- * 1. The next read shows what the caller expects, or the call warns of that field, or it is refused.
- * 2. Other stored fields stay, whatever it warns of, and a refused call changes nothing.
- * 3. Where everything is stored as it reads, it does not warn, and refuses no plain data.
+ * 1. The next read shows what the caller expects, or the call is refused.
+ * 2. Other stored fields stay, and a refused call changes nothing.
+ * 3. Where everything is stored as it reads, it refuses no plain data.
+ * 4. A change does what the update does that applies its operator.
  */
 import assert from 'node:assert/strict'
 import type { Any, Dice } from './dice.js'
 import { FIELDS, OBJECTS, privateState } from './field-kinds.js'
 import { LIBRARIES, type Library } from './libraries.js'
 import { isObject, print, same } from './model.js'
-import { measured, opened, type Table } from './table.js'
+import { measured, opened, outcomeOf, type Table } from './table.js'
 
 const STEPS = 24
 /** After those, updates of one of the two numbers that a schema may swap. */
@@ -52,12 +53,16 @@ interface Write {
   readonly field?: string
   /** What its caller expects of the next read. */
   readonly shown: Any
-  /** What must be stored afterwards, even with a warning. Such a call must not be refused. */
+  /** What reads show if the schema takes it as its input, as it does in an update. */
+  readonly orShown?: Any
+  /** What must be stored afterwards. Such a call must not be refused. */
   readonly stored?: Any
-  /** It gives inputs. Where reads show something else than is then stored, it must warn. */
+  /** It gives inputs. */
   readonly input?: Any
   readonly givesInstances?: boolean
   readonly isChance?: boolean
+  /** Of a change: what the update that means the same makes of the field. */
+  readonly edit?: (part: Any) => unknown
 }
 
 export class LoudPlay {
@@ -69,6 +74,7 @@ export class LoudPlay {
   readonly #library: Library
   readonly #top: Part
   readonly #schema: Any
+  #refusal: unknown
 
   constructor(table: Table, dice: Dice, name: string, story: unknown[]) {
     const [title, library] = dice.pick(Object.entries(LIBRARIES))
@@ -140,19 +146,14 @@ export class LoudPlay {
     const raw = client[this.#kind](this.#name)
     const { '~standard': standard, encodeAsync } = this.#schema
     for (let step = 0; step < STEPS + NUMBER_STEPS; step++) {
-      // The client remembers nothing of a new schema object, so no earlier warning excuses this step.
+      // The client remembers nothing of a new schema object, so no earlier read has an effect on this step.
       const schema = { '~standard': standard, encodeAsync: encodeAsync?.bind(this.#schema) }
       const typed = opened(this.#table, client, this.#kind, this.#name, { schema })
       const before = this.#top.input()
       this.#story.splice(1, Number.POSITIVE_INFINITY, before)
       await raw.set('k', before)
       const write = this.#writeOf(before, (await typed.get('k')).value, step >= STEPS)
-      const call = await measured(
-        this.#table,
-        this.#name,
-        () => write.send(typed),
-        () => typed.get('k'),
-      )
+      const call = await measured(this.#table, this.#name, () => write.send(typed))
       const after = (await raw.get('k')).value
       const isExact = !call.error && this.#isExact(write, before, after)
       const story = [...this.#story, after]
@@ -160,19 +161,41 @@ export class LoudPlay {
         ...call,
         isExact,
         isChance: write.isChance,
+        isChange: !!write.edit,
+        givesInput: !!write.input && (!!write.edit || this.#top.title.includes('hash')),
         story,
       })
-      if (this.#table.isJudged)
-        this.#judge(write, before, after, call.error, this.#table.warnings.get(this.#name))
+      if (!this.#table.isJudged) continue
+      this.#judge(write, before, after, call.error)
+      if (write.edit && !write.isChance)
+        await this.#compareWithUpdate(write, raw, typed, before, call.error ? undefined : after)
     }
     await raw.delete('k')
   }
 
-  /** True if the write needs no warning. */
+  /** A change may do more than the update: it knows which fields its caller has named, and which elements are new. */
+  async #compareWithUpdate(
+    { field, edit }: Write,
+    raw: Any,
+    typed: Any,
+    before: Any,
+    after: Any,
+  ): Promise<void> {
+    await raw.set('twin', before)
+    const { error } = await outcomeOf(
+      typed.update('twin', (old: Any) => ({ ...old, [field!]: edit!(old[field!]) })),
+    )
+    const updated = (await raw.get('twin')).value
+    const [ofChange, ofUpdate] = [after ?? before, updated].map((one) => content(this.#readOf(one)))
+    this.#story.push(['update', error?.message, updated])
+    // An update of a class takes its edit for an input, and so stores cents where the function has counted euros.
+    const isMeant = !/class/.test(this.#top.title) || after
+    if (!error && isMeant && !/unclear/.test(`${this.#refusal}`)) same('the update', ofChange, ofUpdate, true)
+  }
+
   #isExact(write: Write, before: Any, after: Any): boolean {
     try {
-      // `set` stores the input of a class, as the manual says.
-      this.#compare(/class/.test(this.#top.title) ? { ...write, input: undefined } : write, before, after, [])
+      this.#compare(write, before, after)
       return true
     } catch (error) {
       if (error instanceof assert.AssertionError) return false
@@ -180,29 +203,32 @@ export class LoudPlay {
     }
   }
 
-  #judge(write: Write, before: Any, after: Any, error: Any, warnings: string[] = []): void {
+  #judge(write: Write, before: Any, after: Any, error: Any): void {
     const { shown, stored, input, givesInstances } = write
-    this.#story.push(after, ...warnings)
+    this.#story.push(after, error?.message)
+    this.#refusal = error
     const isPlain = [before, input ?? before, error ? shown : after].every((one) => this.#readsAsStored(one))
-    if (isPlain) same('warnings', warnings, [])
     if (error) {
-      if (error.code !== 'CODEC' || (isPlain && !givesInstances) || stored) throw error
+      if (
+        error.code !== 'CODEC' ||
+        (isPlain && !givesInstances) ||
+        (stored && !/unclear/.test(error.message))
+      )
+        throw error
       same('stored after a refusal', after, before)
-    } else this.#compare(write, before, after, warnings)
+    } else this.#compare(write, before, after)
   }
 
-  #compare({ field, shown, stored, input }: Write, before: Any, after: Any, warnings: string[]): void {
+  #compare({ field, orShown, stored, input, ...write }: Write, before: Any, after: Any): void {
     if (stored) same('stored', after, stored, true)
     const read = content(this.#readOf(after))
+    const shown = orShown && print(read, true) === print(orShown, true) ? orShown : write.shown
     const moves = /^(swapped|renamed)/.test(this.#top.title)
     // Values that the schema moves count as one field.
     const groupOf = (name: string) => (moves && /^(low|high|top)$/.test(name) ? '(low|high|top)' : name)
     for (const name of Object.keys({ ...before, ...after, ...shown })) {
       if (field && groupOf(name) !== groupOf(field)) same(`stored ${name}`, after[name], before[name])
-      if (warnings.some((text) => new RegExp(`(^|of )${groupOf(read ? name : `${field}`)}\\b`).test(text)))
-        continue
-      same(`${name} without a warning`, read?.[name], shown[name], true)
-      if (input && !field) same(`stored ${name} without a warning`, content(after[name], name), read[name])
+      same(name, read?.[name], shown[name], true)
     }
     if (input || !field) assert.ok(!print(after).includes('***'), 'the text of a secret is stored')
   }
@@ -288,11 +314,21 @@ export class LoudPlay {
 
   #changesOf(before: Any, output: Any, input: Any, field: string): Record<string, false | (() => Write)> {
     const [dice, shown] = [this.#dice, content(output)]
-    const change = (operator: string, name: string, argument: unknown, expected: unknown): Write => {
+    const change = (operator: string, name: string, argument: Any, expected: unknown): Write => {
       this.#story.push({ [operator]: asJson({ [name]: argument }) })
       const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
       const isChance = /now:\d{4}/.test(print(asJson(argument)))
-      return { field: name, send, isChance, shown: { ...shown, [name]: expected } }
+      const isMember = (one: unknown) =>
+        print(content(one)) === print((expected as []).at(-1)) ||
+        (expected as []).length === shown[name].length
+      const edit = {
+        increment: (old: number) => old + argument,
+        replace: () => argument ?? output[name],
+        add: (all: unknown[]) => (all.some(isMember) ? all : [...all, ...asJson(argument)]),
+        remove: (all: unknown[]) =>
+          all.filter((one) => (expected as []).some((kept) => print(kept) === print(content(one)))),
+      }[operator]!
+      return { field: name, send, isChance, edit, shown: { ...shown, [name]: expected } }
     }
     const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
     const meant = filled(content(input), content(this.#readOf(input)))
@@ -314,11 +350,37 @@ export class LoudPlay {
         .concat('credits')
         .filter((name) => typeof shown[name] === 'number'),
     )
+    const withField = (name: string, value: unknown) => ({ ...shown, [name]: value })
+    const other = content(this.#readOf(input))
+    const sorted = { ...before, low: shown.low, high: shown.high ?? shown.top }
+    const numbers = { ...sorted, [counter]: shown[counter] + 1 }
     return {
-      increment: () => change('increment', counter, 1, shown[counter] + 1),
-      replace: () => ({ ...change('replace', field, input[field], meant[field]), input }),
-      'add an input': input[list]?.length > 0 && (() => ({ ...add(input[list][0], meant[list][0]), input })),
-      'add what was read': at in shown[list] && (() => add(sent(output[list][at]), shown[list][at])),
+      increment: () => ({
+        ...change('increment', counter, 1, shown[counter] + 1),
+        orShown: /low|high/.test(counter) && content(this.#readOf(numbers)),
+        input: /^swapped/.test(this.#top.title) && numbers,
+      }),
+      replace: () => ({
+        ...change('replace', field, input[field], meant[field]),
+        input,
+        orShown: /low|high/.test(field)
+          ? content(this.#readOf({ ...sorted, [field]: input[field] }))
+          : withField(field, other[field]),
+      }),
+      'add an input':
+        input[list]?.length > 0 &&
+        (() => {
+          const isThere = without(shown[list], other[list][0]).length < shown[list].length
+          const orShown = isThere ? shown : withField(list, [...shown[list], other[list][0]])
+          return { ...add(input[list][0], meant[list][0]), input, orShown }
+        }),
+      'add what was read':
+        at in shown[list] &&
+        (() => {
+          const write = add(sent(output[list][at]), shown[list][at])
+          // An element with another time is another element.
+          return { ...write, orShown: write.isChance && withField(list, [...shown[list], shown[list][at]]) }
+        }),
       'remove what was read':
         at in shown[list] &&
         (() => change('remove', list, [sent(output[list][at])], without(shown[list], shown[list][at]))),

@@ -3,7 +3,7 @@
  * the shortest differences. With versions, such as 0.10.0, it also prints what their clients did better.
  */
 import { RELEASES } from '../../real/releases/table.js'
-import { clientOf, regressions, warningsIn } from './releases.js'
+import { clientOf, regressions } from './releases.js'
 import { hasCases, playSeeds } from './run.js'
 
 /** Listings of buckets get slower with each seed on a node. */
@@ -20,24 +20,17 @@ let [made, found] = [0, 0]
 while (seeds.length > 0) {
   const some = seeds.splice(0, SEEDS_FOR_A_NODE)
   const { differences, calls, cases } = await playSeeds(some)
-  const plays = new Map([['this client', cases]])
   for (const release of releases) {
     const old = await playSeeds(some.filter(hasCases), await clientOf(release))
     differences.push(
       ...[...old.differences, ...regressions(old.cases, cases)].map((text) => `${release.version}: ${text}`),
     )
-    plays.set(release.version, old.cases)
   }
   for (const times of calls.values()) made += times
   found += differences.length
   const shortest = differences.sort((one, other) => one.length - other.length).slice(0, 20)
-  const shares = some.every(Number.isInteger)
-    ? []
-    : [...plays].map(([name, all]) => `${name}: ${warningsIn(all).text}`)
   process.stdout.write(
-    [...shortest, ...shares, `${count - seeds.length} seeds, ${made} calls, ${found} differences\n`].join(
-      '\n\n',
-    ),
+    [...shortest, `${count - seeds.length} seeds, ${made} calls, ${found} differences\n`].join('\n\n'),
   )
 }
 process.exitCode = Number(found > 0)

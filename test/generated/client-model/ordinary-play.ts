@@ -1,6 +1,6 @@
 /**
  * One seed with a schema as most programs have it: validation, defaults, tidied texts and dates, and seldom a conversion.
- * Each case makes a document, and one call. A call that surprises its caller must warn, or be refused.
+ * Each case makes a document, and one call. It must do what its caller expects. Only a conversion may be refused.
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
@@ -142,7 +142,6 @@ export class OrdinaryPlay {
     const names = dice.some(1, 5, () => dice.pick(Object.keys(KINDS)))
     const fields = (of: (kind: Kind) => unknown): Any =>
       Object.fromEntries(names.map((name) => [name, of(KINDS[name]!)]))
-    // The client remembers nothing of a new schema object, so no earlier warning excuses this case.
     const schema = z.object({ id: z.string(), ...fields((one) => one.schema) })
     const [raw, typed] = [{}, { schema }].map((options) =>
       opened(this.#table, client, 'documents', this.#name, options),
@@ -160,7 +159,10 @@ export class OrdinaryPlay {
         ? typed.change(key, { replace: input })
         : (origin === 'set' ? typed : raw).set(key, input),
     )
-    assert.ifError(made.error)
+    // A change takes the price that reads show, and cannot convert it back.
+    if (made.error?.code === 'CODEC' && origin === 'first change' && names.includes('price'))
+      await raw.set(key, input)
+    else assert.ifError(made.error)
     if (origin === 'set') {
       // An index finds what is stored. A time that is given as a number may stay one.
       const { value } = await raw.get(key)
@@ -171,34 +173,14 @@ export class OrdinaryPlay {
       assert.ok(isExact || !this.#table.isJudged, `set has stored ${print(value)}`)
     }
     if (readsFirst) await typed.get(key)
-    let value: unknown
-    const call = await measured(
-      this.#table,
-      this.#name,
-      () => typed.change(key, change),
-      async () => {
-        value = seen((await typed.get(key)).value)
-      },
-    )
-    // The last read may also warn of what the first change has written to another field.
-    const isWarned = !!this.#table.warnings.get(this.#name)?.some((text) => text.includes(`of ${field}`))
+    const call = await measured(this.#table, this.#name, () => typed.change(key, change))
+    const value = seen((await typed.get(key)).value)
     const wanted = changed(shown, { [operator]: { [field]: meant } })
     const isExact = !call.error && print(value, true) === print(wanted, true)
     const story = [...this.#story, value]
-    this.#table.record(`${this.#name}${key}`, {
-      ...call,
-      isExact,
-      isWarned,
-      story,
-      kind: `${operator} ${field}`,
-    })
-    if (!this.#table.isJudged) return
-    if (call.error && call.error.code !== 'CODEC') throw call.error
-    assert.ok(
-      isExact || isWarned || call.error,
-      `without a warning: ${print(value)}, and not ${print(wanted)}`,
-    )
-    // Only a conversion that loses something may leave its element.
-    assert.ok(isExact || operator !== 'remove' || field === 'roles', `after remove: ${print(value)}`)
+    this.#table.record(`${this.#name}${key}`, { ...call, isExact, isChange: true, story })
+    if (!this.#table.isJudged || (field === 'price' && call.error?.code === 'CODEC')) return
+    assert.ifError(call.error)
+    assert.ok(isExact, `${print(value)}, and not ${print(wanted)}`)
   }
 }

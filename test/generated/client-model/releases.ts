@@ -24,7 +24,7 @@ export async function clientOf({ ref }: Release): Promise<Any> {
   return import(pathToFileURL(file).href)
 }
 
-/** The cases that the release did better. A warning excuses none. */
+/** The cases that the release did better. */
 export function regressions(released: Map<string, Case>, present: Map<string, Case>): string[] {
   return [...released].flatMap(([id, old]) => {
     const now = present.get(id)
@@ -35,19 +35,7 @@ export function regressions(released: Map<string, Case>, present: Map<string, Ca
 }
 
 function faultOf(old: Case, now: Case): string | false {
-  if (now.requests > old.requests) return `takes ${now.requests} requests, and took ${old.requests}`
-  return !now.isExact && 'was exact'
-}
-
-/** Of the calls of ordinary programs that warn, those that would have surprised their caller. */
-export function warningsIn(cases: Map<string, Case>) {
-  const ordinary = [...cases.values()].filter(({ kind }) => kind)
-  const warned = ordinary.filter(({ isWarned }) => isWarned)
-  const needless = warned.filter(({ isExact }) => isExact)
-  const silent = ordinary.filter((one) => !one.isExact && !one.isWarned && !one.error).length
-  const kinds = new Map<string, number>()
-  for (const { kind } of needless) kinds.set(kind!, (kinds.get(kind!) ?? 0) + 1)
-  const share = 1 - needless.length / warned.length
-  const text = `${warned.length} of ${ordinary.length} ordinary calls warn, and ${Math.round(100 * share)} % of these surprise; ${silent} surprise in silence. Needless: ${[...kinds].map((one) => one.join(' ')).join(', ')}`
-  return { share, text }
+  if (now.requests > (now.isChange ? 2 : old.requests))
+    return `takes ${now.requests} requests, and took ${old.requests}`
+  return !now.isExact && !(now.error && now.givesInput) && 'was exact'
 }

@@ -13,7 +13,7 @@ import type { Case } from './table.js'
 const SEEDS_AT_ONCE = 8
 const PATIENT = { timeoutMs: 100_000 }
 
-/** Odd seeds have a generated schema. Negative ones check its warnings, and those that end in .5 have an ordinary schema. */
+/** Odd seeds have a generated schema. Negative ones convert more, and those that end in .5 have an ordinary schema. */
 function playOf(seed: number) {
   if (!Number.isInteger(seed)) return OrdinaryPlay
   return seed < 0 ? LoudPlay : seed % 2 === 1 ? SchemaPlay : BucketPlay
@@ -45,16 +45,13 @@ export async function playSeeds(seeds: readonly number[], library: Any = present
     rival,
     skip: SKIP,
     calls: new Map<string, number>(),
-    warnings: new Map<string, string[]>(),
     requests: new Map<string, number>(),
     isJudged: library === present,
     record: cases.set.bind(cases),
   }
   for (const client of [socket, rival, http]) {
-    client.warnings.warn = (text) => {
-      const bucket = `${/seed[-.\d]+-/.exec(text)}`
-      table.warnings.set(bucket, [...(table.warnings.get(bucket) ?? []), text])
-    }
+    // The client of an earlier release warns.
+    if (library !== present) Object(client).warnings.warn = () => {}
     const call = client.call.bind(client)
     client.call = (fields, ...rest) => {
       table.requests.set(`${fields.bucket}`, (table.requests.get(`${fields.bucket}`) ?? 0) + 1)

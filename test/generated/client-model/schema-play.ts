@@ -178,15 +178,13 @@ export class SchemaPlay {
           return isStored
             ? array.filter((one, index) => others.includes(one) && !isOtherForm(one, index))
             : without(array)
-        // An add reads nothing for a text or number. loud-play.ts checks that a second form of one gets a warning.
-        const longer = [...array, asJson(member)]
-        const read = partAt(this.#readOf(editedAt(before, path, () => longer)), path)?.at(-1)
-        const isInput = typeof member !== 'object' && !asJson(elements).includes(member)
-        return !isStored && (isInput || asJson(read) === asJson(member)) ? longer : array
+        return array
       })
     return {
       stored: storedAfter(stored),
       afterBackfill: storedAfter(sample.filled),
+      // Elements that read alike may be a value and a fallback.
+      mayBeRefused: operator === 'remove' && !isUnique,
       send: (bucket, key) => bucket.change(key, change),
     }
   }

@@ -9,8 +9,6 @@ export interface Table {
   readonly skip: symbol
   /** The calls made, by kind of bucket and method. */
   readonly calls: Map<string, number>
-  /** By bucket. A repeated one is here again. */
-  readonly warnings: Map<string, string[]>
   /** By bucket. */
   readonly requests: Map<string, number>
   /** False for the client of an earlier release, whose cases are only recorded. */
@@ -20,15 +18,16 @@ export interface Table {
 
 /** One write through a schema, to be compared with the same one of another release. */
 export interface Case extends Outcome {
-  /** It has done what its caller expects, with or without a warning. */
+  /** It has done what its caller expects. */
   readonly isExact: boolean
-  readonly isWarned: boolean
   readonly requests: number
+  /** A change reads first, and may ask whether its document exists. */
+  readonly isChange?: boolean
+  /** It gives what the schema converts one way, which is refused in a change, and if it is a text. */
+  readonly givesInput?: boolean
   readonly story: readonly unknown[]
   /** It is exact only if two reads get the same default from a clock. */
   readonly isChance?: boolean | undefined
-  /** The operator and the kind of field, for a call of ordinary-play.ts. */
-  readonly kind?: string
 }
 
 /** A bucket whose calls are counted. */
@@ -55,17 +54,9 @@ export function outcomeOf(call: Promise<unknown>): Promise<Outcome> {
   )
 }
 
-/** The outcome of a call, with its requests. Warnings count until `readAgain` has ended. */
-export async function measured(
-  table: Table,
-  bucket: string,
-  call: () => Promise<unknown>,
-  readAgain?: () => Promise<unknown>,
-) {
-  table.warnings.delete(bucket)
+/** The outcome of a call, with its requests. */
+export async function measured(table: Table, bucket: string, call: () => Promise<unknown>) {
   table.requests.delete(bucket)
   const outcome = await outcomeOf(call())
-  const requests = table.requests.get(bucket) ?? 0
-  if (readAgain) await outcomeOf(readAgain())
-  return { ...outcome, requests, isWarned: table.warnings.has(bucket) }
+  return { ...outcome, requests: table.requests.get(bucket) ?? 0 }
 }

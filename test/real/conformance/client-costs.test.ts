@@ -43,7 +43,13 @@ const COSTS: [
   ['bucket documents atomic', 'entries', (it) => all(it.entries()), 'list 0/1000'],
   ['bucket documents atomic', 'page', (it) => it.page(), 'list 0/1000'],
   ['bucket documents atomic', 'watch', (it) => untilReady(it.watch({ key: 'k' })), 'watch, event 1000'],
-  ['bucket documents', 'mirror', async (it) => (await it.mirror()).close(), 'watch, event 1000'],
+  ['bucket documents atomic', 'mirror', async (it) => (await it.mirror()).close(), 'watch, event 1000'],
+  [
+    'bucket documents atomic',
+    'index.mirror',
+    async (it) => (await it.index('n').mirror({ equals: 1 })).close(),
+    'watch, event 1000',
+  ],
   [
     'bucket documents atomic',
     'index.create',
@@ -76,47 +82,64 @@ const COSTS: [
   ['bucket documents', 'touch', (it) => it.touch('k', { ttlMs: 1e6 }), 'touch 0/0'],
   ['bucket documents', 'delete', (it) => it.delete('k'), 'delete 0/0'],
   ['bucket documents', 'deleteMany', (it) => it.deleteMany(['k']), 'delete 0/0'],
-  ['bucket documents', 'clear', (it) => it.clear(), 'clear 0/0'],
+  ['bucket documents', 'clear', (it) => it.clear(), 'clear 0/0, clear 0/0'],
   ['bucket', 'set', (it) => it.set('k', VALUE), 'put 1000/0'],
   ['bucket', 'setMany', (it) => it.setMany([['k', VALUE]]), 'put 1000/0'],
   ['bucket', 'update', (it) => it.update('k', edit), 'get 0/1000, put 1000/0'],
   ['documents', 'set', (it) => it.set('k', VALUE), 'change 1015/0'],
   ['documents', 'setMany', (it) => it.setMany([['k', VALUE]]), 'change 1015/0'],
   ['documents', 'update', (it) => it.update('k', edit), 'get 0/1000, change 84/0'],
-  ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0'],
-  ['documents', 'change replace', change({ replace: { n: 2 } }), 'change 19/0'],
-  ['documents', 'change increment', change({ increment: { n: 2 } }), 'change 21/0'],
-  ['documents', 'change return', change({ set: { n: 2 } }, { return: true }), 'change 15/1000'],
-  ['documents', 'change add text', change({ add: { tags: ['b'] } }), 'change 22/0'],
+  ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0', 'get r=quorum 0/1000, change 88/0'],
   [
     'documents',
-    'change add object',
-    change({ add: { rows: [{ id: 2 }] } }),
-    'change 27/0',
-    'get r=1 0/1000, change 27/0',
+    'change replace',
+    change({ replace: { n: 2 } }),
+    'change 19/0',
+    'get r=quorum 0/1000, change 101/0',
+  ],
+  [
+    'documents',
+    'change increment',
+    change({ increment: { n: 2 } }),
+    'change 21/0',
+    'get r=quorum 0/1000, change 103/0',
+  ],
+  [
+    'documents',
+    'change return',
+    change({ set: { n: 2 } }, { return: true }),
+    'change 15/1000',
+    'get r=quorum 0/1000, change 88/1000',
+  ],
+  [
+    'documents',
+    'change add text',
+    change({ add: { tags: ['b'] } }),
+    'change 22/0',
+    'get r=quorum 0/1000, change 104/0',
   ],
   [
     'documents',
     'change add objects in turn',
     async (it) => {
-      for (const id of [2, 3, 4]) await it.change('k', { add: { rows: [{ id }] } })
+      for (const id of [4, 2, 3]) await it.change('k', { add: { rows: [{ id }] } })
     },
     'change 27/0, change 27/0, change 27/0',
-    'get r=1 0/1000, change 27/0, change 27/0, change 27/0',
+    'get r=quorum 0/1000, change 109/0, change 109/0, change 109/0',
   ],
   [
     'documents',
     'change remove',
     change({ remove: { tags: ['a'] } }),
     'change 25/0',
-    'get 0/1000, change 25/0',
+    'get r=quorum 0/1000, change 107/0',
   ],
   [
     'documents',
     'change remove w=1',
     change({ remove: { tags: ['a'] } }, { w: 1 }),
     'change 25/0',
-    'get r=1 0/1000, change 25/0',
+    'get r=1 0/1000, change 107/0',
   ],
   ['atomic', 'create', (it) => it.create('x', VALUE), 'create 1000/0'],
   ['atomic', 'replace', (it, { version }) => it.replace('k', VALUE, { version }), 'replace 1000/0'],
@@ -125,7 +148,8 @@ const COSTS: [
   ['atomic', 'delete', (it) => it.delete('k'), 'get 0/1000, delete 0/0'],
   ['atomic', 'take', (it) => it.take('k'), 'get 0/1000, delete 0/0'],
   ['atomic', 'clear', (it) => it.clear(), 'list 0/0, get 0/1000, delete 0/0'],
-  ['atomic', 'increment', (it) => it.increment('x'), 'increment 0/0'],
+  // These schemas refuse a number.
+  ['atomic', 'increment', (it) => it.increment('x').catch(() => {}), 'increment 0/0', 'get 0/0'],
   ['atomic', 'holder', (it) => it.holder('x'), 'get 0/0'],
   ['atomic', 'lock', async (it) => (await it.lock('x')).release(), 'lock.acquire 0/0, lock.release 0/0'],
   [
@@ -198,13 +222,13 @@ test('the table has each method of the reference', (t) => {
   )
 })
 
-test('adds of objects with a date read once, unless a time has another form', async (t) => {
+test('adds of objects with a date read once, whatever form a time has', async (t) => {
   const client = await connect(node.url, { timeoutMs: 60_000 })
   t.teardown(() => client.close())
   const call = mock.method(client, 'call')
   for (const [times, reads, kept] of [
     [['2030-01-02T00:00:00.000Z', '2030-01-03T00:00:00.000Z', '2030-01-04T00:00:00.000Z'], 1, 3],
-    [['2030-01-02T00:00:00.000Z', '2030-01-02', '2030-01-03'], 3, 2],
+    [['2030-01-02T00:00:00.000Z', '2030-01-02', '2030-01-03'], 1, 2],
   ] as const) {
     const visits = z.object({ since: z.coerce.date(), all: z.array(z.object({ at: z.coerce.date() })) })
     const [name, before] = [await newBucket(), call.mock.callCount()]
@@ -216,7 +240,7 @@ test('adds of objects with a date read once, unless a time has another form', as
   }
 })
 
-test("remove reads by the client's quorums too", async (t) => {
+test("a change reads by the client's quorums too", async (t) => {
   const client = await connect(node.url, { timeoutMs: 60_000, w: 1 })
   t.teardown(() => client.close())
   const bucket = client.documents(await newBucket(), { schema })
@@ -229,24 +253,19 @@ test("remove reads by the client's quorums too", async (t) => {
   )
 })
 
-test('without a read quorum, remove takes only elements that are stored as given, or is loud', async (t) => {
-  const [name, warnings] = [await newBucket(), [] as string[]]
+test('without a read quorum, a change is checked against one node, and is not refused by it', async (t) => {
+  const name = await newBucket()
   const client = await connect(node.url, { timeoutMs: 60_000 })
   t.teardown(() => client.close())
   const call = client.call.bind(client)
   const unmet = new RotundaError({ code: 'QUORUM_UNMET', message: 'two are down', isRetryable: true })
   client.call = (fields, ...rest) =>
     fields.op === 'get' && fields.r !== 1 ? Promise.reject(unmet) : call(fields, ...rest)
-  client.warnings.warn = (text) => warnings.push(text)
-  const lower = z.object({ tags: z.array(z.string().toLowerCase()) })
-  const remove = (tag: string, quorums: object) =>
-    client.documents(name, { schema: lower, ...quorums }).change('k', { remove: { tags: [tag] } })
+  const lists = client.documents(name, {
+    schema: z.object({ tags: z.array(z.string().toLowerCase()).min(2) }),
+  })
   await db.documents(name).set('k', { tags: ['a', 'B', 'C'] })
-  for (const quorums of [{}, { w: 1 }, { r: 'all' }]) {
-    await remove('b', quorums)
-    t.regex(`${warnings.splice(0)}`, /^too few nodes answered a read of tags/)
-  }
-  await remove('a', {})
-  await remove('c', { r: 1 })
-  t.deepEqual((await db.documents(name).get('k')).value, { tags: ['B'] })
+  await lists.change('k', { remove: { tags: ['b'] } })
+  await t.throwsAsync(lists.change('k', { remove: { tags: ['c'] } }), { code: 'QUORUM_UNMET' })
+  t.deepEqual((await db.documents(name).get('k')).value, { tags: ['a', 'C'] })
 })

@@ -170,11 +170,12 @@ for (const [kind, { open, calls }] of Object.entries(KINDS))
         await Promise.all(made)
       }
       // All other combinations wait until half of the timeout, or all of it.
+      // Through a schema, an increment is an update.
+      const single = names.filter(
+        (name) => !takesTurn(name) && !(name === 'increment' && /schema/.test(kind)),
+      )
       const awaitable = isAtomic
-        ? {
-            'at once': names.filter((name) => !takesTurn(name)),
-            outside: names.filter((name) => !takesTurn(name)),
-          }
+        ? { 'at once': single, outside: single }
         : { 'at once': names, 'after an await': Object.keys(reads) }
       const queued = IS_FULL ? names : ['get', 'set', 'delete', 'update']
       for (const [when, awaited] of Object.entries(awaitable))

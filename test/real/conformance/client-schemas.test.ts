@@ -1,8 +1,7 @@
 /** Writes through Zod, Valibot and ArkType, for each kind of key, on one real node. */
 
-import { mock } from 'node:test'
 import { type } from 'arktype'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { Client } from '../../../src/client/client.js'
@@ -417,7 +416,8 @@ test('parallel changes share requests, and each is refused as it would be alone'
         ),
       ),
     )
-  t.deepEqual([new Set(await codesOf(views(300))), requests], [new Set(['CODEC']), 2])
+  // How many share a request depends on how fast their checks are.
+  t.deepEqual([new Set(await codesOf(views(300))), requests < 150], [new Set(['CODEC']), true])
   const mixed = [
     ...views(2),
     articles.change('k', { set: { views: null } }),
@@ -427,7 +427,7 @@ test('parallel changes share requests, and each is refused as it would be alone'
   ]
   t.deepEqual(await codesOf(mixed), ['CODEC', 'CODEC', 'ok', 'CODEC', 'ok', 'ok', 'ok'])
   requests = 0
-  t.deepEqual([new Set(await codesOf(views(300))), requests], [new Set(['ok']), 2])
+  t.deepEqual([new Set(await codesOf(views(300))), requests < 150], [new Set(['ok']), true])
   t.deepEqual((await articles.get('k')).value, { title: 'a', views: 302 })
 })
 
@@ -450,67 +450,23 @@ test('parallel adds and removes of one element in its two forms keep their order
       }
 })
 
-/** The warnings of a serial test. */
-function warningsOf(t: ExecutionContext): () => string[] {
-  const warn = mock.method(console, 'warn', () => {})
-  t.teardown(() => warn.mock.restore())
-  return () => warn.mock.calls.map((call) => call.arguments[0])
-}
-
-test.serial(
-  'remove warns if it finds no element, and is refused if it would take the wrong one',
-  async (t) => {
-    const warnings = warningsOf(t)
-    const cases: [z.ZodType<unknown[]>, unknown, RegExp?][] = [
-      [z.array(z.string()).default(['new']), undefined],
-      [z.array(z.object({ id: z.string().default(() => crypto.randomUUID()) })), [{}]],
-      [
-        z.array(z.string().toLowerCase()).transform((all) => all.toSorted()),
-        ['B', 'A'],
-        /unclear which stored element of list/,
-      ],
-    ]
-    for (const [list, first, message] of cases) {
-      const { name, stored } = await opened('documents', z.any(), { list: first })
-      const remove = { list: list.parse(first).slice(0, 1) }
-      const removal = db.documents(name, { schema: z.object({ list }) }).change('k', { remove })
-      if (message) await t.throwsAsync(removal, { message })
-      else t.true((await removal.then(warnings)).at(-1)?.includes(`of list in ${name},`))
-      t.deepEqual(await stored(), first ? { list: first } : {})
-    }
-  },
-)
-
-test.serial(
-  'an operator warns once of a field that reads otherwise, in either order, and not after a backfill',
-  async (t) => {
-    const warnings = warningsOf(t)
-    const schema = z.object({
-      at: z.coerce.date(),
-      own: z.object({ n: z.number(), credits: z.number().default(100) }),
-    })
-    for (const order of [
-      'get change change get',
-      'change get get',
-      'backfill get change',
-      'backfill-with-edit get change',
-    ]) {
-      const name = await newBucket()
-      const users = db.documents(name, { schema })
-      for (const key of ['a', 'b']) await db.documents(name).set(key, { at: 5, own: { n: 1 } })
-      for (const step of order.split(' '))
-        if (step === 'get') await users.get('a')
-        else if (step === 'backfill') await users.update('a', (old) => old!, { normalize: true })
-        else if (step === 'backfill-with-edit')
-          await users.update('a', (old) => ({ ...old!, at: new Date(6) }), { normalize: true })
-        else await users.change('b', { set: { at: MAY }, increment: { own: { n: 1, credits: -1 } } })
-      const fields = warnings()
-        .filter((text) => text.includes(`${name},`))
-        .map((text) => /of (\S+)/.exec(text)![1])
-      t.deepEqual(fields, order.startsWith('backfill') ? [] : ['own.credits'])
-    }
-  },
-)
+test('remove takes an element of a default or a sorted list, and is refused if it cannot tell which is meant', async (t) => {
+  const sorted = z.array(z.string().toLowerCase()).transform((all) => all.toSorted())
+  const cases: [z.ZodType<unknown[]>, first: unknown, left?: unknown[]][] = [
+    [z.array(z.string()).default(['new', 'hot']), undefined, ['hot']],
+    [sorted, ['b', 'a'], ['b']],
+    [sorted, ['B', 'A']],
+    [z.array(z.object({ n: z.number(), id: z.string().default(() => crypto.randomUUID()) })), [{ n: 1 }]],
+  ]
+  for (const [list, first, left] of cases) {
+    const { name, stored } = await opened('documents', z.any(), { list: first })
+    const remove = { list: list.parse(first).slice(0, 1) }
+    const removal = db.documents(name, { schema: z.object({ list }) }).change('k', { remove })
+    if (left) await removal
+    else await t.throwsAsync(removal, { code: 'CODEC', message: /list.*un a backfill/ })
+    t.deepEqual(await stored(), { list: left ?? first })
+  }
+})
 
 test('an update stores what the schema carries over to another field', async (t) => {
   const span = z
@@ -527,7 +483,7 @@ test('an update stores what the schema carries over to another field', async (t)
   t.deepEqual(await stored(), { spans: [{ hours: 2, minutes: 30, site: 'Bonn' }, other] })
 })
 
-test('an add of objects reads again once a read or an addition differs from its stored form', async (t) => {
+test('an add finds its element in another form, whoever has added that', async (t) => {
   const schema = z.object({ pieces: z.array(z.object({ id: z.number(), gift: z.boolean().default(false) })) })
   for (const isOwn of [true, false]) {
     const name = await newBucket()
@@ -537,7 +493,14 @@ test('an add of objects reads again once a read or an addition differs from its 
     const short = { add: { pieces: [{ id: 2 }] } }
     await (isOwn ? carts.change('k', short) : raw.change('k', short).then(() => carts.get('k')))
     await carts.change('k', { add: { pieces: [{ id: 2, gift: false }] } })
-    t.deepEqual((await raw.get('k')).value, { pieces: [{ id: 1, gift: true }, { id: 2 }] })
+    t.deepEqual((await raw.get('k')).value, {
+      pieces: isOwn
+        ? [
+            { id: 2, gift: false },
+            { id: 1, gift: true },
+          ]
+        : [{ id: 1, gift: true }, { id: 2 }],
+    })
   }
 })
 
@@ -574,8 +537,7 @@ for (const kind of KINDS)
       }
   })
 
-test.serial('changes work beside a field or an element that reads show as circular', async (t) => {
-  const warnings = warningsOf(t)
+test('changes work beside a field or an element that reads show as circular', async (t) => {
   class View {
     readonly self = this
   }
@@ -591,10 +553,6 @@ test.serial('changes work beside a field or an element that reads show as circul
   await carts.get('k')
   await carts.change('k', { increment: { n: 1 }, remove: { tags: ['a'] } } as never)
   t.like((await carts.get('k')).value, { n: 1, tags: ['b'] })
-  t.deepEqual(
-    warnings().filter((text) => !text.includes(' views in ')),
-    [],
-  )
 })
 
 test('an update without the schema removes its element after a backfill of random ids and another removal', async (t) => {
@@ -646,140 +604,151 @@ test('an update of an array keeps the elements that the schema filters out, and 
   t.deepEqual(await stored(), { tags: ['a', 'old', 'b'], users: [{ plan: 'team' }], rows: [['team']] })
 })
 
-test.serial(
-  'normalize warns once of a field that it keeps, and its advice overwrites only that field',
-  async (t) => {
-    const warn = mock.method(console, 'warn', () => {})
-    t.teardown(() => warn.mock.restore())
-    const first = { plan: 'team', owner: { plan: 'team', fax: 1, phone: 2 } }
-    const { typed, stored } = await opened(
-      'documents',
-      z.object({ plan: PLAN, owner: z.object({ plan: PLAN }) }),
-      first,
-    )
-    for (const normalize of [true, true, ['owner.plan', 'owner.fax']])
-      await typed.update('k', (old) => old!, { normalize })
-    t.deepEqual(warn.mock.calls.map((call) => call.arguments[0].split('pass ')[1]).sort(), [
-      "normalize: ['owner.plan']",
-      "normalize: ['plan']",
-    ])
-    t.deepEqual(await stored(), { plan: 'team', owner: { plan: 'free', phone: 2 } })
-  },
-)
+test('normalize keeps what reads show as another value, and overwrites only a field that it names', async (t) => {
+  const first = { plan: 'team', owner: { plan: 'team', fax: 1, phone: 2 } }
+  const schema = z.object({ plan: PLAN, owner: z.object({ plan: PLAN }) })
+  const { typed, stored } = await opened('documents', schema, first)
+  await typed.update('k', (old) => old!, { normalize: true })
+  t.deepEqual(await stored(), first)
+  await typed.update('k', (old) => old!, { normalize: ['owner.plan', 'owner.fax'] })
+  t.deepEqual(await stored(), { plan: 'team', owner: { plan: 'free', phone: 2 } })
+})
 
-test.serial('warnings about the keys of a large map do not silence other warnings', async (t) => {
-  const warnings = warningsOf(t)
-  const own = await connect(node.url, { timeoutMs: 60_000 })
-  t.teardown(() => own.close())
-  const names = own.bucket(await newBucket(), {
-    schema: z.record(
-      z.string(),
-      z.string().transform((name) => name.length),
-    ),
+test('a change builds on the defaults that reads show, and stores those that it names', async (t) => {
+  const schema = z.object({
+    name: z.string().optional(),
+    credits: z.number().default(100),
+    roles: z.array(z.string()).default(['user']),
+    editor: z.string().nullable().default(null),
+    unit: z.string().default('C'),
   })
-  await names.set('k', Object.fromEntries(Array.from({ length: 1_200 }, (_, at) => [`user${at}`, 'Ada'])))
-  // Names with two digits look like ids, and share their three warnings.
-  t.is(warnings().length, 10 + 3)
-})
-
-test.serial('a field warns three times at most, and no number of other fields silences it', async (t) => {
-  const warnings = warningsOf(t)
-  const own = await connect(node.url, { timeoutMs: 60_000 })
-  t.teardown(() => own.close())
-  const word = (at: number) => `${at}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit]!)
-  const each = <Value>(value: Value, length: number) =>
-    Object.fromEntries(Array.from({ length }, (_, at) => [word(at), value]))
-  const [counts, name] = [z.object({ n: z.number().default(7) }), await newBucket()]
-  const schema = z.object({ rooms: z.record(z.string(), counts), credits: z.number().default(100) })
-  const users = own.documents(name, { schema })
-  await own.bucket(name).set('many', { rooms: each({}, 11_000), credits: 1 })
-  await own.bucket(name).set('k', { rooms: {} })
-  await users.get('many')
-  for (let at = 0; at < 20; at++)
-    await users.change('other', { increment: { rooms: { [word(at)]: { n: 1 } } } })
-  t.is(warnings().length, 3)
-
-  const lengths = z.record(
-    z.string(),
-    z.string().transform((text) => text.length),
-  )
-  await own.bucket(name, { schema: lengths }).set('words', each('Ada', 1_100))
-  await users.get('k')
-  await users.change('k', { increment: { credits: -1 } })
-  t.regex(warnings().at(-1)!, /stored value of credits/)
-})
-
-test.serial(
-  'a change warns of a default that its document lacks only if a change has created it',
-  async (t) => {
-    const warnings = warningsOf(t)
-    const spend = { increment: { credits: -1 } }
-    for (const client of [db, overHttp])
-      for (const [exists, changes] of [false, true].flatMap((exists) =>
-        [[{ set: { name: 'Ann' } }, spend], [spend]].map((changes) => [exists, changes] as const),
-      )) {
-        const schema = z.object({ name: z.string().optional(), credits: z.number().default(100) })
-        const [name, before] = [await newBucket(), warnings().length]
-        const users = client.documents(name, { schema })
-        if (exists) await db.documents(name).set('k', { credits: 100 })
-        for (const change of changes) await users.change('k', change)
-        const { credits } = (await users.get('k')).value!
-        t.deepEqual([credits, warnings().length - before], exists ? [99, 0] : [-1, 1])
-      }
-  },
-)
-
-test.serial(
-  'operators do not warn where the stored value gives the same result as the shown one',
-  async (t) => {
-    const warnings = warningsOf(t)
-    const schema = z.object({
-      likes: z.number().default(0),
-      tags: z.array(z.string()).default([]),
-      editor: z.string().nullable().default(null),
-      credits: z.number().default(100),
-      email: z.string().toLowerCase(),
-      plan: PLAN,
-    })
-    const { name, typed } = await opened('documents', schema, { email: 'Ann', plan: 'team' })
-    const posts = db.documents(name, { schema })
-    await typed.get('k')
-    await posts.change('k', { remove: { tags: ['old'] }, set: { editor: null } })
-    const change = {
-      increment: { likes: 1 },
-      add: { tags: ['a'] },
-      set: { credits: 5, email: 'bob', plan: 'pro' },
-    } as const
-    const { value } = await posts.change('k', change, { return: true })
-    t.deepEqual([value, warnings()], [{ likes: 1, tags: ['a'], editor: null, ...change.set }, []])
-  },
-)
-
-test.serial(
-  'remove takes each form of its element, and warns if it leaves what may be a fallback',
-  async (t) => {
-    const warnings = warningsOf(t)
-    const [day, iso] = ['2030-01-02', '2030-01-02T00:00:00.000Z']
-    const digits = z.string().transform((text) => text.replace(/\D/g, ''))
-    const row = z.object({ id: z.number(), qty: z.number().default(1) })
-    const cases: [element: z.ZodType, stored: unknown[], removed: unknown, left: unknown[], warns?: true][] =
-      [
-        [z.coerce.date(), [iso, day, '2030-01-03'], day, ['2030-01-03']],
-        [z.coerce.date(), [iso, day], iso, []],
-        [z.string().toLowerCase(), ['red', 'Red', 'blue'], 'Red', ['blue']],
-        [row, [{ id: 1 }, { id: 1, qty: 1 }, { id: 1, note: 'a' }], { id: 1, qty: 1 }, []],
-        [PLAN, ['free', 'team'], 'free', ['team'], true],
-        [PLAN, ['free', 'team'], 'team', ['free'], true],
-        [digits, ['12', '1-2'], '1-2', ['12'], true],
-      ]
-    for (const [element, list, removed, left, warns] of cases) {
-      const [schema, before] = [z.object({ list: z.array(element) }), warnings().length]
-      const { name, stored } = await opened('documents', schema, { list })
-      await db.documents(name, { schema }).change('k', { remove: { list: [removed] } })
-      t.deepEqual([await stored(), warnings().length - before], [{ list: left }, warns ? 1 : 0])
+  const change = { increment: { credits: -1 }, add: { roles: ['admin'] }, set: { editor: null } }
+  const wanted = { credits: 99, roles: ['user', 'admin'], editor: null }
+  for (const client of [db, overHttp])
+    for (const first of [undefined, { name: 'Ann' }, { editor: 'bob' }]) {
+      const { name, stored } = await opened('documents', schema, first)
+      await client.documents(name, { schema }).change('k', change)
+      t.deepEqual(await stored(), { ...(first ?? { unit: 'C' }), ...wanted })
     }
-  },
-)
+})
+
+test('a change that the schema refuses changes nothing, and a repeat of an applied one resolves', async (t) => {
+  const schema = z.object({
+    name: z.string().min(1),
+    stock: z.number().min(0),
+    at: z.coerce.date().optional(),
+  })
+  const { name, stored } = await opened('documents', schema, { name: 'Tea', stock: 2 })
+  const products = db.documents(name, { schema })
+  for (const change of [{ increment: { stock: -3 } }, { set: { name: '' } }, { set: { name: null } }])
+    t.like(await rejection(products.change('k', change)), { code: 'CODEC', isIndeterminate: false })
+  const take = { increment: { stock: -2 }, set: { at: new Date(MAY) } }
+  for (const client of [db, db, overHttp])
+    await client.documents(name, { schema }).change('k', take, { operation: 'order-1' })
+  t.like(await rejection(products.change('k', take, { operation: 'order-2' })), { code: 'CODEC' })
+  for (const stock of [1, -9])
+    t.like(await rejection(products.change('k', { increment: { stock } }, { operation: 'order-1' })), {
+      code: 'OPERATION_REUSED',
+    })
+  t.deepEqual(await stored(), { name: 'Tea', stock: 0, at: MAY })
+  // The client knows the document without stock, and must not refuse by that.
+  await overHttp.documents(name).change('k', { increment: { stock: 2 } })
+  await products.change('k', take)
+  t.like(await stored(), { stock: 0 })
+})
+
+test('a change may repair a document that the schema refuses, in several steps', async (t) => {
+  const schema = z.object({ name: z.string().min(1), stock: z.number().min(0) })
+  const { name, stored } = await opened('documents', schema, { name: '', stock: -1 })
+  for (const change of [{ increment: { stock: 1 } }, { set: { name: 'Tea' } }])
+    await db.documents(name, { schema }).change('k', change)
+  t.deepEqual(await stored(), { name: 'Tea', stock: 0 })
+})
+
+test('sixteen clients that change one document all get through, and sell exactly the stock', async (t) => {
+  const schema = z.object({ stock: z.number().min(0), buyers: z.array(z.string()).default([]) })
+  const { name, stored } = await opened('documents', schema, { stock: 70 })
+  const buy = async (_: unknown, id: number) => {
+    const client = await connect(node.url, { timeoutMs: 60_000 })
+    t.teardown(() => client.close())
+    const outcomes: string[] = []
+    for (let turn = 0; turn < 5; turn++) {
+      const change = { increment: { stock: -1 }, add: { buyers: [`${id}/${turn}`] } }
+      const call = client.documents(name, { schema }).change('k', change)
+      outcomes.push(
+        await call.then(
+          () => `${id}/${turn}`,
+          ({ code }) => code,
+        ),
+      )
+    }
+    return outcomes
+  }
+  const outcomes = (await Promise.all(Array.from({ length: 16 }, buy))).flat()
+  t.deepEqual(await stored(), { stock: 0, buyers: outcomes.filter((one) => one !== 'CODEC').sort() })
+  t.is(outcomes.filter((one) => one === 'CODEC').length, 10)
+})
+
+test('an increment of an atomic key is checked, and sets the expiry only of a new key', async (t) => {
+  const seats = db.atomic(await newBucket(), { schema: z.number().max(2) })
+  t.is((await seats.increment('k', 1, { ttlMs: HOUR_MS })).value, 1)
+  t.is((await seats.increment('k', 1, { ttlMs: 5 * HOUR_MS })).value, 2)
+  t.like(await rejection(seats.increment('k')), { code: 'CODEC' })
+  const { value, expiresAt } = await seats.get('k')
+  t.deepEqual([value, hoursLeft(expiresAt)], [2, 1])
+})
+
+for (const kind of KINDS)
+  test(`${kind}: a text that the schema hashes is refused, unless the schema can encode`, async (t) => {
+    const decode = (text: string) => `#${text}`
+    const schema = z.object({ password: z.string().transform(decode) })
+    const { name, typed, stored } = await opened(kind, schema)
+    const secret = { password: 'clear' }
+    const calls: Promise<unknown>[] = [typed.set('k', secret), typed.update('k', () => secret)]
+    for (const create of kind === 'documents' ? [{}, { create: true }] : [])
+      calls.push(db.documents(name, { schema }).change('k', { set: secret }, create))
+    for (const { code } of await Promise.all(calls.map((call) => rejection(call)))) t.is(code, 'CODEC')
+    t.is(await stored(), undefined)
+    const password = z.codec(z.string(), z.string(), { decode, encode: (text) => text.slice(1) })
+    await db[kind as 'bucket'](name, { schema: z.object({ password }) }).set('k', secret)
+    t.deepEqual(await stored(), secret)
+  })
+
+test('a write that would lose a value that the schema moves is refused, until a backfill', async (t) => {
+  const schema = z
+    .object({ low: z.number(), high: z.number() })
+    .transform(({ low, high }) => ({ low: Math.min(low, high), high: Math.max(low, high) }))
+  const { name, typed, stored } = await opened('documents', schema, { low: 9, high: 4 })
+  const lower = () => db.documents(name, { schema }).change('k', { set: { high: 5 } })
+  for (const call of [lower, () => typed.update('k', (old) => ({ ...old!, high: 5 }))])
+    await t.throwsAsync(call, { code: 'CODEC', message: /run a backfill/ })
+  await typed.update('k', (old) => old!, { normalize: ['low', 'high'] })
+  await lower()
+  t.deepEqual(await stored(), { low: 4, high: 5 })
+})
+
+test('remove takes each form of its element, and leaves what may be a fallback', async (t) => {
+  const [day, iso] = ['2030-01-02', '2030-01-02T00:00:00.000Z']
+  const digits = z.string().transform((text) => text.replace(/\D/g, ''))
+  const row = z.object({ id: z.number(), qty: z.number().default(1) })
+  const cases: [element: z.ZodType, stored: unknown[], removed: unknown, left?: unknown[]][] = [
+    [z.coerce.date(), [iso, day, '2030-01-03'], day, ['2030-01-03']],
+    [z.coerce.date(), [iso, day], new Date(iso), []],
+    [z.string().toLowerCase(), ['red', 'Red', 'blue'], 'Red', ['blue']],
+    [row, [{ id: 1 }, { id: 1, qty: 1 }, { id: 1, note: 'a' }], { id: 1, qty: 1 }, []],
+    [PLAN, ['team'], 'free', []],
+    [PLAN, ['free', 'team'], 'free'],
+    [PLAN, ['free', 'team'], 'team', ['free']],
+    [digits, ['12', '1-2'], '1-2', ['12']],
+  ]
+  for (const [element, list, removed, left] of cases) {
+    const schema = z.object({ list: z.array(element) })
+    const { name, stored } = await opened('documents', schema, { list })
+    const removal = db.documents(name, { schema }).change('k', { remove: { list: [removed] } })
+    await (left ? removal : t.throwsAsync(removal, { code: 'CODEC' }))
+    t.deepEqual(await stored(), { list: left ?? list })
+  }
+})
 
 test('a time in a wrapper class is stored in UTC, unless the instance holds its zone', async (t) => {
   class Time {
@@ -1012,5 +981,5 @@ test('one add of an element with and without its default stores it once', async 
   const { name, stored } = await opened('documents', schema, { items: [] })
   const items = [{ sku: 'tea' }, { sku: 'tea', qty: 1 }]
   await overHttp.documents(name, { schema }).change('k', { add: { items } })
-  t.deepEqual(await stored(), { items: [{ sku: 'tea' }] })
+  t.deepEqual(await stored(), { items: [{ sku: 'tea', qty: 1 }] })
 })

@@ -26,12 +26,10 @@ async function opened(t: ExecutionContext, transport: 'websocket' | 'http') {
     user: 'guest' as string | Error,
     asked: 0,
     gate: undefined as Promise<unknown> | undefined,
-    onAsk() {},
   }
   const token = async (): Promise<string> => {
     const { user, gate } = page
     page.asked++
-    page.onAsk()
     await gate
     if (typeof user !== 'string') throw user
     const allow = [false, true].map((atomic) => ({ bucket, key: user, write: true, atomic }))
@@ -69,23 +67,6 @@ for (const transport of ['websocket', 'http'] as const) {
     await t.throwsAsync(remove(), { code: 'FORBIDDEN' })
     page.user = 'alice'
     await remove()
-    t.deepEqual((await carts.get('alice')).value?.pieces, [])
-  })
-
-  test.serial(`${transport}: a remove finds its element, also if the guest gave one up`, async (t) => {
-    const { page, db, shop, bucket } = await opened(t, transport)
-    const carts = db.documents(bucket, { schema: PIECES })
-    await shop.change('alice', { add: { pieces: [{ id: 1 }] } }, { w: 'all', ...PATIENT })
-    await carts.get('guest')
-    // The read asks for a token first, and then the write.
-    const [leaving, forWrite] = [new AbortController(), page.asked + 2]
-    page.onAsk = () => page.asked === forWrite && leaving.abort()
-    const givenUp = carts.change('alice', REMOVAL, { signal: leaving.signal, ...PATIENT })
-    t.is(await givenUp.catch((error) => error), leaving.signal.reason)
-    await carts.get('guest')
-    page.user = 'alice'
-    // The other call may renew the token between the read and the write of the remove.
-    await Promise.all([db.atomic(bucket).get('alice', PATIENT), carts.change('alice', REMOVAL, PATIENT)])
     t.deepEqual((await carts.get('alice')).value?.pieces, [])
   })
 

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { mock } from 'node:test'
 import test, { type ExecutionContext } from 'ava'
 import { z } from 'zod'
 import { connect, open } from '../../../src/client/node.js'
@@ -515,16 +514,14 @@ for (const transport of ['websocket', 'http'] as const)
     t.is(await carts.clear({ prefix: 'alice/' }), 3)
   })
 
-test('a token that may only write is not fetched again for the read before a change', async (t) => {
-  const token = mock.fn(() => tokenOf('shop'))
+test('a token that may only write makes changes, but none through a schema', async (t) => {
+  const token = tokenOf('shop')
   const db = await connect(await realNode(t, ['write=carts']), { token, direct: false, timeoutMs: 60_000 })
   t.teardown(() => db.close())
   const carts = db.documents('carts', { schema: z.object({ rows: z.array(z.object({ id: z.number() })) }) })
-  for (let id = 0; id < 10; id++)
-    await carts.change('k', { add: { rows: [{ id }] }, remove: { rows: [{ id: 0 }] } })
-  // Each connection asks once.
-  t.true(token.mock.callCount() < 10, `${token.mock.callCount()}`)
-  await t.throwsAsync(carts.get('k'), { code: 'FORBIDDEN' })
+  const change = { add: { rows: [{ id: 1 }] } }
+  await t.throwsAsync(carts.change('k', change), { code: 'FORBIDDEN', message: /without the schema/ })
+  await db.documents('carts').change('k', change)
 })
 
 test('a narrow token has live windows on what it may query, until it ends', async (t) => {

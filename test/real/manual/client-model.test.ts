@@ -1,6 +1,6 @@
 /** The client against a model of the manual (test/generated/client-model). `PROPERTY_SEED=7` plays other seeds. */
 import test from 'ava'
-import { clientOf, regressions, warningsIn } from '../../generated/client-model/releases.js'
+import { clientOf, regressions } from '../../generated/client-model/releases.js'
 import { hasCases, playSeeds } from '../../generated/client-model/run.js'
 import { IS_FULL } from '../../support/full-run.js'
 import { needing } from '../../support/needing.js'
@@ -28,23 +28,12 @@ test.serial('the client does what the manual says, also with generated schemas',
   t.true(calls.size >= 20)
 })
 
-test.serial(
-  'with ordinary schemas, at least half of the calls that warn would have surprised their caller',
-  async (t) => {
-    t.timeout(TIMEOUT_MS)
-    // The share of a few calls is chance, so the quick run takes seeds that are always the same.
-    const { cases } = await (IS_FULL ? played : playSeeds(Array.from({ length: 30 }, (_, at) => at + 0.5)))
-    const { share, text } = warningsIn(cases)
-    t.true(share >= 0.5, text)
-  },
-)
-
 needing(
   `release ${PREVIOUS.ref} in the history`,
   isInHistory(PREVIOUS),
   test.serial,
 )(
-  `a case that was exact with the client of ${PREVIOUS.version} is exact, and takes no more requests`,
+  `a case that was exact with the client of ${PREVIOUS.version} is exact, and takes no more requests but the read of a change`,
   async (t) => {
     t.timeout(TIMEOUT_MS)
     const old = await playSeeds(seeds.filter(hasCases), await clientOf(PREVIOUS))

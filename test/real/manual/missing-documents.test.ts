@@ -4,7 +4,11 @@ import { z } from 'zod'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { rejection } from '../conformance/client-world.js'
 
-const schema = z.object({ owner: z.string(), milk: z.number().optional() })
+const schema = z.object({
+  owner: z.string(),
+  milk: z.number().optional(),
+  tags: z.array(z.string()).optional(),
+})
 const MILK = { increment: { milk: 1 } }
 
 for (const [w, settings] of [
@@ -26,9 +30,13 @@ for (const [w, settings] of [
       await near.set('k', { owner: 'anna' }, patient)
       for (const create of [undefined, false])
         t.like(await rejection(far.change('k', MILK, { create, timeoutMs: 1_000 })), { isRetryable: true })
-      await far.change('own', { set: { owner: 'ben' }, add: { tags: ['a'] } } as object, {
-        timeoutMs: 20_000,
-      })
+      await far.change(
+        'own',
+        { set: { owner: 'ben' }, add: { tags: ['a'] } },
+        {
+          timeoutMs: 20_000,
+        },
+      )
       await cluster.heal()
       t.like(await far.change('k', MILK, { ...patient, return: true }), { value: { owner: 'anna' } })
     },

@@ -29,7 +29,7 @@ const SCHEMAS: Record<string, z.ZodType> = {
   lists: z.object({
     entries: z.array(z.looseObject({ id: text, text: text.max(1_000).optional() })).default([]),
   }),
-  fleet: z.object({ name: text, desired: state, reported: state }),
+  fleet: z.object({ name: text, desired: state, reported: state, seenAt: z.number().optional() }),
   'tickets@grouped': z.looseObject({ id: text, tenant: text, status: text }),
   customers: z.object({ addressLine: text.optional(), address: z.object({ city: text }).optional() }),
   carts: z.object({
@@ -292,8 +292,6 @@ function bucketsOf(prefix: string, schemas: typeof SCHEMAS = {}): Database {
     (db as Any)[kind](`${prefix}-${name}`, { ...options, schema: schemas[name] })
   return { atomic: open('atomic'), documents: open('documents') } as Database
 }
-
-db.warnings.warn = () => {}
 
 for (const { calls, framed, prepare, check } of RECIPES)
   test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {

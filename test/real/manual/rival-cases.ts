@@ -88,7 +88,7 @@ export const CASES: readonly RivalCase[] = [
     },
     {
       prepare: `${SENSORS}; await sensors.set('a', { name: 'hall', seenAt: new Date() })`,
-      run: `await sensors.change('a', { increment: { views: 1 } })`,
+      run: `await sensors.change('a', { set: { unit: 'K' } })`,
       check: 'await sensors.page()',
       errors: /CODEC/,
     },

@@ -2,7 +2,6 @@
 import test from 'ava'
 import { Closing } from '../../../src/client/closing.js'
 import { openIndex } from '../../../src/client/many-keys/indexes.js'
-import { Warnings } from '../../../src/client/options/option-places.js'
 
 const BUILDING = { field: 'v', ready: false, queriesWork: false }
 
@@ -16,7 +15,6 @@ async function created(stateAt: (ms: number) => object | undefined, timeoutMs = 
     platform: { monotonicMs: () => nowMs },
     call: async () => ({ indexes: [{ field: 'other', ready: true }, stateAt(nowMs) ?? []].flat() }),
     deadline: () => ({ pause }),
-    warnings: new Warnings(),
     closing: new Closing({} as never),
   }
   const index = openIndex(caller as never, { fields: { bucket: 'b' } } as never, 'v')

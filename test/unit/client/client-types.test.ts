@@ -129,7 +129,6 @@ compiles('no Date or bigint can be written to a document, or read from one', asy
 compiles('a schema may make a Date of what it reads', (db) => async (schema: Schema<Order>) => {
   const orders = db.documents('orders', { schema })
   ;(await orders.get('k')).value?.at?.getTime()
-  // @ts-expect-error: a change passes no schema
   await orders.change('k', { set: { at: new Date() } })
 })
 

@@ -24,6 +24,7 @@ const PREVIOUS = 'A page of a listing or query has [`previous`]'
 const OPTIONS = 'An unknown or misplaced option is a `TypeError`'
 const PER_FIELD = '`perField` rejects siblings that differ in a field without a function'
 const EXACT = '`update` [is exact by default]'
+const CHECKED = 'Through a schema, a `change` is checked like the `update` that means the same'
 const TOGETHER = "A client's waiting updates of an atomic key are written together."
 
 /** By file: the tests of 0.10.0 that expect an update to merge by default. */
@@ -49,9 +50,56 @@ const MERGING_UPDATES = {
   'real/manual/rivals': ['documents, case 8: order.cancelled holds beside a rival'],
 }
 
+/** By file: the tests of 0.10.0 that expect a change to go past the schema, or a warning. */
+const UNCHECKED_CHANGES = {
+  'real/manual/rivals': [
+    "schemas, case 5: await sensors.change('a', { increment: { views: 1 } }) holds beside a rival",
+  ],
+  'real/conformance/client-costs': [
+    'without a read quorum, remove takes only elements that are stored as given, or is loud',
+    'adds of objects with a date read once, unless a time has another form',
+  ],
+  'real/conformance/client-schemas': [
+    'remove warns if it finds no element, and is refused if it would take the wrong one',
+    'an operator warns once of a field that reads otherwise, in either order, and not after a backfill',
+    'normalize warns once of a field that it keeps, and its advice overwrites only that field',
+    'a field warns three times at most, and no number of other fields silences it',
+    'a change warns of a default that its document lacks only if a change has created it',
+    'remove takes each form of its element, and warns if it leaves what may be a fallback',
+    'one add of an element with and without its default stores it once',
+    'an add of objects reads again once a read or an addition differs from its stored form',
+    'parallel changes share requests, and each is refused as it would be alone',
+  ],
+  'real/conformance/client-atomic': ['codec and schema apply, and a value that they refuse is not taken'],
+  'real/conformance/narrow-tokens': [
+    'a token that may only write is not fetched again for the read before a change',
+  ],
+  'real/manual/missing-documents': [
+    'a change that may not create its document can be retried in a partition, with w: 1',
+    'a change that may not create its document can be retried in a partition, with w: local',
+  ],
+  'real/conformance/client-order': [
+    "atomic keys with an asynchronous schema: an update's function can await a call of its own key, whatever is queued",
+  ],
+  'real/manual/client-model': [
+    'with ordinary schemas, at least half of the calls that warn would have surprised their caller',
+  ],
+}
+
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '0.10.0': [
+    ...Object.entries(UNCHECKED_CHANGES).flatMap(([file, titles]) =>
+      titles.map((title) => ({ file, title, announced: CHECKED })),
+    ),
+    ...[
+      "TypeError: Cannot set properties of undefined (setting 'warn')",
+      'dist/test/real/manual/recipe-arguments.test.js exited with a non-zero exit code: 1',
+    ].map((title) => ({
+      file: 'real/manual/recipe-arguments',
+      title,
+      internal: 'It silences the warnings through a field of the client that is gone, and so does not load.',
+    })),
     ...Object.entries(MERGING_UPDATES).flatMap(([file, titles]) =>
       titles.map((title) => ({ file, title, announced: EXACT })),
     ),
