@@ -401,6 +401,7 @@ export class Connection implements Target {
   #received(message: Uint8Array): void {
     if (this.state === 'closed') return
     this.#heard(false)
+    this.standing.received(message.length)
     try {
       this.#readFrame(message)
     } catch (error) {

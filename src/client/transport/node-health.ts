@@ -18,6 +18,8 @@ export const FAIR_TIMEOUT_MS = 1_000
 const CUT_OFF_MS = 2_500
 /** The first part of a long answer, and the one that is on its way, take time that cannot be measured. */
 const TIMES_EXCUSED = 3
+/** The narrowest line that is expected: 256 kbit/s. */
+const NARROW_BYTES_PER_MS = 32
 /** One good node is enough, so each is compared with the quickest. */
 const QUICKEST = 0
 
@@ -31,6 +33,9 @@ export class NodeStanding extends Standing {
   #saysSickSinceMs: number | undefined
   /** For how long parts of long answers have been arriving since its last probe was sent. */
   #downloadMs = 0
+  /** The whole answers that have arrived in that time. */
+  #aheadBytes = 0
+  #isLastOfZone: (() => boolean) | undefined
   #forgetProbe: (() => void) | undefined
 
   /** Its last probe was lost, or a proxy could not deliver it. */
@@ -42,8 +47,13 @@ export class NodeStanding extends Standing {
     return this.#saysSickSinceMs !== undefined
   }
 
+  /**
+   * Many short answers on a full line look like those of a slow node. That is reason enough to prefer another node,
+   * but not to leave the zone.
+   */
   override get excusedMs(): number {
-    return TIMES_EXCUSED * this.#downloadMs
+    const aheadMs = this.#isLastOfZone?.() ? this.#aheadBytes / NARROW_BYTES_PER_MS : 0
+    return TIMES_EXCUSED * this.#downloadMs + aheadMs
   }
 
   saysSickForMs(nowMs: number): number {
@@ -60,8 +70,15 @@ export class NodeStanding extends Standing {
     if (this.askedMs !== undefined) this.#downloadMs += nowMs - Math.max(sinceMs, this.askedMs)
   }
 
-  pinged(forget: () => void): void {
+  received(bytes: number): void {
+    this.#aheadBytes += bytes
+  }
+
+  /** `isLastOfZone`: whether no other node of its zone is well. */
+  pinged(forget: () => void, isLastOfZone?: () => boolean): void {
     this.#downloadMs = 0
+    this.#aheadBytes = 0
+    this.#isLastOfZone = isLastOfZone
     this.#forgetProbe = forget
   }
 
@@ -82,6 +99,7 @@ export class NodeStanding extends Standing {
 
 export interface Judged extends Target {
   readonly standing: NodeStanding
+  readonly zone?: string | undefined
 }
 
 export class NodeHealth {
@@ -125,7 +143,8 @@ export class NodeHealth {
         standing.reached()
         this.#judge.probed(standing, this.#platform.monotonicMs())
       })
-      standing.pinged(forget)
+      const beside = nodes.filter((other) => other !== node && other.zone === node.zone)
+      standing.pinged(forget, () => node.zone !== undefined && beside.every((one) => one.standing.isDoubted))
     }
   }
 

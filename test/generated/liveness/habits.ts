@@ -60,6 +60,14 @@ export const HABITS: Readonly<Record<string, Habit>> = {
       void repeat(setting, 700, () => stored.then(() => db.bucket('large').get('value')))
     return `of ${ms} ms at ${bytesPerMs} kB/s`
   },
+  'full-line': (setting) => {
+    const { network, clients } = setting
+    network.downBytesPerMs = 60
+    const stored = clients[0]!.bucket('large').set('value', 'x'.repeat(4_000))
+    // Each answer arrives in one piece, and the line is never idle.
+    for (let calls = 0; calls < 8; calls++)
+      void repeat(setting, 1, () => stored.then(() => clients[0]!.bucket('large').get('value')))
+  },
   'short-timeouts': (setting) => {
     const { prng, clients, neighbour } = setting
     const [bucket, key] = neighbour

@@ -55,7 +55,9 @@ const HEALTHY = {
   'no update is lost and no call leaves its site with a slow link and short timeouts':
     'aaa:slow-link+short-timeouts',
   'no update is lost and no call leaves its site with downloads over a narrow line': 'abc:downloads',
+  'no update is lost and no call leaves its site with a line full of short answers': 'abc:full-line',
   ...(IS_FULL && {
+    'no update is lost and no call leaves its site with a full line to two nodes': 'aabbc:full-line',
     'no update is lost and no call leaves its site with a slow link and a hot key': 'aaa:slow-link+hot-key',
     'no update is lost and no call leaves its site with short stalls of all disks': 'abc:stalls',
     'no update is lost and no call leaves its site with short timeouts in a site': 'aab:short-timeouts+local',

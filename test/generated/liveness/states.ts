@@ -39,7 +39,9 @@ export function drawSickOwners(seed: number): State {
 export function drawHealthy(seed: number): State {
   const prng = new Prng(`healthy ${seed}`)
   const zones = prng.pick(['aaa', 'aaaaa', 'abc', 'abc', 'aab', 'aabbc', 'aaabb'])
-  return { seed, zones, faults: [], habits: prng.shuffled(Object.keys(HABITS)).slice(0, prng.whole(1, 3)) }
+  // Only one habit can set the speed of the line.
+  const habits = Object.keys(HABITS).filter((name) => name !== 'full-line')
+  return { seed, zones, faults: [], habits: prng.shuffled(habits).slice(0, prng.whole(1, 3)) }
 }
 
 export function drawAllSlow(seed: number): State {
