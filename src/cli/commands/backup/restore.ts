@@ -98,12 +98,14 @@ function checkTimes({ manifest }: StoredBackup, settings: Settings, clusterMs: n
     overwrite && time !== undefined && Date.parse(time) > nowMs + CLOCK_SLACK_MS
   const future = `is in the future, for it is now ${new Date(nowMs).toISOString()}: give a local time with its zone, such as +02:00, instead of Z`
   if (isAhead(at)) throw new UsageError(`--at ${at} ${future}`)
-  // It only spares keys, so the run does no harm.
-  if (isAhead(writtenAfter)) printError(`--written-after ${writtenAfter} ${future}`)
-  if (at === undefined && manifest.series !== undefined && manifest.begun > (writtenAfter ?? manifest.begun))
-    throw new UsageError(
-      `the newest point began at ${manifest.begun}, so it holds writes after --written-after: add --at ${writtenAfter} for the last point without them`,
-    )
+  if (isAhead(writtenAfter)) throw new UsageError(`--written-after ${writtenAfter} ${future}`)
+  const { series, begun, ended } = manifest
+  if (at !== undefined || writtenAfter === undefined || (ended ?? begun) <= writtenAfter) return
+  const advice =
+    series === undefined
+      ? `take an earlier backup, or add --at ${ended ?? begun} to use this one all the same`
+      : `add --at ${writtenAfter} for the last point without them`
+  throw new UsageError(`the backup ended after --written-after, so it may hold the bad writes: ${advice}`)
 }
 
 /** Throws Fault before anything is written, if the flags make no sense for this backup. */
