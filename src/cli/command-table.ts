@@ -211,6 +211,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'nest',
       'types',
       'timeZone',
+      'repeatedHour',
       'numbers',
       'decimal',
       'encoding',

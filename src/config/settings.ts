@@ -815,6 +815,13 @@ export const SETTINGS = {
     help: 'The zone of times that name none, such as UTC, Europe/Berlin or +02:00.',
     parse: timeZone,
   },
+  repeatedHour: {
+    flag: 'repeated-hour',
+    shape: 'earlier|later',
+    help: 'Which time is meant where the clocks of --time-zone show it twice.',
+    parse: oneOf('earlier', 'later'),
+    without: 'such records are reported',
+  },
   numbers: {
     flag: 'numbers',
     shape: 'NAME,…',

@@ -273,8 +273,20 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
   [
     '--time-zone knows skipped and repeated hours',
     'id,t\n1,2030-03-31 02:30\n2,2030-03-31 03:00\n3,2030-10-27 02:30',
-    /twice.*line 2: .*skipped.*T01:00:00.000Z.*T00:30:00.000Z/,
+    /^line 2: .*skipped.*T01:00:00.000Z.*line 4: .*shown twice/,
     { timeZone, ...typed('t:time') },
+  ],
+  [
+    'a repeated hour can be the earlier one',
+    'id,t\n1,2030-10-27 02:30',
+    /^1 .*T00:30:00.000Z/,
+    { timeZone, repeatedHour: 'earlier', ...typed('t:time') },
+  ],
+  [
+    'a repeated hour can be the later one',
+    'id,t\n1,2030-10-27 02:30\n2,2030-10-27 03:30',
+    /^1 .*T01:30:00.000Z.*T02:30:00.000Z/,
+    { timeZone, repeatedHour: 'later', ...typed('t:time') },
   ],
   [
     'a cell of another type is reported',

@@ -160,6 +160,7 @@ function refuseIdleFlags(settings: Settings): void {
   if (settings.decimal && numbers.length === 0 && !hasType('number'))
     throw new UsageError('--decimal needs --numbers, or --types NAME:number')
   if (settings.timeZone && !hasType('time')) throw new UsageError('--time-zone needs --types NAME:time')
+  if (settings.repeatedHour && !settings.timeZone) throw new UsageError('--repeated-hour needs --time-zone')
 }
 
 async function sourceOf(from: string, settings: Settings): Promise<Source> {

@@ -238,6 +238,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       title: 'an update of merged siblings keeps the unknown fields of each',
       announced: PER_FIELD,
     },
+    {
+      file: 'unit/cli/import-dumps',
+      title: '--time-zone knows skipped and repeated hours',
+      announced: '`import` reports a time that the clocks of `--time-zone` show twice',
+    },
     ...[
       'a table with Windows-1252 gives the clean records',
       'mixed encodings name the line',

@@ -7,6 +7,7 @@ export const RECORD_SETTINGS = [
   'numbers',
   'decimal',
   'timeZone',
+  'repeatedHour',
   'dialect',
   'null',
   'columns',

@@ -150,7 +150,11 @@ const OFFSET_WITH_SECONDS = /[-+]\d\d:\d\d:\d\d$/
 const BEYOND_MILLISECONDS = /[.,]\d{3}0*[1-9]/
 
 /** The text of `toISOString`, which sorts by time, and which the client stores for a Date. */
-function toTime(refuse: Refuse, { name }: Field, { timeZone, notes }: RecordOptions): Converter {
+function toTime(
+  refuse: Refuse,
+  { name }: Field,
+  { timeZone, repeatedHour, notes }: RecordOptions,
+): Converter {
   const zone = timeZone === undefined ? undefined : new TimeZone(timeZone)
 
   function fromClock(text: string): number {
@@ -165,13 +169,13 @@ function toTime(refuse: Refuse, { name }: Field, { timeZone, notes }: RecordOpti
       )
     if (zone.doubt) notes.once('zone', () => `--time-zone ${timeZone} ${zone.doubt}`)
     const [first, second] = zone.momentsOf(clockMs)
-    if (second !== undefined)
-      notes.about(
-        name,
-        'repeated hours',
-        () =>
-          `has ${quoted(text)}, which the clocks of ${timeZone} show twice; such times are stored as the earlier one, so dump them in UTC and give --time-zone UTC`,
+    if (second !== undefined && repeatedHour === undefined)
+      refuse(
+        text,
+        `is shown twice by the clocks of ${timeZone}`,
+        'write the times in UTC, or give --repeated-hour earlier or later',
       )
+    if (second !== undefined && repeatedHour === 'later') return second
     return first ?? refuse(text, `is skipped by the clocks of ${timeZone}: check --time-zone`)
   }
 
