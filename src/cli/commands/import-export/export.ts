@@ -3,7 +3,7 @@
 import type { Client } from '../../../client/client.js'
 import { limits } from '../../../common/limits.js'
 import type { IndexDefinitionJson } from '../../../common/status/cluster-json.js'
-import { UsageError } from '../../../config/errors.js'
+import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import {
@@ -142,8 +142,11 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
     const backup = await StoredBackup.open(settings.from, printError, settings.at)
     // Ctrl-C and a closed pipe end the process at once.
     process.once('exit', backup.close)
-    for (const warning of lossWarnings(backup)) printError(`warning: ${warning}`)
-    const { buckets, indexes = [] } = backup.manifest
+    const { buckets, indexes = [], series, ended } = backup.manifest
+    const afterLoss = lossWarnings(backup)
+    if (afterLoss.length > 0 && series !== undefined && settings.at === undefined)
+      throw new Fault(`${afterLoss.join('; ')}. To export this point all the same, add --at ${ended}`)
+    for (const warning of afterLoss) printError(`warning: ${warning}`)
     const properties = buckets && setAmong(buckets.find((one) => one.bucket === bucket)?.properties ?? {})
     const own = indexes.filter((one) => one.bucket === bucket && one.atomic === settings.atomic)
     const notes = new Set(setupNotes(bucket, properties, own, settings))

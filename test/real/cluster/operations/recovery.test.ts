@@ -171,6 +171,9 @@ test.serial(
     for (const _ of [1, 2]) t.regex((await ask(node, job)).said, /lacks what is lost/)
     const states = await statesIn(series)
     t.deepEqual([states[0], states.at(-1)], ['whole', 'after a loss in 4 of 8 partitions'])
+    const exported = await rotunda(['export', 'b', '--from', series])
+    t.deepEqual([exported.code, exported.stdout.length], [1, 0])
+    t.regex(exported.stderr, /after a loss of data .* add --at \d/)
 
     const newest = await ask(node, ['restore', series, '--allow-reaped'])
     t.is(newest.code, 1)
