@@ -39,11 +39,11 @@ const first = async (keys: AsyncIterable<unknown>) => {
 const CALLS: Record<string, { bucket?: 'strict' | 'atomic'; calls: Call[] }> = {
   '`get`': { calls: [(db, key) => plain(db).get(key).then(found)] },
   '`get` with `r=one`': { calls: [(db, key) => plain(db).get(key, { r: 'one' }).then(found)] },
-  '`put`, `delete` with a context, `update`, `change`': {
+  '`put`, `delete` with a context, `change`, an `update` that merges': {
     calls: [
       (db, key, context) => plain(db).put(key, {}, { context }),
       (db, key, context) => plain(db).delete(key, { context }),
-      (db, key) => plain(db).update(key, () => ({})),
+      (db, key) => plain(db).update(key, () => ({}), { rerun: false }),
       (db, key) => db.documents('plain').change(key, increment),
     ],
   },
@@ -53,6 +53,12 @@ const CALLS: Record<string, { bucket?: 'strict' | 'atomic'; calls: Call[] }> = {
       (db, key, context) => plain(db).delete(key, { context, w: 'one' }),
       (db, key) => plain(db).update(key, () => ({}), { r: 'one', w: 'one' }),
       (db, key) => db.documents('plain').change(key, increment, { w: 'one' }),
+    ],
+  },
+  'an exact `update`': {
+    calls: [
+      (db, key) => plain(db).update(key, () => ({})),
+      (db, key) => db.documents('plain').update(key, () => ({})),
     ],
   },
   '`set` and `replace=true`, with any `w`': {
