@@ -16,6 +16,7 @@ const COMMAND = new RegExp(`${PROGRAM.source} `, 'g')
 const NOT_RUN: Readonly<Record<string, string>> = {
   'timedatectl set-ntp true': 'It would change the machine of the test.',
   'swapoff -a': 'It would change the machine of the test.',
+  'run "rotunda invite" on a member': 'It needs a cluster with its own CA: setup.test.ts runs it.',
   'ask "rotunda doctor"': 'It is in the output of other commands.',
   'that rotunda doctor gives': 'It is in the output of other commands.',
 }

@@ -56,14 +56,21 @@ test('a write whose answer was lost is repeated, and counts once', async (t) => 
 })
 
 for (const op of ['atomic.create', 'atomic.replace'])
-  test(`update does not run again once the key has forgotten its unanswered ${op}`, async (t) => {
+  test(`update does not run again if many writes follow its unanswered ${op}`, async (t) => {
     const busy = async (): Promise<void> => {
       for (let write = 0; write < limits.atomicNames; write++) await direct.increment('k', 0)
     }
     const { keys, direct } = await behind(t, losing(op, busy))
     if (op === 'atomic.replace') await direct.set('k', 0)
-    const error = await rejection(keys.update('k', (count = 0) => count + 1))
-    t.like(error, { code: 'CONDITION_FAILED', isIndeterminate: true, isRetryable: false })
+    const updated = keys.update('k', (count = 0) => count + 1)
+    // Only other creates make a key forget a create.
+    if (op === 'atomic.create') t.like(await updated, { value: 1 })
+    else
+      t.like(await rejection(updated), {
+        code: 'CONDITION_FAILED',
+        isIndeterminate: true,
+        isRetryable: false,
+      })
     t.like(await direct.get('k'), { value: 1 })
     // Without an earlier attempt, a very old version is just refused.
     t.like(await keys.replace('k', 5, { version: 1 }), { written: false, value: 1 })

@@ -43,6 +43,7 @@ const anyBucket = {
   delete: ['k1'],
   clear: [],
   watch: OWN_TEST,
+  mirror: OWN_TEST,
   ...none(NO_REQUEST, 'index closing'),
 }
 const plainBucket = {
@@ -52,8 +53,7 @@ const plainBucket = {
   touch: ['k1', { ttlMs: 60_000 }],
   setMany: [KEYS.map((key) => [key, { n: 2 }])],
   deleteMany: [KEYS],
-  mirror: OWN_TEST,
-  ...none('is protected', 'checkPlace withQuorums changeInTurn'),
+  ...none('is protected', 'withQuorums changeInTurn'),
 }
 const sessions = {
   get: ['k1'],
@@ -122,6 +122,7 @@ const TABLE: Record<
       ...listings,
       create: [],
       drop: [],
+      mirror: OWN_TEST,
       count: [{ from: new Date(0) }],
       page: [{ below: new Date() }],
     },
@@ -299,9 +300,17 @@ test('calls that are made while close waits are refused', async (t) => {
 
 test('close ends watches and mirrors while it waits for a call', async (t) => {
   const db = await connected(t, node.url)
-  const mirror = await db.bucket('watched').mirror()
+  const index = db.bucket<Any>('watched').index('at')
+  await index.create()
+  const mirrors = await Promise.all([
+    db.bucket('watched').mirror(),
+    db.atomic('watched').mirror(),
+    index.mirror(),
+  ])
   const watched = Promise.all([all(db.bucket('watched').watch()), all(db.atomic('watched').watch())])
-  const updated = db.bucket('updated').update('k', () => watched.then(() => mirror.isCurrent))
+  const updated = db
+    .bucket('updated')
+    .update('k', () => watched.then(() => mirrors.some(({ isCurrent }) => isCurrent)))
   await db.close()
   t.false((await updated).value)
 })
