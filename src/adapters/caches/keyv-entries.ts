@@ -9,6 +9,7 @@ import type { Client } from '../../client/client.js'
 import { CODECS } from '../../client/codecs.js'
 import { checkSize, type Version } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
+import { SKIP } from '../../client/skip.js'
 import { limits } from '../../common/limits.js'
 import { type Expiring, isExpired, pagesOf, purge, setExpiring } from '../expiring.js'
 import { sha256 } from '../sha-256.js'
@@ -22,6 +23,8 @@ export interface Entry extends Expiring<string> {
   readonly isBare?: boolean
   /** False if its cache has no namespace. Absent in the values of stores up to 0.8.0. */
   readonly hasNamespace?: boolean
+  /** A cache without a namespace has cleared it. It stays for the cache with a namespace that it may belong to. */
+  readonly isCleared?: true
   /** Set instead of `value` if the value is stored in parts. */
   readonly parts?: Head
 }
@@ -118,13 +121,20 @@ export class Entries {
     if (prefix && prefix.length <= PREFIX_CHARACTERS) await this.bucket.clear({ prefix: PARTS + prefix })
   }
 
-  /** Reads the whole bucket. `isMeant` gets no entry for a value that is unreadable. */
-  async clearWhere(isMeant: (key: string, entry: Entry | undefined) => boolean): Promise<void> {
+  /** Reads the whole bucket. `isMeant` gets no entry for a value that is unreadable. One of which it cannot tell is only marked. */
+  async clearWhere(isMeant: (key: string, entry: Entry | undefined) => boolean | undefined): Promise<void> {
+    const remove = (key: string, entry: Entry | undefined) => {
+      const meant = isMeant(key, entry)
+      if (meant !== undefined) return meant && (entry?.parts ? this.delete(key) : this.bucket.delete(key))
+      const marked = (old: Entry | undefined) =>
+        old && isMeant(key, old) === undefined
+          ? { ...old, hasNamespace: true, isCleared: true as const }
+          : SKIP
+      return this.bucket.update(key, marked, { rerun: true })
+    }
     for await (const page of pagesOf(this.bucket.keys())) {
       const keys = page.filter((key) => !key.startsWith(PARTS))
       const reads = await this.bucket.getMany(keys, { onError() {} })
-      const remove = (key: string, entry: Entry | undefined) =>
-        isMeant(key, entry) && (entry?.parts ? this.delete(key) : this.bucket.delete(key))
       await Promise.all(keys.map((key, at) => remove(key, reads[at]!.value)))
     }
   }

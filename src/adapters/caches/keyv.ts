@@ -55,9 +55,6 @@ const AT_ONCE = 100
 const YEAR_MS = 365 * 24 * 60 * 60 * 1_000
 const METHODS = 'get getMany has hasMany set setMany delete deleteMany clear iterator disconnect'.split(' ')
 
-/** The buckets that have had their warning. For all stores, since a program may make one for each request. */
-const warned = new Set<string>()
-
 /** Keyv passes on whatever it was given. Text counts as its number; 0 and anything that is no number mean that none was given. */
 function ttlMsOf(ttl: unknown): number | undefined {
   return (typeof ttl === 'number' || typeof ttl === 'string' ? Number(ttl) : 0) || undefined
@@ -220,7 +217,7 @@ export class KeyvRotunda {
     const clear = () =>
       prefix || this.#version === undefined
         ? this.#entries.clear(prefix)
-        : this.#entries.clearWhere((key, entry) => !this.#isInNamespace(key, entry))
+        : this.#entries.clearWhere((key, entry) => this.#lacksNamespace(key, entry))
     await this.#outage.write(this.#writes.settled().then(clear))
   }
 
@@ -238,18 +235,11 @@ export class KeyvRotunda {
     return namespace ? namespace + (this.#version === 6 ? (this.opts.namespaceSeparator ?? '::') : ':') : ''
   }
 
-  /** Older stores wrote the key `a::b` without a namespace exactly like the key `b` of the namespace `a`. */
-  #isInNamespace(key: string, entry: Entry | undefined): boolean {
-    if (entry?.hasNamespace !== undefined) return entry.hasNamespace
-    const { bucket = 'keyv', namespaceSeparator } = this.opts
-    const separator = namespaceSeparator || '::'
-    const mayBe = this.#version === 6 && key.includes(separator, 1)
-    if (mayBe && entry && !isExpired(entry) && !warned.has(bucket) && warned.add(bucket))
-      // biome-ignore lint/suspicious/noConsole: an error event would fail a call that may well be right
-      console.warn(
-        `rotunda: clear() and iterator() of a Keyv without a namespace skip values in ${bucket} that a store up to 0.8.0 wrote with "${separator}" in their keys, since they may be another cache's. If they are its own, set or delete them, or empty the whole bucket once: await db.bucket(${JSON.stringify(bucket)}).clear()`,
-      )
-    return mayBe
+  /** Undefined if nothing tells: older stores wrote the key `a::b` without a namespace exactly like the key `b` of the namespace `a`. */
+  #lacksNamespace(key: string, entry: Entry | undefined): boolean | undefined {
+    if (entry?.hasNamespace !== undefined) return !entry.hasNamespace
+    if (this.#version !== 6 || !key.includes(this.opts.namespaceSeparator || '::', 1)) return true
+    return entry && !isExpired(entry) ? undefined : false
   }
 
   /** True if Keyv 5 has put its namespace before the key. Like Keyv itself, this goes by how the key begins. */
@@ -322,7 +312,8 @@ export class KeyvRotunda {
       return places.map((place, index) => {
         const former = place.former === undefined ? undefined : formerEntry(reads[formerAt++])
         const entry = reads[index] ?? former
-        return entry === undefined || isExpired(entry) ? undefined : entry.value
+        const isGone = entry === undefined || isExpired(entry) || (entry.isCleared && !this.#namespace)
+        return isGone ? undefined : entry.value
       })
     } catch (error) {
       if (this.#version === 6) throw error
@@ -342,7 +333,12 @@ export class KeyvRotunda {
     const prefix = this.#prefixOf(namespace)
     await this.#writes.settled()
     for await (const [stored, entry] of this.#entries.list(prefix)) {
-      if (!prefix && this.#version !== undefined && this.#isInNamespace(stored, entry)) continue
+      const isOwn = !!prefix || this.#version === undefined || this.#lacksNamespace(stored, entry)
+      if (isOwn === undefined)
+        throw new Error(
+          `iterator() cannot tell whether ${JSON.stringify(stored)} belongs to this cache or to one with a namespace, since a store up to 0.8.0 wrote it: set or delete it through its own cache, or clear() this one`,
+        )
+      if (!isOwn) continue
       const isBare = this.#version === 6 || entry.isBare
       yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]
     }

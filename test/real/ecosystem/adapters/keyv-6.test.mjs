@@ -2,7 +2,7 @@ import Keyv5 from 'keyv'
 import Keyv from 'keyv6'
 import { open } from 'rotunda-client/client'
 import { KeyvRotunda } from 'rotunda-client/keyv'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { startedNode } from './node.mjs'
 
 const HOUR_MS = 3_600_000
@@ -79,17 +79,16 @@ test('a failed call is one error event', async () => {
   expect([await Promise.all(results), errors]).toEqual([[undefined, [undefined], false, [false, false]], 4])
 })
 
-test('a cache without a namespace warns once of older values that may be its own', async () => {
-  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  const [bare, raw, older] = [cacheOn('vague'), node.bucket('vague'), { value: '{"value":1}', until: null }]
-  await Promise.all([cacheOn('vague', 'a').set('k', 1), bare.set('b::k', 1), raw.set('::1', older)])
+test('a cache without a namespace clears an older value for itself alone, and does not guess in a listing', async () => {
+  const [bare, users] = [cacheOn('vague'), cacheOn('vague', 'user')]
+  const [raw, older] = [node.bucket('vague'), { value: '{"value":1}', until: null }]
+  await Promise.all([bare.set('b::k', 1), raw.set('::1', older), raw.set('user::1', older, { ttlMs: 1e7 })])
+  expect([await bare.get('user::1'), await users.get('1')]).toEqual([1, 1])
+  await expect(entriesOf(bare)).rejects.toThrow(/cannot tell whether "user::1"/)
+  const { expiresAt } = await raw.get('user::1')
   await bare.clear()
-  expect([await raw.count(), warn.mock.calls]).toEqual([1, []])
-  await raw.set('user::1', older)
-  await bare.clear()
-  await entriesOf(bare)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('db.bucket("vague").clear()')]])
+  expect([await bare.get('user::1'), await entriesOf(bare), await users.get('1')]).toEqual([undefined, [], 1])
+  expect([await raw.count(), (await raw.get('user::1')).expiresAt]).toEqual([1, expiresAt])
 })
 
 test('a cache without a namespace clears and lists only its own values', async () => {
@@ -97,7 +96,7 @@ test('a cache without a namespace clears and lists only its own values', async (
   const others = [cacheOn('mixed', 'a'), new Keyv5({ store: new KeyvRotunda(node, { bucket: 'mixed' }) })]
   const [large, older] = ['x'.repeat(1_100_000), { value: '{"value":1}', until: null }]
   for (const other of others) await other.set('k', large)
-  await raw.set('a::older', older)
+  await raw.set('a::older', { ...older, hasNamespace: true })
   const kept = await raw.count()
   await Promise.all([bare.set('ip ::1', 1), bare.set('large', large), raw.set('older:1', older)])
   expect((await entriesOf(bare)).map(([key]) => key)).toEqual(['ip ::1', 'large', 'older:1'])
