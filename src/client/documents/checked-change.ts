@@ -188,6 +188,8 @@ export class CheckedChange {
         const value = shown ? new Uint8Array(shown.value) : encoder.encode(shownText(after))
         return { reply, value: second || versions[1] ? undefined : value }
       } catch (error) {
+        // A refusal may rest on changes that were not written. Nor does the name of this write stand for it.
+        for (const part of this.#parts) part.isLeft ||= !!part.refusal
         if (Object(error).code === 'NOT_FOUND' && how.create !== false && !Object(error).isIndeterminate)
           throw new RotundaError({ code: 'STALE_READ', message: 'the document is gone' })
         throw error
@@ -278,19 +280,18 @@ export class CheckedChange {
     throw reader.coder.refused(key, { ...result, reason: context + result.reason })
   }
 
-  /** Undefined if the schema refuses it. */
+  /** Undefined if the schema refuses it. One that throws has not said so, and must not let a change pass unchecked. */
   async #shownOf(stored: unknown): Promise<unknown> {
-    try {
-      const result = await this.#schema['~standard'].validate(jsonTree(stored))
-      return result.issues ? undefined : result.value
-    } catch {
-      return undefined
-    }
+    const result = await this.#schema['~standard'].validate(jsonTree(stored))
+    return result.issues ? undefined : result.value
   }
 
   async #standsAlone({ update, ...change }: Fields): Promise<boolean> {
     const start = overlaid(fieldOf(update, 'defaults'), fieldOf(update, 'to')) as Fields | undefined
     const alone = await new ChangeEdit(undefined, start, start, change).result()
-    return 'stored' in alone && (await this.#call.deadline.awaits(this.#shownOf(alone.stored))) !== undefined
+    return (
+      'stored' in alone &&
+      !!(await this.#call.deadline.awaits(this.#shownOf(alone.stored).catch(() => false)))
+    )
   }
 }

@@ -161,6 +161,14 @@ const IDENTIFIER = /^(_?id|uuid|key|sku)$/
  * Equal elements pair up first, and then those that share the most fields.
  */
 export function origins(before: readonly unknown[], after: readonly unknown[]): (number | undefined)[] {
+  // Most edits leave a long start alone, and a comparison is much cheaper than fingerprints.
+  const start = after.findIndex((element, at) => at >= before.length || !isSame(before[at], element))
+  if (start < 0) return [...after.keys()]
+  const rest = pairedUp(before.slice(start), after.slice(start))
+  return [...Array(start).keys(), ...rest.map((from) => (from === undefined ? from : from + start))]
+}
+
+function pairedUp(before: readonly unknown[], after: readonly unknown[]): (number | undefined)[] {
   const equal = new Map<string, number[]>()
   const prints = before.map(fingerprint)
   const afterPrints = after.map(fingerprint)

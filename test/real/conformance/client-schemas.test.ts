@@ -5,7 +5,15 @@ import test from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { Client } from '../../../src/client/client.js'
-import { type Bucket, connect, newest, perField, type Schema, SKIP } from '../../../src/client/node.js'
+import {
+  type Bucket,
+  connect,
+  newest,
+  perField,
+  RotundaError,
+  type Schema,
+  SKIP,
+} from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { rejection } from './client-world.js'
@@ -655,6 +663,74 @@ test('a change that the schema refuses changes nothing, and a repeat of an appli
   await overHttp.documents(name).change('k', { increment: { stock: 2 } })
   await products.change('k', take)
   t.like(await stored(), { stock: 0 })
+})
+
+test('an edit beside the removal of its card leaves the card whole or gone', async (t) => {
+  const card = z.object({ title: z.string(), column: z.string(), note: z.string().optional() })
+  const schema = z.object({ cards: z.record(z.string(), card) })
+  const first = { cards: { a: { title: 'Ship', column: 'todo' } } }
+  const { name, raw, stored } = await opened('documents', schema, first)
+  const [ann, bob] = [db.documents(name, { schema }), overHttp.documents(name, { schema })]
+  const remove = () => bob.change('k', { set: { cards: { a: null } } })
+  const edit = () => ann.change('k', { set: { cards: { a: { note: 'soon' } } } })
+  let other: Promise<unknown> | undefined
+  await ann.update('k', async (board) => {
+    other ??= remove()
+    await other
+    return board!.cards.a ? { cards: { a: { ...board!.cards.a, note: 'soon' } } } : SKIP
+  })
+  t.deepEqual(await stored(), { cards: {} })
+
+  await raw.set('k', first)
+  other = undefined
+  await bob.update('k', () => {
+    other ??= edit()
+    return other.then(() => ({ cards: {} }))
+  })
+  t.deepEqual(await stored(), { cards: {} })
+  // Ann's client still knows the card from her last change.
+  t.like(await rejection(edit()), { code: 'CODEC' })
+  t.deepEqual(await stored(), { cards: {} })
+})
+
+test('a card that is added between two reorderings stays', async (t) => {
+  const schema = z.object({ todo: z.array(z.string()) })
+  const { name, stored } = await opened('documents', schema, { todo: ['a', 'b', 'c'] })
+  const [ann, bob] = [db.documents(name, { schema }), overHttp.documents(name, { schema })]
+  const toTop = (card: string, board?: { todo: string[] }) => ({
+    todo: [card, ...board!.todo.filter((one) => one !== card)],
+  })
+  let other: Promise<unknown> | undefined
+  await ann.update('k', async (board) => {
+    other ??= bob
+      .change('k', { add: { todo: ['new'] } })
+      .then(() => bob.update('k', (old) => toTop('new', old)))
+    await other
+    return toTop('c', board)
+  })
+  t.deepEqual(await stored(), { todo: ['c', 'new', 'a', 'b'] })
+})
+
+test('a change that the schema refuses does not share the doubt of a write that fails beside it', async (t) => {
+  const schema = z.object({ stock: z.number().min(0) })
+  const { name } = await opened('documents', schema, { stock: 5 })
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const call = client.call.bind(client)
+  const lost = new RotundaError({ code: 'TIMEOUT', message: 'no answer', isIndeterminate: true })
+  client.call = (fields, ...rest) => (fields.op === 'change' ? Promise.reject(lost) : call(fields, ...rest))
+  const take = (stock: number) =>
+    rejection(client.documents(name, { schema }).change('k', { increment: { stock } }))
+  const errors = await Promise.all([-1, -1, -9, -1].map(take))
+  t.is(errors.map(({ code }) => code).join(), 'TIMEOUT,TIMEOUT,CODEC,TIMEOUT')
+})
+
+test('a schema that throws lets no change pass unchecked', async (t) => {
+  const validate = () => Promise.reject(new Error('offline'))
+  const schema: Schema<{ stock: number }> = { '~standard': { version: 1, vendor: 'test', validate } }
+  const { name, stored } = await opened('documents', schema, { stock: 2 })
+  await t.throwsAsync(db.documents(name, { schema }).change('k', { increment: { stock: -3 } }))
+  t.deepEqual(await stored(), { stock: 2 })
 })
 
 test('a change may repair a document that the schema refuses, in several steps', async (t) => {
