@@ -37,6 +37,7 @@ const LAZY = { verification: { atOnceBytes: 0, freshMs: 0 } }
 const live = new Set<number>()
 /** By inode: the byte ranges that the engine has read itself, which it does only to verify them. */
 const verified = new Map<number, [number, number][]>()
+const readers = new Set<FileHandle>()
 /** Makes those reads fail, as a bad sector does. */
 let isUnreadable = (_from: number, _to: number) => false
 
@@ -65,6 +66,7 @@ test.before(async () => {
   prototype.read = function (this: FileHandle, bytes: Buffer, at: number, length: number, offset: number) {
     if (isUnreadable(offset, offset + length))
       return Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
+    readers.add(this)
     const { ino } = fstatSync(this.fd)
     verified.set(ino, [...(verified.get(ino) ?? []), [offset, offset + length]])
     return read.call(this, bytes, at, length, offset)
@@ -289,6 +291,25 @@ test.serial('a quick scan verifies a few blocks of each table that it reads', as
   t.is((await scan(engine, range)).rows.length, 10)
   t.true(verifiedBytes(path) > 0 && verifiedBytes(path) < 40_000, `${verifiedBytes(path)} bytes`)
   await close(engine)
+})
+
+test.serial('checks share an open file, which is closed soon and with the engine', async (t) => {
+  const { engine } = await trusted('shared')
+  const range = { from: keyOf(100), quick: true, maxRows: 10, maxBytes: 1 << 20 }
+  const handlesOfScan = async () => {
+    readers.clear()
+    await scan(engine, range)
+    return [...readers]
+  }
+  await handlesOfScan()
+  const isOpen = ({ fd }: FileHandle) => fd >= 0
+  // One scan may meet the moment at which its files are closed.
+  let files = await handlesOfScan()
+  while (!files.some(isOpen)) files = await handlesOfScan()
+  while (files.some(isOpen)) await sleep(20)
+  files = await handlesOfScan()
+  await close(engine)
+  t.true(files.length > 0 && !files.some(isOpen))
 })
 
 test.serial('doubt about a key finds the damage in its block', async (t) => {

@@ -267,7 +267,7 @@ export class RocksdbEngine implements Engine {
       this.#gate.shut(() => {
         // Only now, because scans that are under way need the list of tables.
         this.#database = undefined
-        database.close((error) => done(failure(error)))
+        database.close((error) => toCompletion(this.#tables.close(), () => done(failure(error))))
       })
   }
 

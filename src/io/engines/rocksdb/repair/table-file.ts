@@ -1,6 +1,7 @@
 /** Reads parts of a table's file, and tells a bad sector from a disk that has failed as a whole. */
 
 import { constants, type FileHandle, open } from 'node:fs/promises'
+import { setTimeout } from '../../../../common/real-timers.js'
 
 /** The table is corrupt, or a part of it cannot be read. */
 export class Damage extends Error {}
@@ -93,6 +94,46 @@ export class TableFile {
     const length = Math.min(aligned.length, Math.ceil((skipped + into.length) / SECTOR_BYTES) * SECTOR_BYTES)
     const { bytesRead } = await this.#file.read(aligned, 0, length, offset - skipped)
     return aligned.subarray(skipped, bytesRead).copy(into)
+  }
+}
+
+const SHARED_MS = 250
+
+/** Keeps a file open for a moment. Opening and closing it would cost a short scan three times as much as its read. */
+export class SharedFile {
+  readonly #path: string
+  #file: Promise<TableFile> | undefined
+  #users = 0
+  #isDue = false
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  async use(work: (file: TableFile) => Promise<void>): Promise<void> {
+    this.#users++
+    try {
+      this.#file ??= this.#open()
+      await work(await this.#file)
+    } finally {
+      this.#users--
+      if (this.#isDue) await this.close()
+    }
+  }
+
+  #open(): Promise<TableFile> {
+    this.#isDue = false
+    setTimeout(() => void this.close(), SHARED_MS).unref()
+    return TableFile.open(this.#path)
+  }
+
+  /** If it is in use, its last user closes it. Never rejects. */
+  async close(): Promise<void> {
+    const file = this.#file
+    this.#isDue = true
+    if (this.#users > 0) return
+    this.#file = undefined
+    await file?.then((open) => open.close()).catch(() => {})
   }
 }
 

@@ -12,7 +12,7 @@ import { performance } from '../../../../common/real-timers.js'
 import { EngineError } from '../../../../ports/engine.js'
 import { isMaskedCrc } from './log.js'
 import { snappyDecompress, varint } from './snappy.js'
-import { Damage, TableFile } from './table-file.js'
+import { Damage, SharedFile, TableFile } from './table-file.js'
 
 type TableDamage = string | undefined
 
@@ -84,6 +84,7 @@ function* runsOf(blocks: Iterable<Block>): Generator<readonly Block[]> {
 /** The data blocks of one table, numbered in key order, and which of them are verified. Methods throw `Damage`. */
 export class TableBlocks {
   readonly count: number
+  readonly file: SharedFile
   readonly #path: string
   readonly #index: Buffer
   /** Bytes after the key in a separator. */
@@ -99,6 +100,7 @@ export class TableBlocks {
 
   private constructor(path: string, index: Buffer, trailerBytes: number) {
     this.#path = path
+    this.file = new SharedFile(path)
     this.#index = index
     this.#trailerBytes = trailerBytes
     this.count = (index.length - 4 - endOfEntries(index)) / 4
@@ -142,8 +144,8 @@ export class TableBlocks {
     const blocks: Block[] = []
     for (let at = first; at <= last; at++) if (this.#verified[at] === 0) blocks.push(this.#entry(at).block)
     if (blocks.length === 0) return
-    await withTable(this.#path, async (table) => {
-      for (const run of runsOf(blocks)) await table.verifyRun(run)
+    await this.file.use(async (file) => {
+      for (const run of runsOf(blocks)) await new Table(file).verifyRun(run)
     })
     this.#verified.fill(1, first, last + 1)
   }

@@ -114,6 +114,11 @@ export class RocksdbTables {
     this.#scrubbed = {}
   }
 
+  /** Call when no scan runs any more. Windows cannot move a directory with an open file. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#blocks.values()].map(({ file }) => file.close()))
+  }
+
   get hasSuspects(): boolean {
     return this.#suspects.size > 0
   }
