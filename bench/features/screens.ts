@@ -79,11 +79,16 @@ async function reads(keys: number): Promise<void> {
     page(() => ({ reverse: true })),
   )
   const stride = Math.floor(keys / 4 / TERMS)
-  await row(
-    `a page with ${TERMS} terms among ${keys} keys × with one`,
-    page(() => ({ oneOf: Array.from({ length: TERMS }, (_, at) => at * stride + draw(stride)) })),
-    page(() => ({ equals: COMMON, start: numbered(draw(keys - 2 * ROWS)) })),
-  )
+  // A node remembers the keys of a range that it has scanned, so a repeated query needs no scan for each term.
+  for (const [which, pick] of [
+    ['random', draw],
+    ['repeated', () => 0],
+  ] as const)
+    await row(
+      `a page with ${TERMS} ${which} terms among ${keys} keys × with one`,
+      page(() => ({ oneOf: Array.from({ length: TERMS }, (_, at) => at * stride + pick(stride)) })),
+      page(() => ({ equals: COMMON, start: numbered(pick(keys - 2 * ROWS)) })),
+    )
 }
 
 const tickets = bucketOf('tickets')
