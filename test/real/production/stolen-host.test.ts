@@ -1,6 +1,5 @@
 /** Follows "After a host was stolen" in docs/operate/tls.md, while a client writes. */
 import { cpSync } from 'node:fs'
-import { IS_FULL } from '../../support/full-run.js'
 import { needing } from '../../support/needing.js'
 import { LAUNCHER } from '../../support/processes/run.js'
 import { checkJournal } from './checks.js'
@@ -17,66 +16,64 @@ const CLIENT = `(while sleep 0.3; do
   echo failed >>writes
 done &>/dev/null &)`
 
-if (IS_FULL)
-  needing(NEEDS, canMakeMachines())(
-    'a stolen disk opens nothing after the steps, and no write fails',
-    async (t) => {
-      t.timeout(30 * 60_000)
-      const network = await Network.create()
-      t.teardown(() => network.end())
-      const cluster = await Deployment.prepare(network)
-      await cluster.init(LAUNCHER)
-      const { desk, first } = cluster
-      const onAll = async (commands: string) => {
-        for (const host of cluster.hosts) await host.run(commands)
-      }
-      const settled = async () => {
-        for (const host of cluster.hosts) await cluster.untilHealthy(host, 'settled')
-      }
-      await settled()
-      desk.write('shop.token', await first.run('rotunda token create shop --scope write=carts'))
-      desk.write('trusted.pem', first.read('/etc/rotunda/ca.pem'))
-      await desk.run(CLIENT)
+needing(NEEDS, canMakeMachines())(
+  'a stolen disk opens nothing after the steps, and no write fails',
+  async (t) => {
+    t.timeout(30 * 60_000)
+    const network = await Network.create()
+    t.teardown(() => network.end())
+    const cluster = await Deployment.prepare(network)
+    await cluster.init(LAUNCHER)
+    const { desk, first } = cluster
+    const onAll = async (commands: string) => {
+      for (const host of cluster.hosts) await host.run(commands)
+    }
+    const settled = async () => {
+      for (const host of cluster.hosts) await cluster.untilHealthy(host, 'settled')
+    }
+    await settled()
+    desk.write('shop.token', await first.run('rotunda token create shop --scope write=carts'))
+    desk.write('trusted.pem', first.read('/etc/rotunda/ca.pem'))
+    await desk.run(CLIENT)
 
-      const stolen = cluster.hosts[1]!
-      cpSync(stolen.path('/etc/rotunda'), first.path('stolen'), { recursive: true })
-      const invited = await first.run('rotunda invite --secret-file stolen/secret')
-      await cluster.lose(stolen)
-      await cluster.invite(4, 'n4', '--replace n2')
-      await settled()
+    const stolen = cluster.hosts[1]!
+    cpSync(stolen.path('/etc/rotunda'), first.path('stolen'), { recursive: true })
+    const invited = await first.run('rotunda invite --secret-file stolen/secret')
+    await cluster.lose(stolen)
+    await cluster.invite(4, 'n4', '--replace n2')
+    await settled()
 
-      await desk.run(MANUAL.newSecret)
-      for (const host of cluster.hosts) host.write('new-secret', desk.read('new-secret'))
-      for (const round of [MANUAL.addKey, MANUAL.signWithKey, MANUAL.dropKey]) {
-        await onAll(round)
-        await cluster.rollingRestart()
-      }
-      const refusal = async (command: string) => (await first.attempt(command)).stderr
-      t.regex(await refusal(`${invited} --name thief --dir thief`), /The invitation is unknown/)
+    await desk.run(MANUAL.newSecret)
+    for (const host of cluster.hosts) host.write('new-secret', desk.read('new-secret'))
+    for (const round of [MANUAL.addKey, MANUAL.signWithKey, MANUAL.dropKey]) {
+      await onAll(round)
+      await cluster.rollingRestart()
+    }
+    const refusal = async (command: string) => (await first.attempt(command)).stderr
+    t.regex(await refusal(`${invited} --name thief --dir thief`), /The invitation is unknown/)
 
-      await first.run(MANUAL.newCa)
-      for (const host of cluster.hosts.slice(1))
-        cpSync(first.path('new'), host.path('new'), { recursive: true })
-      for (const step of [MANUAL.trustBothCas, MANUAL.signWithNewCa, MANUAL.dropOldCa]) {
-        const renewals = () =>
-          cluster.hosts.map((host) => journalOf(host).split('certificate-renewed').length)
-        const before = renewals()
-        await onAll(step)
-        // The client's file must not be empty for a moment.
-        desk.write('next.pem', first.read('/etc/rotunda/ca.pem'))
-        await desk.run('mv next.pem trusted.pem')
-        await cluster.untilRight(async () =>
-          renewals().every((count, at) => count >= before[at]! + 2) ? undefined : 'no renewal',
-        )
-      }
-      await onAll(MANUAL.newAdminToken)
-      await onAll('runuser -u rotunda -- rotunda status --token-file /etc/rotunda/status.token')
+    await first.run(MANUAL.newCa)
+    for (const host of cluster.hosts.slice(1))
+      cpSync(first.path('new'), host.path('new'), { recursive: true })
+    for (const step of [MANUAL.trustBothCas, MANUAL.signWithNewCa, MANUAL.dropOldCa]) {
+      const renewals = () => cluster.hosts.map((host) => journalOf(host).split('certificate-renewed').length)
+      const before = renewals()
+      await onAll(step)
+      // The client's file must not be empty for a moment.
+      desk.write('next.pem', first.read('/etc/rotunda/ca.pem'))
+      await desk.run('mv next.pem trusted.pem')
+      await cluster.untilRight(async () =>
+        renewals().every((count, at) => count >= before[at]! + 2) ? undefined : 'no renewal',
+      )
+    }
+    await onAll(MANUAL.newAdminToken)
+    await onAll('runuser -u rotunda -- rotunda status --token-file /etc/rotunda/status.token')
 
-      t.regex(await refusal('rotunda status --token-file stolen/admin.token'), /UNAUTHENTICATED/)
-      t.regex(await refusal('rotunda invite --secret-file stolen/secret'), /UNAUTHENTICATED/)
-      t.regex(await refusal('rotunda status --ca stolen/ca.pem'), /not trusted/)
-      t.deepEqual(new Set(desk.read('writes').trim().split('\n')), new Set(['ok']))
-      for (const host of cluster.hosts) checkJournal(host)
-      await cluster.invite(5)
-    },
-  )
+    t.regex(await refusal('rotunda status --token-file stolen/admin.token'), /UNAUTHENTICATED/)
+    t.regex(await refusal('rotunda invite --secret-file stolen/secret'), /UNAUTHENTICATED/)
+    t.regex(await refusal('rotunda status --ca stolen/ca.pem'), /not trusted/)
+    t.deepEqual(new Set(desk.read('writes').trim().split('\n')), new Set(['ok']))
+    for (const host of cluster.hosts) checkJournal(host)
+    await cluster.invite(5)
+  },
+)

@@ -39,8 +39,8 @@ const QUICK = [
 ]
 /** These run with the slow tests, since the README asks for neither openssl nor git. */
 const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
-/** Only the full run has these further engines, and the doctor's advice on real processes. */
-const ONLY_FULL = /\/storage-accidents-(?!rocksdb)|\/advice\/files/
+/** Only the full run has these further engines, the doctor's advice on real processes, and the stolen host. */
+const ONLY_FULL = /\/storage-accidents-(?!rocksdb)|\/advice\/files|\/stolen-host/
 
 /** The full run has a job for each group of slow tests. A file belongs to the first that matches. */
 const GROUPS = {
