@@ -69,8 +69,10 @@ export function activityNotes(activity: ActivityJson): string[] {
 }
 
 /** Under an even load, the first keys of a ranking are only those that were sampled. */
-function heavyKeys({ callers, keys }: ActivityJson): ActivityJson['keys'] {
-  const [requests, bytes] = KEY_FIGURES.map((figure) => callers.reduce((sum, row) => sum + row[figure], 0))
+function heavyKeys({ callers, keys, total }: ActivityJson): ActivityJson['keys'] {
+  // A node of 0.10.0 tells no total.
+  const parts = total ? [total] : callers
+  const [requests, bytes] = KEY_FIGURES.map((figure) => parts.reduce((sum, row) => sum + row[figure], 0))
   return keys.filter((key) => {
     const share = key.requests >= SURE_REQUESTS ? SMALL_SHARE : NOTABLE_SHARE
     return key.requests > share * requests! || key.bytes > share * bytes!

@@ -68,15 +68,27 @@ test('a subject or key with a tenth of the requests or bytes is listed, and its 
 })
 
 test('the tables name no key of an even load, but one with a fiftieth of the requests', (t) => {
-  const named = (requests: number, hotEvery: number) => {
+  const named = (requests: number, hotEvery: number, callers = 1) => {
     const { get, shown } = recording()
-    for (let at = 1; at <= requests; at++) get('shop', at % hotEvery === 0 ? 'hot' : `k${at % 5_000}`)
+    for (let at = 1; at <= requests; at++)
+      get(`t${at % callers}`, at % hotEvery === 0 ? 'hot' : `k${at % 5_000}`)
     const rows = activityTables(shown()).find(({ title }) => title === 'Heaviest keys')?.rows
     return rows?.map((row) => row.at(-1)) ?? activityNotes(shown())
   }
   for (const requests of [1_200, 3_000, 100_000])
     t.deepEqual(named(requests, requests + 1), ['No key stands out: the load is spread over many.'])
   t.deepEqual(named(100_000, 50), ['hot'])
+  t.deepEqual(named(100_000, 100_001, 1_000), ['No key stands out: the load is spread over many.'])
+  t.deepEqual(named(100_000, 50, 1_000), ['hot'])
+})
+
+test('the total counts all callers, and the listed ones of a member that sends no total', (t) => {
+  const { recorder, get } = recording()
+  for (let at = 0; at < 1_000; at++) get(`t${at}`, 'k')
+  const report = { ...recorder.lastMinute(), hotSpot: undefined }
+  const { total: _, ...older } = report
+  const requests = 1_000 + older.callers.length
+  t.deepEqual(activityOf([report, older], []).total, { requests, bytes: 10 * requests })
 })
 
 test('a token is shown with the address that sends most, and binary keys stay apart', (t) => {

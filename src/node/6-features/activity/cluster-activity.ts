@@ -89,6 +89,7 @@ export function activityOf(reports: readonly Report[], problems: string[]): Acti
     callers: callerRows(sum),
     keys: sum.keys,
     slow: sum.slow,
+    total: sum.total,
     hotSpots,
     problems: problems.sort(),
   }

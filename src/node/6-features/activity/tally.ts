@@ -6,6 +6,7 @@ import type {
   CallerJson,
   HotKeyJson,
   SlowRequestJson,
+  TotalJson,
 } from '../../../common/status/activity-json.js'
 import type { HotSpotJson } from '../../../common/status/cluster-json.js'
 import { CALLER_FIGURES } from '../../../common/status/terms.js'
@@ -16,23 +17,31 @@ export class ActivityTally {
   readonly #callers = heavyCallers()
   readonly #subjects = heavyCallers()
   readonly #slow: SlowRequestJson[] = []
+  readonly #total = { requests: 0, bytes: 0 }
   #load = 0
 
   constructor(parts: readonly ActivitySummary[] = []) {
-    for (const { callers, subjects, keys, slow, load } of parts) {
+    for (const { callers, subjects, keys, slow, load, total } of parts) {
       for (const row of callers) this.#callers.add(row)
       for (const row of subjects) this.#subjects.add(row)
       for (const row of keys) this.keys.add(row)
       for (const request of slow) this.addSlow(request)
+      for (const part of total ? [total] : callers) this.#addToTotal(part)
       this.#load += load
     }
   }
 
   addCaller(row: CallerJson): void {
     this.#load += loadOf(row)
+    this.#addToTotal(row)
     if (row.subject === undefined) return this.#callers.add(row)
     this.#subjects.add(row)
     this.#callers.add({ ...row, subject: undefined })
+  }
+
+  #addToTotal({ requests, bytes }: TotalJson): void {
+    this.#total.requests += requests
+    this.#total.bytes += bytes
   }
 
   isAmongSlowest(ms: number): boolean {
@@ -44,13 +53,14 @@ export class ActivityTally {
     if (this.#slow.length > limits.activityRanks) this.#slow.pop()
   }
 
-  summary(): ActivitySummary {
+  summary(): Required<ActivitySummary> {
     return {
       callers: this.#callers.heaviest(),
       subjects: this.#subjects.heaviest(),
       keys: this.keys.heaviest(),
       slow: this.#slow,
       load: this.#load,
+      total: { ...this.#total },
     }
   }
 }
