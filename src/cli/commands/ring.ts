@@ -6,7 +6,7 @@ import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import { forecastText, majorityLossForecast } from '../../diagnostics/storage/losses.js'
 import { ask, json } from '../remote/http.js'
-import { printJson, printLine, table, wrapped } from '../terminal.js'
+import { printError, printJson, printLine, table, wrapped } from '../terminal.js'
 import { record } from './membership.js'
 
 /** `rotunda ring`: which nodes own which partitions. */
@@ -56,6 +56,13 @@ export function split(invocation: Invocation): Promise<number> {
 
 export async function copies(invocation: Invocation): Promise<number> {
   const wanted = wholeNumber(invocation.operands[0]!, 'COPIES')
+  const { url, timeout: timeoutMs } = invocation.settings
+  const query = { change: 'copies', copies: `${wanted}` }
+  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
+  // The change itself says what is wrong with the request.
+  const planned = answer.status === 200 ? json<PlanJson>(answer, url, ['n']) : undefined
+  if (planned !== undefined && planned.n.after < planned.n.before)
+    for (const { problem } of planned.warnings ?? []) printError(`warning: afterwards, ${problem}.`)
   return record('copies', invocation, { copies: wanted }, ({ n }) => `The replication factor N is ${n}.`)
 }
 

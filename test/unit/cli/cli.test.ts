@@ -240,6 +240,7 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
     '/v1/cluster/plan?change=join&weight=2&member=n3',
     '/v1/cluster/plan?change=zone&member=n+1&zone=a%2Fb',
     '/v1/cluster/split',
+    '/v1/cluster/plan?change=copies&copies=5',
     '/v1/cluster/copies',
   ])
   for (const [args, about] of [

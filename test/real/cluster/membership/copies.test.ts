@@ -33,7 +33,12 @@ async function change(
   const plan = JSON.parse(planned.stdout.toString()) as Plan
   t.is(plan.movedPartitions, n > before ? (n - before) * Q : 0)
   t.true(plan.moves.every(({ from, to }) => (n > before ? from : to) === null))
-  t.is((await rotunda(['ring', 'copies', `${n}`, '--url', n1.url])).code, 0)
+  const { code, stderr } = await rotunda(['ring', 'copies', `${n}`, '--url', n1.url])
+  t.is(code, 0)
+  t.is(
+    stderr.includes(`each key has ${n} copies instead of ${before}, and the others are deleted`),
+    n < before,
+  )
   await untilRebalanced(nodes, ALL)
   for (const node of nodes) {
     const seen = await node.json<{ n: number; r: number; w: number }>('/v1/cluster')
