@@ -1,7 +1,9 @@
 /** Requests to the public HTTP API of the node that served the dashboard. */
 
 const TIMEOUT_MS = 5_000
-const TOKEN = 'rotunda-token'
+const SESSION = 'rotunda-session'
+/** The dashboard of 0.10.0 leaves its token under this key. */
+const OLD_TOKEN = 'rotunda-token'
 /** Browsers round their clocks. */
 const CLOCK_SLACK_MS = 200
 const EVENT_STREAM = 'text/event-stream'
@@ -38,21 +40,34 @@ interface RequestOptions {
 
 /**
  * The API token. Each node is another origin, whose storage no sign-out elsewhere can clear. So the token lives in this
- * document, and passes only to one that takes its place directly, as in a reload. Back never finds a session.
+ * document, and passes only to one that takes its place, as in a reload. Back never finds a session.
  */
 export const token = { value: inheritedToken() }
 
-/** Call it when the document is left. */
-export function bequeathToken(): void {
-  if (token.value !== undefined) sessionStorage.setItem(TOKEN, `${Date.now()} ${token.value}`)
+/**
+ * Call it when the document is left. If that may be for a reload, the token stays in the storage until the next
+ * document of this origin takes or drops it.
+ */
+export function bequeathToken(mayBeReload: boolean): void {
+  if (token.value !== undefined && mayBeReload)
+    sessionStorage.setItem(SESSION, `${Date.now()} ${history.length} ${token.value}`)
   token.value = undefined
 }
 
 function inheritedToken(): string | undefined {
-  const [leftMs, text] = sessionStorage.getItem(TOKEN)?.split(' ') ?? []
-  sessionStorage.removeItem(TOKEN)
+  const [leftMs, entries, text] = sessionStorage.getItem(SESSION)?.split(' ') ?? []
+  for (const key of [SESSION, OLD_TOKEN]) sessionStorage.removeItem(key)
   // A document is left only after the next has begun to load.
-  return Number(leftMs) >= Date.now() - performance.now() - CLOCK_SLACK_MS ? text : undefined
+  const isNext = Number(leftMs) >= Date.now() - performance.now() - CLOCK_SLACK_MS
+  // While the node restarts, the browser's error page comes between. Unlike a visit elsewhere, it adds no entry.
+  return isNext || (isReloaded() && Number(entries) === history.length) ? text : undefined
+}
+
+/** Chromium reports the reload of an error page as a replacement. */
+function isReloaded(): boolean {
+  const [timing] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[]
+  const { navigation } = globalThis as { navigation?: { activation?: NavigationActivation | null } }
+  return timing?.type === 'reload' || navigation?.activation?.navigationType === 'replace'
 }
 
 /** Throws ApiError or NoAnswerError. */

@@ -17,7 +17,7 @@ type Found = 'looking' | 'nobody' | MemberJson
 export class Failover {
   readonly #changed: () => void
   #found: Found | undefined
-  /** When to search again, if nobody has answered. */
+  /** When to search again, if nobody who was up has answered. */
   #retryMs = Number.POSITIVE_INFINITY
   #leaving: ReturnType<typeof setTimeout> | undefined
 
@@ -28,8 +28,7 @@ export class Failover {
   /** Called whenever the page is drawn. */
   consider({ isLost, cluster }: Snapshot): void {
     if (!isLost) this.#forget()
-    // A member that was down or just joining may answer by now.
-    else if (this.#found === undefined || (this.#found === 'nobody' && performance.now() >= this.#retryMs))
+    else if (this.#found === undefined || performance.now() >= this.#retryMs)
       this.#search(
         currentMembers(cluster.members).filter(({ id, address }) => id !== cluster.self && address !== ''),
       )
@@ -46,8 +45,11 @@ export class Failover {
       ]
     const again = token.value === undefined ? '' : ' It will ask for your token again.'
     const isLeaving = this.#leaving !== undefined
+    const who = wasUp(found)
+      ? `${found.name} answers${isLeaving ? ', and the dashboard switches to it in a moment' : ''}.`
+      : `${found.name} was not up then. Something answers at its address, but it may be another server.`
     return [
-      `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the dashboard switches to it in a moment' : ''}.${again}`,
+      `The data shown is from that time. ${who}${again}`,
       html('span', { class: 'row' }, [
         html(
           'a',
@@ -62,10 +64,13 @@ export class Failover {
   async #search(members: readonly MemberJson[]): Promise<void> {
     this.#found ??= 'looking'
     this.#retryMs = Number.POSITIVE_INFINITY
-    const answering = await Promise.any(members.map(answers)).catch(() => undefined)
-    if (typeof this.#found !== 'string') return
-    this.#retryMs = performance.now() + TIMEOUT_MS
-    this.#found = answering ?? 'nobody'
+    const first = (some: readonly MemberJson[]) => Promise.any(some.map(answers)).catch(() => undefined)
+    const answering = await first(members.filter(wasUp))
+    // The address of one that was down may be another server's by now, so the user decides whether to go there.
+    const found = answering ?? (await first(members.filter((member) => !wasUp(member))))
+    if (this.#found === undefined || wasUp(this.#found)) return
+    this.#retryMs = answering ? Number.POSITIVE_INFINITY : performance.now() + TIMEOUT_MS
+    this.#found = found ?? 'nobody'
     if (answering !== undefined && !isInUse())
       this.#leaving = setTimeout(() => {
         if (isInUse()) this.#stay()
@@ -90,6 +95,10 @@ export class Failover {
   }
 }
 
+function wasUp(found: Found): boolean {
+  return typeof found !== 'string' && found.liveness === 'up'
+}
+
 /** Nothing of the session stays behind in the storage of the node that is left. */
 function signOut(): void {
   addEventListener('pagehide', () => sessionStorage.clear(), { once: true })
@@ -104,7 +113,7 @@ function isInUse(): boolean {
   )
 }
 
-/** A no-cors response is opaque, but shows that the member is reachable. */
+/** A no-cors response is opaque, so it shows only that some server answers at the member's address. */
 async function answers(member: MemberJson): Promise<MemberJson> {
   await fetch(new URL('health/live', urlOf(member)), {
     mode: 'no-cors',

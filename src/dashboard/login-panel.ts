@@ -56,7 +56,7 @@ export function loginPanel(refused: string | undefined, hasUnsavedText: boolean,
       { id: 'token-note', class: wasShown ? 'refused' : 'note', role: wasShown ? 'alert' : undefined },
       wasShown
         ? `This token cannot open the dashboard. ${refused ?? ''}`
-        : 'It stays in this tab, and is forgotten when you close it or leave this page.',
+        : 'Leaving this page ends the session, but the tab may still store the token. Sign out first to be sure.',
     ),
   )
 }

@@ -39,6 +39,8 @@ let dataPanel: DataPanel | undefined
 let lockedPanel: DataPanel | undefined
 let activityPanel: ActivityPanel | undefined
 let spacePanel: SpacePanel | undefined
+/** The next document has another origin. Not every browser tells. */
+let isBoundElsewhere = false
 
 function point(id: string | undefined): void {
   pointed = id
@@ -216,9 +218,13 @@ function lost(seen: Snapshot): Child {
 
 addEventListener('hashchange', () => (dataPanel ? dataPanel.navigate() : redraw()))
 addEventListener('beforeunload', askBeforeLeaving)
+addEventListener('pageswap', ({ activation }) => {
+  isBoundElsewhere = activation === null
+})
 addEventListener('pagehide', ({ persisted }) => {
   const isSignedIn = token.value !== undefined
-  bequeathToken()
+  bequeathToken(!persisted && !isBoundElsewhere)
+  isBoundElsewhere = false
   // The browser keeps this document for Back.
   if (persisted && isSignedIn) known.fail(new ApiError(401, 'UNAUTHENTICATED', ''))
 })

@@ -6,6 +6,7 @@
 import { concatBytes } from '../../client/codecs.js'
 import { MAX_CHANGE_BYTES } from '../../client/documents/document-writer.js'
 import { checkSize, RotundaError } from '../../client/errors.js'
+import { isJson } from '../../common/encoding/json-scan.js'
 import { md5Hex } from '../../common/encoding/md5.js'
 import { changedFields, rebased } from './draft.js'
 import { type Found, isSameVersion, read, type Ttl, type Version, write } from './keys.js'
@@ -30,6 +31,18 @@ export class OverlapError extends Error {}
 
 export function hasDocument({ versions }: Found): boolean {
   return versions.some(({ document }) => document)
+}
+
+/** Undefined unless the value is a JSON object, and can thus be a document. */
+export function objectText(value: Uint8Array): string | undefined {
+  const text = textIn(value)
+  return text?.trimStart().startsWith('{') && isJson(text) ? text : undefined
+}
+
+/** The sibling that expires last, or one that never does. */
+export function lastToExpire({ versions }: Found): Version {
+  const endMs = ({ expiresAt }: Version) => (expiresAt ? Date.parse(expiresAt) : Number.POSITIVE_INFINITY)
+  return versions.reduce((last, one) => (endMs(one) > endMs(last) ? one : last))
 }
 
 /** False if the key is no longer the document that was read, or the edit is too large for a change. Throws OverlapError. */
@@ -87,9 +100,9 @@ function resolve({ seen, version, text, ttl, isForced }: DocumentEdit, now: Foun
 }
 
 /** Without a digest, `replaceAll` would drop the expiry. */
-function ttlLeft({ versions }: Found): Ttl {
-  const lastMs = Math.max(...versions.map(({ expiresAt }) => Date.parse(expiresAt ?? '')))
-  return Number.isNaN(lastMs) ? 'none' : (lastMs - Date.now()) / 1_000
+function ttlLeft(found: Found): Ttl {
+  const { expiresAt } = lastToExpire(found)
+  return expiresAt === undefined ? 'none' : (Date.parse(expiresAt) - Date.now()) / 1_000
 }
 
 /** As text, so that long numbers keep their digits. Ordered, so that it takes its turn among exact updates. */

@@ -3,6 +3,7 @@ import { limits } from '../../common/limits.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import { type Child, html, refusal } from '../dom.js'
 import { Form } from '../form.js'
+import { objectText } from './document-edit.js'
 import type { Version } from './keys.js'
 import { visible } from './names.js'
 
@@ -11,12 +12,14 @@ const UNKNOWN_TYPES = ['', 'application/octet-stream']
 
 export class FileField {
   readonly #changed: () => void
+  readonly #hasDocument: () => boolean
   readonly #form: Form<'contentType' | 'contentEncoding'>
-  #file: { readonly name: string; readonly value: Uint8Array } | undefined
+  #file: { readonly name: string; readonly value: Uint8Array; readonly isObject: boolean } | undefined
   #refusal: string | undefined
 
-  constructor(changed: () => void) {
+  constructor(changed: () => void, hasDocument: () => boolean) {
     this.#changed = changed
+    this.#hasDocument = hasDocument
     this.#form = new Form({ contentType: '', contentEncoding: '' }, changed)
   }
 
@@ -24,10 +27,16 @@ export class FileField {
     return this.#file !== undefined
   }
 
+  /** A document has no type or encoding to choose. */
+  get #isDocument(): boolean {
+    return this.#file?.isObject === true && this.#hasDocument()
+  }
+
   /** The version as it is, if no file is chosen. */
   appliedTo(version: Version): Version {
     if (this.#file === undefined) return version
     const { contentEncoding: _, ...rest } = version
+    if (this.#isDocument) return { ...rest, value: this.#file.value, contentType: 'application/json' }
     const { contentType, contentEncoding } = this.#form.values
     return { ...rest, value: this.#file.value, contentType, ...(contentEncoding && { contentEncoding }) }
   }
@@ -52,6 +61,7 @@ export class FileField {
       ),
       refusal(this.#refusal, 'file-refusal'),
       file &&
+        !this.#isDocument &&
         html(
           'div',
           { id: 'file-type', class: 'row fields' },
@@ -65,7 +75,8 @@ export class FileField {
     try {
       if (file.size > limits.valueBytesCeiling)
         throw new Error(`It has ${bytesText(file.size)}, which is more than any node stores.`)
-      this.#file = { name: file.name, value: new Uint8Array(await file.arrayBuffer()) }
+      const value = new Uint8Array(await file.arrayBuffer())
+      this.#file = { name: file.name, value, isObject: objectText(value) !== undefined }
       const isKnown = contentEncoding === '' && !UNKNOWN_TYPES.includes(file.type)
       this.#form.fill({ contentType: isKnown ? file.type : contentType, contentEncoding })
       this.#refusal = undefined

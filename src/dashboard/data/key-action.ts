@@ -7,7 +7,14 @@
 import { isJson } from '../../common/encoding/json-scan.js'
 import { timeText } from '../../diagnostics/storage/replicas.js'
 import { button, type Child, focus, html, mayDiscard, refusal, submitted } from '../dom.js'
-import { hasDocument, isStillDocument, OverlapError, writeDocument } from './document-edit.js'
+import {
+  hasDocument,
+  isStillDocument,
+  lastToExpire,
+  OverlapError,
+  objectText,
+  writeDocument,
+} from './document-edit.js'
 import { editable, rebased } from './draft.js'
 import { Editor } from './editor.js'
 import { ExpiryField } from './expiry-field.js'
@@ -59,7 +66,7 @@ export class KeyAction {
     this.#listener = listener
     this.#expiry = new ExpiryField(listener.changed)
     if (intent.to === 'edit') this.#editor = new Editor(editable(textIn(intent.version.value)!).shown, false)
-    if (intent.to === 'upload') this.#file = new FileField(listener.changed)
+    if (intent.to === 'upload') this.#file = new FileField(listener.changed, () => hasDocument(this.#seen))
   }
 
   get hasUnsavedText(): boolean {
@@ -138,6 +145,8 @@ export class KeyAction {
     if (length === 0) return 'It creates the key again.'
     if (intent.to === 'keep' && !intent.version.document)
       return `The other ${length === 2 ? 'sibling is' : `${length - 1} siblings are`} discarded.`
+    if (intent.to === 'upload' && intent.version.document)
+      return `A file replaces every field${length > 1 ? ' and all siblings' : ''}. It undoes what other clients have changed since you downloaded it.`
     if (length === 1 && intent.version.document)
       return 'Only the fields that you edit are written. Other clients’ changes stay.'
     const place = `It takes the place of ${length === 1 ? 'one version' : `${length} versions`}`
@@ -233,8 +242,8 @@ export class KeyAction {
   async #send(isForced: boolean): Promise<void> {
     const [intent, seen, { ttl }] = [this.#intent, this.#seen, this.#expiry]
     const version = intent.to !== 'delete' && this.#edited(intent.version)
-    const text = version && version.contentEncoding === undefined ? textIn(version.value) : undefined
-    if (intent.to !== 'delete' && hasDocument(seen) && text?.trimStart().startsWith('{') && isJson(text))
+    const text = version && version.contentEncoding === undefined && objectText(version.value)
+    if (intent.to !== 'delete' && hasDocument(seen) && text)
       if (await writeDocument({ seen, version: intent.version, text, ttl, isForced })) return
     const now = await read(seen.bucket, seen.key)
     // No context stays current for a document that is in use.
@@ -257,12 +266,17 @@ export class KeyAction {
     return this.#editor?.isEdited ? editable(stored).toStored(this.#editor.text) : stored
   }
 
-  /** Throws if JSON has become something else. */
+  /** The version that the form shows. Throws if JSON has become something else. */
   #edited(version: Version): Version {
-    if (this.#editor === undefined) return this.#file?.appliedTo(version) ?? version
-    const text = this.#text(textIn(version.value)!)
-    if (shownValue(version).kind === 'json' && !isJson(text))
-      throw new Error('The value was JSON, and your text is not. Nothing was written.')
-    return { ...version, value: new TextEncoder().encode(text) }
+    if (this.#intent.to === 'keep') return version
+    const edited = this.#file?.appliedTo(version) ?? {
+      ...version,
+      value: new TextEncoder().encode(this.#text(textIn(version.value)!)),
+    }
+    if (shownValue(version).kind === 'json' && !isJson(textIn(edited.value) ?? ''))
+      throw new Error(
+        `The value was JSON, and your ${this.#file ? 'file' : 'text'} is not. Nothing was written.`,
+      )
+    return hasDocument(this.#seen) ? { ...edited, expiresAt: lastToExpire(this.#seen).expiresAt } : edited
   }
 }

@@ -140,8 +140,8 @@ export function pager(place: Place, { range, keys: page }: ListFollower): Node {
     'nav',
     { id: 'pager', class: 'row', 'aria-label': 'Pages' },
     html('small', { role: 'status' }, page && `${count(page.keys.length, 'key')} shown`),
-    // An address may have a cursor that the node refuses.
-    range.cursor && !page ? step('First', '') : step('Previous', page?.previous),
+    step('First', range.cursor ? '' : undefined),
+    step('Previous', page?.previous),
     step('Next', page?.cursor),
   )
 }

@@ -14,7 +14,7 @@ export interface Version {
   /** A plain value has this, and that of an atomic key the next. */
   readonly writtenAt?: string
   readonly version?: number
-  readonly expiresAt?: string
+  readonly expiresAt?: string | undefined
   /** It is changed in place. */
   readonly document?: true
 }

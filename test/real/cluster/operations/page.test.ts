@@ -84,8 +84,13 @@ inChromium(
     await untilText(page, 'h1', /^All is well/)
 
     await press(page, 'Activity')
+    await n3!.kill()
+    await untilText(page, 'main > .notice', /^n3 has been unreachable/)
+    const stranger = createServer((_, answer) => answer.end('no node'))
+    await once(stranger.listen(Number(new URL(n3!.url).port), '127.0.0.1'), 'listening')
+    t.teardown(() => stranger.close().closeAllConnections())
     // Only the member that joined after the page was loaded is left.
-    await Promise.all([n1, n2!, n3!].map((node) => node.kill()))
+    await Promise.all([n1, n2!].map((node) => node.kill()))
     await untilText(page, 'h1', /^n1 has not answered since \d\d:\d\d:\d\d/)
     await untilText(page, 'header', /as n4 sees it/)
     t.is(await page.run('location.hash'), '#/activity')
@@ -107,6 +112,10 @@ inChromium(
         "[...document.querySelectorAll('.members th small')].every((address) => address.offsetHeight < 25)",
       ),
     )
+
+    await n4!.kill()
+    await untilText(page, '#verdict', /n3 was not up then.*Continue at n3/s)
+    t.notRegex(await page.run('verdict.innerText'), /switches|Stay here/)
   },
 )
 
@@ -278,21 +287,64 @@ async function outlastToken(
 
 /** A reload keeps the session. A visit to another origin ends it, with or without the browser's cache for Back. */
 async function leaveAndReturn(t: ExecutionContext, page: Page, node: TestNode, token: string): Promise<void> {
-  await page.run('window.isOld = true; location.reload()')
+  const stored = () => page.read<string>('JSON.stringify(sessionStorage)')
+  await page.run(
+    `sessionStorage.setItem('rotunda-token', '${token}'); window.isOld = true; location.reload()`,
+  )
   await until('it has reloaded', () => page.read('window.isOld === undefined'))
   await untilText(page, '#key', /"note": "typed"/)
-  for (const prepare of ['', 'navigator.locks.request("no cache", () => new Promise(() => {}))']) {
+  t.is(await stored(), '{}')
+
+  // As while the node restarts: the first load ends at the browser's error page.
+  const failThenReload = async (load: () => Promise<unknown>) => {
+    await page.send('Fetch.enable', { patterns: [{ resourceType: 'Document' }] })
+    await load()
+    await until('it has failed', () => page.read("location.protocol === 'chrome-error:'"))
+    await sleep(300)
+    await page.send('Fetch.disable')
+    await page.send('Page.reload')
+  }
+  page.on<{ requestId: string }>('Fetch.requestPaused', ({ requestId }) =>
+    page.send('Fetch.failRequest', { requestId, errorReason: 'ConnectionRefused' }).catch(() => {}),
+  )
+  await failThenReload(() => page.send('Page.reload'))
+  await untilText(page, '#key', /"note": "typed"/)
+
+  // The browser decides what it caches, so the event is also made by hand.
+  await page.run("dispatchEvent(new PageTransitionEvent('pagehide', { persisted: true }))")
+  t.is(await stored(), '{}')
+  const signIn = async () => {
+    await untilText(page, 'body', /^Rotunda\s+Sign in/)
+    t.is(await page.run("document.querySelectorAll('section').length"), 0)
+    t.is(await stored(), '{}')
+    await type(page, '#token', token)
+    await press(page, 'Show')
+    await untilText(page, '#key', /"note": "typed"/)
+  }
+  await signIn()
+  const uncached = 'addEventListener("unload", () => {})'
+  const back = () => page.run('history.back()')
+  // A page without scripts shows what the origin has stored.
+  const lookAndBack = async () => {
+    await page.run(`location.assign('${node.url}/health/live')`)
+    await until('it has come', () => page.read("location.pathname === '/health/live'"))
+    t.is(await stored(), '{}')
+    await page.run('history.go(-2)')
+  }
+  const untold = `${uncached}; addEventListener('pageswap', (event) => event.stopImmediatePropagation(), true)`
+  for (const [prepare, goBack] of [
+    [untold, () => failThenReload(back)],
+    [untold, back],
+    ['', lookAndBack],
+    [uncached, lookAndBack],
+  ] as const) {
     await page.run(`${prepare}; location.assign('${node.url.replace('127.0.0.1', 'localhost')}')`)
     await until('it has left', () => page.read("location.hostname === 'localhost'"))
     await untilText(page, 'h1', /^Sign in/)
     await sleep(300)
-    await page.run('history.back()')
+    await goBack()
     await until('it is back', () => page.read("location.hostname === '127.0.0.1'"))
-    await untilText(page, 'body', /^Rotunda\s+Sign in/)
-    t.is(await page.run("document.querySelectorAll('section').length"), 0)
-    await type(page, '#token', token)
-    await press(page, 'Show')
-    await untilText(page, '#key', /"note": "typed"/)
+    await signIn()
   }
 }
 
@@ -515,6 +567,7 @@ inChromium('forms outlast other keys and views, and write what they show (needs 
 
   await writeExpiries(t, page, node)
   await replaceBytes(t, page, node)
+  await replaceDocument(t, page, node)
 })
 
 /** Chooses only an expiry for a key of each kind, and writes each after a visit to the others. */
@@ -572,14 +625,54 @@ async function replaceBytes(t: ExecutionContext, page: Page, node: TestNode): Pr
 
   await untilText(page, '#versions', /expires/)
   await press(page, 'Replace')
+  await chooseFile(page, 'new.gif', 'image/gif', Buffer.of(254, 13, 10))
+  await untilText(page, '#file', /new\.gif, 3 B/)
+  t.deepEqual(await written(), ['fe0d0a', 'image/gif', expires])
+}
+
+async function chooseFile(page: Page, name: string, type: string, bytes: Buffer): Promise<void> {
   await page.run(`{
     const [chosen, input] = [new DataTransfer(), document.querySelector('[type=file]')]
-    chosen.items.add(new File([Uint8Array.of(254, 13, 10)], 'new.gif', { type: 'image/gif' }))
+    chosen.items.add(new File([Uint8Array.of(${bytes.join()})], '${name}', { type: '${type}' }))
     input.files = chosen.files
     input.dispatchEvent(new Event('change'))
   }`)
-  await untilText(page, '#file', /new\.gif, 3 B/)
-  t.deepEqual(await written(), ['fe0d0a', 'image/gif', expires])
+  await untilText(page, '#file', new RegExp(name))
+}
+
+/** Replaces a long document by a file, and then by its binary sibling, which would expire earlier. */
+async function replaceDocument(t: ExecutionContext, page: Page, node: TestNode): Promise<void> {
+  const path = '/v1/kv/shop/survey'
+  const body = JSON.stringify({ set: { text: 'x'.repeat(5_000), votes: 50 } })
+  await node.request('PATCH', `${path}?ttl=7200`, { headers: AS_JSON, body })
+  await visit(page, '#/data/shop/survey')
+  await untilText(page, '#versions', /document/)
+  await press(page, 'Replace')
+  await chooseFile(page, 'cut.json', 'application/json', Buffer.from('{"votes":'))
+  await press(page, 'Write')
+  await untilText(page, '#refusal', /The value was JSON, and your file is not/)
+  await chooseFile(page, 'old.txt', 'text/plain', Buffer.from('{"votes":10}'))
+  const form = await page.run<string>('action.innerText')
+  t.regex(form, /replaces every field\. It undoes what other clients have changed/)
+  t.notRegex(form, /Content type|changes stay/)
+  await press(page, 'Write')
+  await untilText(page, '#key', /Written at/)
+  const replaced = await node.request('GET', path)
+  t.is(`${replaced.body}`, '{"votes":10}')
+
+  await node.request('PUT', `${path}?ttl=600`, {
+    headers: { 'content-type': 'image/png' },
+    body: Buffer.of(255),
+  })
+  await untilText(page, '#key', /has 2 siblings/)
+  await pressIn(page, 'image/png', 'Replace')
+  await untilText(page, '#action', /With the last sibling/)
+  await press(page, 'Write')
+  await untilText(page, '#key', /Written at.*has one value/s)
+  t.like((await node.request('GET', path)).headers, {
+    'content-type': 'image/png',
+    'rotunda-expires': `${replaced.headers['rotunda-expires']}`,
+  })
 }
 
 const TEXTS = [
@@ -702,11 +795,13 @@ inChromium(
       await untilText(page, '.keys tbody', rows)
     }
     await reload()
-    await untilText(page, '#data', /k35.*5 keys shown\s+Previous.*of 12/s)
-    await press(page, 'Previous')
-    await untilText(page, '.keys tbody', /^k10\s.*k34\s+of 34\s+5 B$/s)
-    await press(page, 'Next')
-    await untilText(page, '.keys tbody', /^k35/)
+    await untilText(page, '#data', /k35.*5 keys shown\s+First\s+Previous.*of 12/s)
+    for (const words of ['Previous', 'First']) {
+      await press(page, words)
+      await untilText(page, '.keys tbody', /^k10\s.*k34\s+of 34\s+5 B$/s)
+      await press(page, 'Next')
+      await untilText(page, '.keys tbody', /^k35/)
+    }
     await type(page, '#range [name=prefix]', 'k2')
     await press(page, 'Search')
     await untilText(page, '#keys', /k20.*10 keys shown/s)
