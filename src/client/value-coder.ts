@@ -99,10 +99,9 @@ export class ValueCoder<Value> {
     if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
     const earlier = ConvertedReads.of(this.schema).find(this.nameOf(key), value)
     const write = new SchemaWrite(this.schema, this.codec)
-    const search = write.whole(value, earlier).then(async (found) => {
-      if ('reason' in found) return found
+    const search = write.whole(value, earlier).then((found) => {
       const stored = earlier && this.codec.decode(new Uint8Array(earlier.bytes))
-      return (await write.refusalOf(found, [{ stored, shown: undefined }])) ?? found
+      return write.guarded(found, [{ stored, shown: undefined }])
     })
     return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
   }
@@ -149,11 +148,7 @@ export class ValueCoder<Value> {
         return { defaults: undefined, ...finished({ bytes: this.#bytesOf(key, returned), value: returned }) }
       }
       const write = new SchemaWrite(schema, codec, classes)
-      const search = write
-        .edited(views, returned)
-        .then(async (found) =>
-          'reason' in found ? found : ((await write.refusalOf(found, views, returned)) ?? found),
-        )
+      const search = write.edited(views, returned).then((found) => write.guarded(found, views, returned))
       const own = await this.#found(key, search, deadline)
       const edited = codec.decode(new Uint8Array(own.bytes))
       const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))

@@ -272,7 +272,9 @@ export class CheckedChange {
       if (value && 'stored' in result) {
         const found = { bytes: CODECS.json.encode(result.stored), value }
         const write = new SchemaWrite(this.#schema, CODECS.json)
-        result = (await write.refusalOf(found, [{ stored, shown }])) ?? result
+        const guarded = await write.guarded(found, [{ stored, shown }])
+        result =
+          'reason' in guarded ? guarded : { ...result, stored: CODECS.json.decode(guarded.bytes) as Fields }
       }
     }
     if (!('reason' in result)) return result

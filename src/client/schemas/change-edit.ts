@@ -8,7 +8,16 @@ import { differingFields } from './differing-fields.js'
 import { asCopyOf, markElements, markNew, unmarkElements, type View } from './elements.js'
 import { type Classes, classesIn, opened } from './instances.js'
 import { type Refusal, SchemaWrite } from './schema-write.js'
-import { counterparts, type Fields, fingerprint, isFields, isSame, jsonTree, snapshotOf } from './trees.js'
+import {
+  copyOf,
+  counterparts,
+  type Fields,
+  fingerprint,
+  isFields,
+  isSame,
+  jsonTree,
+  snapshotOf,
+} from './trees.js'
 
 /** A leaf of the change, and what it has come to in the stored form. */
 export interface Step extends Leaf {
@@ -44,11 +53,12 @@ function readsAsItself(stored: unknown, shown: unknown): boolean {
   )
 }
 
-/** True if the stored value could also be taken for another one that reads show. */
+/** True if only its numbers are converted, so that it could also be another value that reads show. */
 function isAmbiguous(stored: unknown, shown: unknown): boolean {
-  return differingFields(stored, shown).some(
+  const converted = differingFields(stored, shown).filter(
     (one) => typeof one.stored === typeof one.read && !keepsValue(one.stored, one.read),
   )
+  return converted.length > 0 && converted.every((one) => typeof one.stored === 'number')
 }
 
 function wrongType({ operator, path }: Leaf): RotundaError {
@@ -71,7 +81,8 @@ export class ChangeEdit {
     this.#stored = stored
     this.#steps = leavesOf(schema ? change : (jsonTree(change) as Fields))
     this.#classes = classesIn(stored, shown)
-    this.#views = stored ? [{ stored, shown: opened(shown, this.#classes, snapshotOf) }] : []
+    // As a plain copy: a field that the result lacks is removed, also if a getter has served it.
+    this.#views = stored ? [{ stored, shown: copyOf(opened(shown, this.#classes, snapshotOf)) }] : []
     this.#write = schema && new SchemaWrite(schema, CODECS.json, this.#classes)
     this.#value = Object(opened(shown, this.#classes))
     markElements({ stored, shown: this.#value })
@@ -164,8 +175,7 @@ export class ChangeEdit {
       // 2500 may be the cents that are stored, or new euros.
       const isInput = (member: unknown, [at]: number[]) =>
         !asShown.has(printOf(member)) && at !== undefined && isAmbiguous(stored[at], array[at])
-      if (members.some((member, at) => isInput(member, given[at] ?? [])))
-        return { reason: `the schema converts ${path.join('.')}. Add the element as reads show it` }
+      if (members.some((member, at) => isInput(member, given[at] ?? []))) return unconverted(path)
       step.found = meant.flatMap((places) => places.slice(0, 1).map((place) => stored[place]))
       const prints = new Set<string>()
       const added = members.filter(
@@ -230,22 +240,37 @@ export class ChangeEdit {
         ? true
         : operator !== 'remove' && valueAt(this.#stored, path) === undefined,
     )
-    const { bytes, value } = await write.settled(
-      edited,
-      named.map(({ path }) => path.join('.')).filter(Boolean),
-    )
+    const settled = await write.settled(edited, named.map(({ path }) => path.join('.')).filter(Boolean))
+    const guarded = await write.guarded(settled, this.#views, this.#value)
+    if ('reason' in guarded) return guarded
+    const { bytes, value } = guarded
     const [stored, read] = [CODECS.json.decode(bytes) as Fields, opened(value, this.#classes)]
-    for (const { operator, path, argument, sum, kept: twins } of steps) {
+    for (const { operator, path, argument, sum, added, kept: twins } of steps) {
       const [kept, shown] = [valueAt(stored, path), valueAt(read, path)]
       if (twins && Array.isArray(kept)) put(stored, path, [...twins, ...kept.slice(twins.length)])
-      const isDropped = shown === undefined && operator !== 'remove' && !isSame(kept ?? null, argument)
+      const isTwice = (element: unknown, at: number, all: unknown[]) =>
+        at >= all.length - added! && all.some((other, place) => place !== at && isSame(other, element))
+      if (added && Array.isArray(shown) && !isSame(shown, valueAt(this.#value, path)) && shown.some(isTwice))
+        return unconverted(path)
+      // A field that reads do not show, such as a renamed one, keeps its stored value also within `replace`.
+      const isPassedOver = (inner: Leaf) =>
+        valueAt(shown, inner.path) === undefined &&
+        !isSame(valueAt(kept, inner.path) ?? inner.argument, inner.argument)
+      const isDropped =
+        shown === undefined
+          ? operator !== 'remove' && !isSame(kept ?? null, argument)
+          : isFields(argument) && leavesOf({ set: argument }).some(isPassedOver)
       if (isDropped || (sum !== undefined && shown !== sum && shown !== kept))
         return {
           reason: `the schema ${isDropped ? 'drops' : 'converts'} ${path.join('.')}. Declare the field as it is stored, or change it through a bucket without the schema`,
         }
     }
-    return (await write.refusalOf({ bytes, value }, this.#views, this.#value)) ?? { stored, steps }
+    return { stored, steps }
   }
+}
+
+function unconverted(path: readonly string[]): Refusal {
+  return { reason: `the schema converts ${path.join('.')}. Add the element as reads show it` }
 }
 
 function unclear(path: readonly string[]): Refusal {

@@ -79,7 +79,8 @@ function isInput({ returned, read, isOfInput }: Deviation): boolean {
     returned !== undefined &&
     isPlain(returned) &&
     read !== undefined &&
-    (isOfInput || kindOf(returned) !== kindOf(read))
+    // A number may as well be meant as reads show it.
+    ((isOfInput && typeof returned !== 'number') || kindOf(returned) !== kindOf(read))
   )
 }
 
@@ -230,8 +231,13 @@ export class SchemaWrite {
     return this.#closed(found, top, isDue, differences(top.read, again?.value))
   }
 
-  /** Refuses a write that reads back rightly, and yet stores a secret or loses a value. `views` are what it builds on. */
-  async refusalOf(found: Encoded, views: readonly View[], result?: unknown): Promise<Refusal | undefined> {
+  /** A write may read back rightly, and yet store a secret or lose a value. `views` are what it builds on. */
+  async guarded(
+    found: Encoded | Refusal,
+    views: readonly View[],
+    result?: unknown,
+  ): Promise<Encoded | Refusal> {
+    if ('reason' in found) return found
     const { stored, read } = this.#placeOf(found)
     const converted = (from: unknown, to: unknown) =>
       differingFields(from, to).filter((one) => one.stored !== undefined)
@@ -241,28 +247,42 @@ export class SchemaWrite {
         views.flatMap((view) => allParts(view.stored)).map(({ path, input }) => path + fingerprint(input)),
     )
     const inputs = all.filter((one) => !old.has(one.path + fingerprint(one.stored)))
-    const hashed = inputs.find(
+    const texts = inputs.filter(
       (one) =>
         typeof one.stored === 'string' && typeof one.read === 'string' && !keepsValue(one.stored, one.read),
     )
-    if (hashed && !(await this.#inverted([], found.value)))
+    if (texts[0] && !(await this.#inverted([], found.value))) {
+      // Within a class, a text may still be stored as reads show it.
+      const shown = new Map(texts.map((one) => [one.stored, one.read]))
+      const tidy = await this.#readBack(mapLeaves(stored, (leaf) => shown.get(leaf) ?? leaf))
+      const classes = classesIn(stored, found.value)
+      const defaults = differingFields(stored, read).filter((one) => one.stored === undefined)
+      const changed = tidy && differences(opened(found.value, classes), opened(tidy.value, classes))
+      if (changed?.every((path) => defaults.some((one) => one.path === path))) return tidy!
       return {
-        reason: `the schema turns ${hashed.path.slice(1) || 'the value'} into another text, as a hash does, so it would be stored as you gave it. Convert it before the write and let the schema only validate, or use a two-way schema such as z.codec`,
+        reason: `the schema turns ${texts[0].path.slice(1) || 'the value'} into another text, as a hash does, so it would be stored as you gave it. Convert it before the write and let the schema only validate, or use a two-way schema such as z.codec`,
       }
+    }
     const [view] = views
-    if (result === undefined || !view) return undefined
+    if (result === undefined || !view) return found
     // The schema may move values between fields, as when it sorts a low and a high one. An edit of one can then lose the other.
     const before = differingFields(view.stored, restored(view.shown))
     const moved = converted(this.#opened(result), read).filter(
       ({ path }) => !before.some((one) => one.path === path && one.stored === undefined),
     )
     if (moved.length === 0 || before.every((one) => one.stored === undefined || one.read === undefined))
-      return undefined
-    const unedited = await this.#readBack(view.stored)
-    const tidy = unedited && this.#placeOf(await this.settled(unedited, ['']))
-    const meant =
-      tidy && (await this.edited([{ ...view, stored: tidy.stored }], result).catch(() => undefined))
-    if (!meant || 'reason' in meant) return undefined
+      return found
+    const top = { stored: view.stored, read: restored(view.shown), views: [] }
+    const asShown = (except: readonly string[]) =>
+      mapGaps(top, (gap, path) =>
+        typeof gap.stored === typeof gap.read && isPlain(gap.read) && !except.includes(path)
+          ? gap.read
+          : gap.stored,
+      )
+    // Fields that would be converted a second time stay as they are.
+    const tidy = asShown(differences(top.read, (await this.#validated(copyOf(asShown([]))))?.value))
+    const meant = await this.edited([{ ...view, stored: tidy }], result).catch(() => undefined)
+    if (!meant || 'reason' in meant) return found
     const unsteady = differences(read, (await this.#validated(copyOf(stored)))?.value)
     const lost = differences(read, this.#opened(meant.value)).find(
       (path) => moved.some((one) => one.path === path) && !unsteady.includes(path),
@@ -271,7 +291,7 @@ export class SchemaWrite {
       ? {
           reason: `${lost.slice(1)} depends on fields that are not stored as reads show them. First run a backfill that names them`,
         }
-      : undefined
+      : found
   }
 
   #opened(value: unknown): unknown {

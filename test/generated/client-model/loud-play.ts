@@ -61,6 +61,8 @@ interface Write {
   readonly input?: Any
   readonly givesInstances?: boolean
   readonly isChance?: boolean
+  /** Of a change: it names one of several elements that read alike, which an update cannot. */
+  readonly hasTwins?: boolean
   /** Of a change: what the update that means the same makes of the field. */
   readonly edit?: (part: Any) => unknown
 }
@@ -162,12 +164,12 @@ export class LoudPlay {
         isExact,
         isChance: write.isChance,
         isChange: !!write.edit,
-        givesInput: !!write.input && (!!write.edit || this.#top.title.includes('hash')),
+        givesInput: !!write.hasTwins || (!!write.input && (!!write.edit || this.#top.title.includes('hash'))),
         story,
       })
       if (!this.#table.isJudged) continue
       this.#judge(write, before, after, call.error)
-      if (write.edit && !write.isChance)
+      if (write.edit && !write.isChance && !write.hasTwins)
         await this.#compareWithUpdate(write, raw, typed, before, call.error ? undefined : after)
     }
     await raw.delete('k')
@@ -175,7 +177,7 @@ export class LoudPlay {
 
   /** A change may do more than the update: it knows which fields its caller has named, and which elements are new. */
   async #compareWithUpdate(
-    { field, edit }: Write,
+    { field, edit, input }: Write,
     raw: Any,
     typed: Any,
     before: Any,
@@ -189,8 +191,11 @@ export class LoudPlay {
     const [ofChange, ofUpdate] = [after ?? before, updated].map((one) => content(this.#readOf(one)))
     this.#story.push(['update', error?.message, updated])
     // An update of a class takes its edit for an input, and so stores cents where the function has counted euros.
-    const isMeant = !/class/.test(this.#top.title) || after
-    if (!error && isMeant && !/unclear/.test(`${this.#refusal}`)) same('the update', ofChange, ofUpdate, true)
+    // Nor can it remove a field that a getter serves.
+    const hasGetters = /inner|list/.test(field!) && /getters/.test(this.#top.title.replace(/^[^{]*/, ''))
+    const isMeant = (!/class/.test(this.#top.title) || after) && !(hasGetters && input)
+    if (!error && isMeant && !/unclear|drops/.test(`${this.#refusal}`))
+      same('the update', ofChange, ofUpdate, true)
   }
 
   #isExact(write: Write, before: Any, after: Any): boolean {
@@ -312,24 +317,26 @@ export class LoudPlay {
     return (make as () => Write)()
   }
 
+  #changeOf(output: Any, operator: string, name: string, argument: Any, expected: unknown): Write {
+    const shown = content(output)
+    this.#story.push({ [operator]: asJson({ [name]: argument }) })
+    const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
+    const isChance = /now:\d{4}/.test(print(asJson(argument)))
+    const isMember = (one: unknown) =>
+      print(content(one)) === print((expected as []).at(-1)) || (expected as []).length === shown[name].length
+    const edit = {
+      increment: (old: number) => old + argument,
+      replace: () => argument ?? output[name],
+      add: (all: unknown[]) => (all.some(isMember) ? all : [...all, ...asJson(argument)]),
+      remove: (all: unknown[]) =>
+        all.filter((one) => (expected as []).some((kept) => print(kept) === print(content(one)))),
+    }[operator]!
+    return { field: name, send, isChance, edit, shown: { ...shown, [name]: expected } }
+  }
+
   #changesOf(before: Any, output: Any, input: Any, field: string): Record<string, false | (() => Write)> {
     const [dice, shown] = [this.#dice, content(output)]
-    const change = (operator: string, name: string, argument: Any, expected: unknown): Write => {
-      this.#story.push({ [operator]: asJson({ [name]: argument }) })
-      const send = (bucket: Any) => bucket.change('k', { [operator]: asJson({ [name]: argument }) })
-      const isChance = /now:\d{4}/.test(print(asJson(argument)))
-      const isMember = (one: unknown) =>
-        print(content(one)) === print((expected as []).at(-1)) ||
-        (expected as []).length === shown[name].length
-      const edit = {
-        increment: (old: number) => old + argument,
-        replace: () => argument ?? output[name],
-        add: (all: unknown[]) => (all.some(isMember) ? all : [...all, ...asJson(argument)]),
-        remove: (all: unknown[]) =>
-          all.filter((one) => (expected as []).some((kept) => print(kept) === print(content(one)))),
-      }[operator]!
-      return { field: name, send, isChance, edit, shown: { ...shown, [name]: expected } }
-    }
+    const change = this.#changeOf.bind(this, output)
     const list = shown.roles && dice.oneIn(2) ? 'roles' : 'list'
     const meant = filled(content(input), content(this.#readOf(input)))
     const at = dice.below(shown[list].length || 1)
@@ -372,7 +379,7 @@ export class LoudPlay {
         (() => {
           const isThere = without(shown[list], other[list][0]).length < shown[list].length
           const orShown = isThere ? shown : withField(list, [...shown[list], other[list][0]])
-          return { ...add(input[list][0], meant[list][0]), input, orShown }
+          return { ...add(input[list][0], meant[list][0]), input, orShown, hasTwins: isThere }
         }),
       'add what was read':
         at in shown[list] &&
@@ -389,6 +396,8 @@ export class LoudPlay {
         (() => ({
           ...change('remove', list, [before[list][at]], shown[list].filter(isOther)),
           stored: { ...before, [list]: before[list].filter(isOther) },
+          // An update cannot tell apart the texts that read alike.
+          hasTwins: without(shown[list], shown[list][at]).length < shown[list].length - 1,
         })),
     }
   }

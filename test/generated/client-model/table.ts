@@ -23,7 +23,7 @@ export interface Case extends Outcome {
   readonly requests: number
   /** A change reads first, and may ask whether its document exists. */
   readonly isChange?: boolean
-  /** It gives what the schema converts one way, which is refused in a change, and if it is a text. */
+  /** It gives what the schema converts one way, which is refused in a change, and if it is a text. Or its element reads like another. */
   readonly givesInput?: boolean
   readonly story: readonly unknown[]
   /** It is exact only if two reads get the same default from a clock. */
