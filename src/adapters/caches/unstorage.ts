@@ -138,7 +138,10 @@ function metaOf(facts: ItemFacts | undefined) {
 }
 
 /** `config` stands in place of a client. */
-function checkedOptions(config: RotundaDriverConfig | undefined, given: RotundaDriverOptions): RotundaDriverConfig {
+function checkedOptions(
+  config: RotundaDriverConfig | undefined,
+  given: RotundaDriverOptions,
+): RotundaDriverConfig {
   if (config !== undefined && Object.keys(given).length > 0)
     throw new TypeError('without a client, rotundaDriver takes all its options in one object')
   checkStoreOptions(config === undefined ? 'rotundaDriver with a client' : 'rotundaDriver', config ?? given)

@@ -112,7 +112,9 @@ async function reset(
   const known = registered.length > 0 || groupId ? registered : await storedLimits(counters, prefix)
   const meant = known.filter((limit) => (groupId ? limit.groupId === groupId : covers(limit.route, route)))
   if (registered.length > 0 && meant.length === 0 && !groupId)
-    throw new TypeError(`there is no limit for the route "${route}"; name one with its own, as in "POST /login"`)
+    throw new TypeError(
+      `there is no limit for the route "${route}"; name one with its own, as in "POST /login"`,
+    )
   // The plugin appends the group to the key for a route, but not for `rateLimit()` and `createRateLimit()`.
   const names = meant.map((limit) => `${limit.scope} ${key}${limit.groupId ?? ''}`)
   if (groupId) names.push(`group ${groupId} ${key}`, `group ${groupId} ${key}${groupId}`)
@@ -133,7 +135,10 @@ export function rotundaStore(
 
   return class RotundaStore implements RateLimitStore {
     static reset: RateLimitStoreClass['reset'] = (key, to) =>
-      reported(counters.calls.awaited(reset(counters, options.prefix ?? '', [...registered.values()], key, to)), report)
+      reported(
+        counters.calls.awaited(reset(counters, options.prefix ?? '', [...registered.values()], key, to)),
+        report,
+      )
 
     readonly #settings: Settings
     readonly #scope: string

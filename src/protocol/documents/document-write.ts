@@ -151,12 +151,8 @@ export class DocumentWrite implements Deriver {
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
     const hasReadMajority = this.isInformed || this.hasOwnWrites
-    const begun = beginWrite(withSkips(base.document, tombstones), {
-      node,
-      lastMark,
-      mark,
-      isInformed: hasReadMajority,
-    })
+    const writer = { node, lastMark, mark, isInformed: hasReadMajority }
+    const begun = beginWrite(withSkips(base.document, tombstones), writer)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
     const grounds: Grounds = {
       object,

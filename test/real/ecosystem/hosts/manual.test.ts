@@ -35,7 +35,6 @@ test('every merge that a page prints is tested here', (t) => {
     ({ path }) => path.endsWith('.md') && !PAGES_WITH_OWN_TESTS.some((start) => path.startsWith(start)),
   )
   t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
-    'docs/develop/client.md',
     'docs/develop/conflicts.md',
     'docs/develop/mirrors.md',
     'docs/develop/mirrors.md',
@@ -103,18 +102,14 @@ test.serial(
   },
 )
 
-test.serial('docs/develop/client.md: the merge of the first program keeps concurrent visits', async (t) => {
-  const printed = mergesIn(page('docs/develop/client.md'))[0]!
-    .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
-    .replace('await db.close()', '')
-  const program = `const console = { log() {} }\n${printed}\nexport { db, profiles, visit }`
-  const folder = application(t, { 'visits.mjs': (await transform(program, { loader: 'ts' })).code })
-  const { db, profiles, visit } = await import(pathToFileURL(join(folder, 'visits.mjs')).href)
-  t.teardown(() => db.close())
-  const before = visit('/a')()
-  const later = { ...visit('/c')(before), seenAt: before.seenAt + 60_000 }
-  await cluster.conflict(profiles, 'bob', [later, visit('/b')(before)])
-  t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
+test.serial('docs/develop/client.md: the first program books a seat', async (t) => {
+  const printed = blocks(page('docs/develop/client.md'), 'ts')[0]!
+    .replace('rotunda-client', 'rotunda/client')
+    .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })`)
+  const program = `const said = []; const console = { log: (what) => said.push(what) }\n${printed}\nexport { said }`
+  const folder = application(t, { 'seat.mjs': (await transform(program, { loader: 'ts' })).code })
+  const { said } = await import(pathToFileURL(join(folder, 'seat.mjs')).href)
+  t.deepEqual(said, [{ free: 39, guests: ['alice'] }, 'friday'])
 })
 
 test.serial('docs/develop/conflicts.md: the read has the values of both siblings', async (t) => {
