@@ -255,7 +255,8 @@ function actOf(request: PlanRequest, membership: Membership, peers: Connected): 
   }
   const known = resolveMember(request, membership, peers)
   if ('status' in known) return known
-  if (departed(state).has(known.id)) return refused(`${request.member} is leaving already`)
+  if (request.kind !== 'remove' && departed(state).has(known.id))
+    return refused(`${request.member} is leaving already`)
   const isGoing = request.kind === 'leave' || request.kind === 'remove'
   if (isGoing && ring.table.hosts.length === 1) return refused('The last member cannot leave or be removed')
   return memberActOf(request, known.id, weightAndZone(state, known.id))

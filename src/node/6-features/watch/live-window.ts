@@ -175,8 +175,7 @@ export class LiveWindow implements Watch {
     // Those before the old edge were taken when they came.
     for (const [name, places] of overtaken) if (!this.#entries.has(name)) this.#apply(name, places)
     if (this.#phase === 'unread') this.#phase = 'restarting'
-    if (this.#isWhole || items.length === room || this.#order.length >= this.#limit!)
-      this.#beforeReady ??= this.#waiting.size
+    if (this.#isWhole || items.length === room) this.#beforeReady ??= this.#waiting.size
   }
 
   /** False if it does not touch the window. */
@@ -263,6 +262,8 @@ export class LiveWindow implements Watch {
       this.#edge = this.#order.at(-1)!.position
       this.#isWhole = false
     }
+    // Writes may fill it while a page is read, and that page is then dropped.
+    if (this.#order.length === this.#limit) this.#beforeReady ??= this.#waiting.size
     this.#fill()
     this.#rouse()
   }

@@ -111,10 +111,10 @@ export class Windows implements Service, SourceHost {
 
   /** Windows grow after they were admitted: by their keys, and by the values that a slow client has not taken. */
   #endLargest(): void {
-    const mostBytes = limits.windowBytes * (1 + 2 * limits.watchReserve)
-    if (this.memory.bytes <= mostBytes) return
+    // From here on nobody is admitted. Ending some frees the reserve of the callers that have few windows.
+    if (this.memory.bytes < limits.windowBytes * (1 + limits.watchReserve)) return
     for (const window of [...this.#windows.keys()].sort((one, other) => other.bytes - one.bytes))
-      if (this.memory.bytes > mostBytes) window.end(tooLarge())
+      if (this.memory.bytes > limits.windowBytes) window.end(tooLarge())
   }
 }
 

@@ -15,6 +15,7 @@ import {
   factsOf,
   nextChange,
   withChange,
+  withChangeWithoutTransfer,
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
 
@@ -241,4 +242,21 @@ test('the last member can plan another weight, but not its end', (t) => {
     ),
     ['ok', 'error', 'error'],
   )
+})
+
+test('the plan to remove a member that died while it left names the copies that only it has', (t) => {
+  const { state } = cluster(3)
+  const single = { ...state, birth: { ...state.birth, n: 1 }, changes: [] }
+  const act = (before: ClusterState, kind: 'join' | 'leave', number: number) =>
+    nextChange(before, idOf(1), { kind, member: idOf(number), weight: 1, zone: '' }, 0)
+  const settled = [1, 2, 3].reduce<ClusterState>(
+    (before, number) => withChangeWithoutTransfer(before, act(before, 'join', number)),
+    single,
+  )
+  const leaving = withChange(settled, act(settled, 'leave', 3))
+  const { loss } = planned(
+    { kind: 'remove', member: 'n3' },
+    new Membership(leaving, factsOf(state, idOf(1))!),
+  )
+  t.true(loss!.partitions > 0)
 })
