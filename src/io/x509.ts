@@ -65,8 +65,8 @@ export function newAuthority(key: KeyObject, validity: Validity, commonName?: st
   const name = nameOf(commonName ?? `Rotunda CA ${id.toString('hex', 0, 4)}`)
   return signed({ name, key }, { name, key }, validity, [
     extension(OID.basicConstraints, sequence(TRUE), TRUE),
-    // keyCertSign and cRLSign.
-    extension(OID.keyUsage, der(0x03, Buffer.from([1, 0x06])), TRUE),
+    // keyCertSign and cRLSign. Peer links show such a certificate itself, for which BoringSSL demands digitalSignature.
+    extension(OID.keyUsage, der(0x03, Buffer.from([1, 0x86])), TRUE),
     extension(OID.subjectKeyIdentifier, der(0x04, id)),
   ])
 }

@@ -61,7 +61,9 @@ export function explained({ work, staleRuns, deadline }: Job, error: unknown, la
   const cause =
     lastRunMs > deadline.timeoutMs / 3
       ? `the last run took ${Math.round(lastRunMs)} ms, so a node or the function is slow`
-      : 'other writes come too often, or the function writes its own key'
+      : staleRuns === 1
+        ? 'another write came first, and the next run did not end in time'
+        : 'other writes come too often, or the function writes its own key'
   const what = work.holds === 'documents' ? 'document' : 'key'
   const message = `the ${what} kept changing while this update's function ran (runs: ${staleRuns}): ${cause}; ${error.message}`
   return amended(error, { message: message.replace(/\.$/, '') + advice })

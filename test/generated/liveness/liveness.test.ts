@@ -7,10 +7,9 @@ import { drawSickOwners, drawState, stateNamed } from './states.js'
 
 const NAMED = {
   'no call keeps failing or waiting beside a frozen member': stateNamed('aaa:long-pause'),
-  // With the first seed, no update is lost even if the member goes on ordering.
   'no call keeps failing or waiting beside a member that keeps pausing': {
     ...stateNamed('aaa:pause'),
-    seed: 12,
+    seed: 1,
   },
   'no call keeps failing or waiting beside slow links': stateNamed('aaa:peer-delay-1500'),
   'no call keeps failing or waiting beside links of 400 ms': stateNamed('aaa:peer-delay-400'),

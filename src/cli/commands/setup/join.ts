@@ -78,7 +78,7 @@ function opened(given: string): Opened {
     }
   } catch {
     throw new UsageError(
-      'INVITATION is none, or is cut off: copy all of the command that "rotunda invite" prints on a member',
+      'this is no invitation, or it is cut off: copy all of the command that "rotunda invite" prints on a member',
     )
   }
 }
