@@ -4,6 +4,7 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { transformSync } from 'esbuild'
 import { ROOT } from '../prepare/run.mjs'
 import { stagePages } from './pages.mjs'
 
@@ -25,7 +26,8 @@ export function stageClient(folder) {
 /** Editors show the documentation from the declarations, so the code goes without. ws.js keeps its notice. */
 function forUsers(file) {
   const text = read(file).replace(/^\/\/# sourceMappingURL=.*$/m, '')
-  return /(?<!\/ws)\.js$/.test(file) ? text.replace(/^ *(\/\*\*.*?\*\/|\/\/ [^\n]*)\n/gms, '') : text
+  if (!file.endsWith('.js')) return text
+  return transformSync(text, { minify: file.endsWith('/ws.js'), charset: 'utf8' }).code
 }
 
 function manifestOf({ version, license, repository, exports, typesVersions, ...rest }) {
