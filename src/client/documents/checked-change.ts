@@ -51,6 +51,12 @@ function objectIn(bytes: Uint8Array): Fields | undefined {
   }
 }
 
+function removes({ remove, set }: Fields): boolean {
+  const hasNull = (patch: unknown): boolean =>
+    patch === null || (isFields(patch) && Object.values(patch).some(hasNull))
+  return remove !== undefined || hasNull(set)
+}
+
 function withScope(error: unknown): never {
   if (!(error instanceof RotundaError) || error.code !== 'FORBIDDEN') throw error
   const message = `a change through a schema reads the document. Give the token the scope read, or use a bucket without the schema: ${error.message}`
@@ -172,7 +178,10 @@ export class CheckedChange {
       const { defaults, to = {} } = Object(change.update)
       // The node takes a default that `to` lacks for a field that was removed.
       const update = { from: {}, to: overlaid(defaults, to), defaults, digest: digestOf(versions) }
-      const text = jsonText({ set: {}, ...change, update })
+      // Fallbacks may lack what is to be removed. With a removal of a field that none has, the node demands an owner.
+      const guard = (!read || read.sloppy) &&
+        parts.some(({ given }) => removes(given!)) && { [this.#caller.operation()]: null }
+      const text = jsonText({ ...change, set: { ...(change.set as Fields), ...guard }, update })
       for (const { value } of versions) unrounded(text, decoder.decode(value), value)
       // A concurrent delete would leave only what this change adds.
       if (!isMissing && how.create === undefined && !isRemoval(change) && !(await this.#standsAlone(change)))
@@ -197,8 +206,7 @@ export class CheckedChange {
     }
     if (!read) return undefined
     const nothing = { ...read, versions: [{ value: encoder.encode('{}'), contentType: '' }] } as CallReply
-    const isRefused = this.#parts.some((part) => part.refusal)
-    if (this.#mayBeRepeat || (isMissing && (isRefused || how.create === false || !read.sloppy)))
+    if (this.#mayBeRepeat || isMissing)
       try {
         const reply = await send(PROBE, {
           ...fields,

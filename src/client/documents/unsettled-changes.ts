@@ -21,12 +21,12 @@ export interface UnsettledChange {
 /** Ends the name of a combination, so that any client knows that one call's change does not stand for it. */
 export const COMBINED = '~combined'
 
-/** The oldest are forgotten beyond this many characters. An entry counts as its texts and ENTRY_CHARS. */
+/** The oldest are forgotten beyond this many characters. An entry counts as its texts, and ENTRY_CHARS for itself and each part. */
 const MAX_CHARS = 8 * 1024 * 1024
 const ENTRY_CHARS = 256
 
-function sizeOf(id: string, { combined = '' }: UnsettledChange): number {
-  return ENTRY_CHARS + id.length + combined.length
+function sizeOf(id: string, { combined = '', parts = [] }: UnsettledChange): number {
+  return ENTRY_CHARS * (1 + parts.length) + id.length + combined.length
 }
 
 export class UnsettledChanges {

@@ -260,7 +260,7 @@ export class SchemaWrite {
       const changed = tidy && differences(opened(found.value, classes), opened(tidy.value, classes))
       if (changed?.every((path) => defaults.some((one) => one.path === path))) return tidy!
       return {
-        reason: `the schema turns ${texts[0].path.slice(1) || 'the value'} into another text, as a hash does, so it would be stored as you gave it. Convert it before the write and let the schema only validate, or use a two-way schema such as z.codec`,
+        reason: `the schema turns ${texts[0].path.slice(1) || 'the value'} into another text, as a hash does, so it would be stored as you gave it. Convert it before the write and let the schema only validate, or use z.codec in a schema without one-way transforms`,
       }
     }
     const [view] = views

@@ -393,12 +393,17 @@ class Scene {
     const sickOwners = this.#sick.filter(({ name }) => owners.includes(name))
     const meetsSick = (host: SimHost) =>
       this.#sick.includes(host) || (sickOwners.length > 0 && !owners.includes(host.name))
+    // Any owner passes the first attempt of an update on to the first one.
+    const isPassedOn =
+      /^(plain )?update$/.test(kind) &&
+      sickOwners.some(({ name }) => name === owners[0]) &&
+      !asked.every(meetsSick)
     return {
       ...{ way, kind, atMs, ms: this.#nowMs - sinceMs, mayWait: mayWait === true },
       error: error ?? (isUnseen ? 'the test has seen no attempt of it' : undefined),
       isMarked: sloppy === true || unordered === true,
       needsSickOwner: kind in KINDS && this.#healthyOwners(bucket, key, needs === 'atomic key').length < 2,
-      attempts: Math.max(1, asked.filter(meetsSick).length),
+      attempts: Math.max(1, asked.filter(meetsSick).length + Number(isPassedOn)),
       delayedMs: this.#delayedMs(asked, sickOwners, sinceMs),
     }
   }

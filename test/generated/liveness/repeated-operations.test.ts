@@ -195,3 +195,22 @@ inWorld('the repeat of a write resolves though its codec gives other bytes each 
   const set = (text: string) => outcomeOf(db.bucket('b', { codec }).set('k', text, { operation: 'evt_1' }))
   t.deepEqual([await set('a'), await set('a'), await set('b')], ['resolved', 'resolved', 'OPERATION_REUSED'])
 })
+
+inWorld(
+  'a removal through a schema is refused while no owner answers',
+  async (t, _, { cluster, network, clients }) => {
+    const schema = z.object({ roles: z.array(z.string()).default([]), n: z.number().default(0) })
+    await clients[0]!.documents('b').set('k', { roles: ['admin'] }, { w: 'all' })
+    const owners = cluster.hosts.filter(({ disk }) => disk.keys().some((key) => key.startsWith('d')))
+    cluster.kill(owners)
+    await network.sleep(15_000)
+    const users = clients[cluster.hosts.findIndex((host) => !owners.includes(host))]!.documents('b', {
+      schema,
+    })
+    const remove = { roles: ['admin'] }
+    t.is(await outcomeOf(users.change('k', { remove })), 'QUORUM_UNMET')
+    t.is(await outcomeOf(users.change('k', { remove, increment: { n: 1 } })), 'QUORUM_UNMET')
+    t.is(await outcomeOf(users.change('k', { increment: { n: 1 } })), 'resolved')
+    t.is(await outcomeOf(users.change('k', { remove })), 'QUORUM_UNMET')
+  },
+)
