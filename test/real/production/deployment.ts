@@ -120,10 +120,10 @@ export class Deployment {
     host.write(CONFIG, JSON.stringify({ ...JSON.parse(host.read(CONFIG)), ...ownKeys(host, keys) }))
   }
 
-  /** Throws unless the unit has also asked the cluster, and got a yes. */
-  async restart(host: Machine): Promise<void> {
+  /** Throws unless the unit has also asked the cluster, and got a yes. `scheme` is what the node speaks afterwards. */
+  async restart(host: Machine, scheme = 'https'): Promise<void> {
     const before = journalOf(host).length
-    await host.run(filledIn(MANUAL.restart, EXAMPLE_ADDRESS, host.address))
+    await host.run(filledIn(MANUAL.restart, `https://${EXAMPLE_ADDRESS}`, `${scheme}://${host.address}`))
     const journal = journalOf(host).slice(before)
     if (!journal.includes(`Ok to stop ${host.name}`) || !journal.includes('ExecStop exited with 0'))
       throw new Error(`the stop guard of ${host.name} has failed:\n${journal}`)

@@ -189,7 +189,7 @@ export class Life {
       cluster.copyRelease(host)
       editUnit?.(host)
       await host.run(MANUAL.upgrade)
-      await cluster.restart(host)
+      await cluster.restart(host, cluster.scheme)
       await host.run(`grep --fixed-strings '${dirname(launcher)}/kernel/' /proc/$(cat /run/rotunda.pid)/maps`)
     }
   }
