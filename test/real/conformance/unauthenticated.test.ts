@@ -33,7 +33,7 @@ async function socketOf(t: ExecutionContext, server: TestServer, headers = {}): 
   return client
 }
 
-test('health checks and the page name addresses only to callers who may see the status', async (t) => {
+test('health checks name addresses only to callers who may see the status, and the page to nobody', async (t) => {
   const callers = [
     [{}, {}, true],
     [{ requireAuth: true }, {}, false],
@@ -44,13 +44,13 @@ test('health checks and the page name addresses only to callers who may see the 
   for (const [options, headers, isTold] of callers) {
     const server = await serverWith(t, options)
     const { address } = server.database.cluster().members[0]!
-    const check = async (method: string, path: string, status: number) => {
+    const check = async (method: string, path: string, status: number, isNamed: boolean = isTold) => {
       const answer = await server.send(method, path, { headers })
       t.is(answer.status, status)
-      t.is(JSON.stringify([answer.headers, answer.text]).includes(address), isTold, `${method} ${path}`)
+      t.is(JSON.stringify([answer.headers, answer.text]).includes(address), isNamed, `${method} ${path}`)
     }
-    await check('GET', '/page', 200)
-    await check('GET', '/page/icon.svg', 200)
+    await check('GET', '/page', 200, false)
+    await check('GET', '/page/icon.svg', 200, false)
     server.database.state = { live: true, ready: true, reasons: [], warnings: [address] }
     await check('GET', '/health/ready', 200)
     server.database.state = { live: false, ready: false, reasons: [address], warnings: [] }

@@ -398,7 +398,7 @@ test.serial(
       [() => bucket.index('a').create({ unique: true } as never), /atomic key/],
       [() => bucket.index('a', { unique: true } as never), /atomic key/],
       [() => bucket.index('a', 'b' as never), /takes { grouped }/],
-      [() => bucket.index('a', { group: true } as never), /it takes grouped/],
+      [() => bucket.index('a', { group: true } as never), /did you mean grouped/],
       [() => bucket.index('a').drop({ grouped: true } as never), /give it to bucket\.index/],
       [() => bucket.index('a').page({ grouped: true } as never), /give it to bucket\.index/],
       [() => bucket.mirror({ index: 'a', equals: 1 } as never), /use index\(field\)/],

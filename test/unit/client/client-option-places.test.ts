@@ -137,7 +137,6 @@ const METHODS: Record<string, [unknown[], object?]> = {
   replace: [['k', { n: 2 }], { version: 1 }],
   update: [['k', (old: object) => ({ ...old, n: 2 })]],
   change: [['k', { increment: { n: 1 } }]],
-  increment: [['k', 1]],
   touch: [['k'], { ttlMs: 1_000 }],
   setMany: [[[['k', { n: 2 }]]]],
   deleteMany: [[['k']]],
@@ -167,6 +166,8 @@ for (const kind of ['bucket', 'documents', 'atomic', 'index']) {
   for (const method of methodsOf(opened(newClient())))
     PLACES[`${kind}.${method}`] = (db, options) => {
       if (method === 'index') return opened(db).index('n', options).count()
+      // Through a schema it is an update, and the stored value is no number.
+      if (method === 'increment') return db.atomic('b').increment('k', 1, options)
       const [given, required] = kind === 'index' ? [[]] : METHODS[method]!
       return opened(db, method === 'clear' ? 'cleared' : 'b')[method](...given, { ...required, ...options })
     }

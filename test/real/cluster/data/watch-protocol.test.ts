@@ -425,7 +425,7 @@ test.serial('events keep any key and value apart from their own syntax', async (
   t.is(told.response.headers.get('access-control-allow-origin'), 'http://localhost:3000')
   const foreign = await events(t, 'kv/h', { origin: 'https://elsewhere.example' })
   t.is(foreign.response.headers.get('access-control-allow-origin'), null)
-  for (const path of ['kv/h/k?r=1', 'kv/h?cursor=1', 'kv/h?initial=no'])
+  for (const path of ['kv/h/k?r=1', 'kv/h?limit=0', 'kv/h?initial=no'])
     t.is((await events(t, path)).response.status, 400)
   t.is((await fetch(`${nodes[0]!.url}/v1/kv/h/k?initial=false`)).status, 400)
 })

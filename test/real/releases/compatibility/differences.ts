@@ -164,6 +164,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: '`--scope read,write:shop-` is refused',
     },
     {
+      file: 'real/conformance/unauthenticated',
+      title: 'health checks and the page name addresses only to callers who may see the status',
+      announced: 'Its security policy now allows `/health/live` at any address.',
+    },
+    {
       file: 'real/conformance/http-page',
       title: 'its policy lets it load its own files, and talk to members alone',
       announced: 'Its security policy now allows `/health/live` at any address.',

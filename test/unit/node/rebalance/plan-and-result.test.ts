@@ -91,8 +91,9 @@ const matches = test.macro((t, zones: string, request: PlanRequest, earlier?: Pl
     const planned = plan.moves.reduce((sum, { to, partitions }) => sum + (to === name ? partitions : 0), 0)
     isNear(`${name} receives`, planned, gained.filter((one) => one === name).length)
   }
-  if (zones === '' && !('zone' in { ...earlier, ...request }))
-    t.like(plan, { zones: undefined, warnings: undefined })
+  if (zones !== '' || 'zone' in { ...earlier, ...request }) return
+  t.is(plan.zones, undefined)
+  t.is(plan.warnings !== undefined, plan.copies.after < plan.copies.before)
 })
 
 for (const zones of ['', 'aabbc']) {
