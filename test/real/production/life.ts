@@ -333,7 +333,9 @@ export class Life {
     for (const host of cluster.hosts) cluster.configure(host, MANUAL.clientCaKeys)
     await cluster.rollingRestart()
     assert.equal(await this.#shop.tryToRead(withoutCertificate), 'UNAUTHENTICATED')
-    await first.run(`${MANUAL.scopesForCertificate}systemctl start rotunda-backup`)
+    await first.run(
+      `${MANUAL.scopesForCertificate}rotunda put carts user-1 good; systemctl start rotunda-backup`,
+    )
     const curl = `curl --fail --silent --cacert ca.pem --cert node.pem --key node.key ${cluster.urlOf(first)}`
     assert.match(await desk.run(`cd ${desk.address}; ${curl}/v1/kv/carts/user-1`), /good/)
   }

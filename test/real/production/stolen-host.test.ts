@@ -40,6 +40,10 @@ needing(NEEDS, canMakeMachines())(
     cpSync(stolen.path('/etc/rotunda'), first.path('stolen'), { recursive: true })
     const invited = await first.run('rotunda invite --secret-file stolen/secret')
     await cluster.lose(stolen)
+    for (const host of cluster.hosts)
+      await cluster.untilRight(async () =>
+        /^n2 .* down /m.test((await host.attempt('rotunda status')).stdout) ? undefined : 'n2 is not down',
+      )
     await cluster.invite(4, 'n4', '--replace n2')
     await settled()
 

@@ -27,9 +27,9 @@ function unavailable(name: string, description: string, title: string, patch: Pa
   return [{ name, description, test: { file: 'unit/node/atomic/availability', title }, patches: [patch] }]
 }
 
-function besideSick(name: string, description: string, state: string, patch: Patch): Canary {
+function besideSick(name: string, description: string, state: string, ...patches: Patch[]): Canary {
   const title = `no call keeps failing or waiting beside ${state}`
-  return { name, description, test: { file: 'generated/liveness/liveness', title }, patches: [patch] }
+  return { name, description, test: { file: 'generated/liveness/liveness', title }, patches }
 }
 
 function besideHealthy(name: string, description: string, habits: string, patch: Patch): Canary {
@@ -225,6 +225,12 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         file: 'src/protocol/liveness/member-health.js',
         find: "owners.filter((owner) => this.of(owner).state !== 'failing')",
         replace: 'owners; return owners',
+      },
+      { file: 'src/node/5-requests/forwarder.js', find: 'return isExact', replace: 'return false' },
+      {
+        file: 'src/node/5-requests/write-route.js',
+        find: 'write.isExact && write.isRepeat',
+        replace: 'false',
       },
     ),
   ],
