@@ -220,7 +220,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     besideSick(
       'late-reruns-stay-with-sick-owners',
       'An update is ordered by an owner that cannot answer in time.',
-      'two owners that are slow to read',
+      'slow links',
       {
         file: 'src/protocol/liveness/member-health.js',
         find: "owners.filter((owner) => this.of(owner).state !== 'failing')",
