@@ -35,11 +35,11 @@ export interface NormalizeOptions {
 /** The fields that `normalize` may overwrite. Undefined without that option. */
 export function namedFields({ normalize }: NormalizeOptions, schema: unknown): readonly string[] | undefined {
   checkOption('normalize', normalize, !normalize || !!schema, 'left out in a bucket without a schema')
-  if (!Array.isArray(normalize)) return normalize ? [] : undefined
+  if (normalize === undefined || typeof normalize === 'boolean') return normalize ? [] : undefined
   checkOption(
     'normalize',
     normalize,
-    normalize.every((field) => typeof field === 'string'),
+    Array.isArray(normalize) && normalize.every((field) => typeof field === 'string'),
     'true or a list of field names',
   )
   return [...normalize]

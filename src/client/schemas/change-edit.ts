@@ -247,6 +247,9 @@ export class ChangeEdit {
     const [stored, read] = [CODECS.json.decode(bytes) as Fields, opened(value, this.#classes)]
     for (const { operator, path, argument, sum, added, kept: twins } of steps) {
       const [kept, shown] = [valueAt(stored, path), valueAt(read, path)]
+      // A schema that coerces would make 1970 or 0 of the null that stands for a removed field.
+      if (operator === 'set' && valueAt(this.#value, path) === null && (shown ?? null) !== null)
+        return { reason: `the schema requires ${path.join('.')}, and takes null for another value` }
       if (twins && Array.isArray(kept)) put(stored, path, [...twins, ...kept.slice(twins.length)])
       const isTwice = (element: unknown, at: number, all: unknown[]) =>
         at >= all.length - added! && all.some((other, place) => place !== at && isSame(other, element))

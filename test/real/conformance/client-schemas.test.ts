@@ -1059,3 +1059,16 @@ test('one add of an element with and without its default stores it once', async 
   await overHttp.documents(name, { schema }).change('k', { add: { items } })
   t.deepEqual(await stored(), { items: [{ sku: 'tea', qty: 1 }] })
 })
+
+test('a required date is not cleared into 1970, and normalize takes no text', async (t) => {
+  const before = { due: '2030-01-01T00:00:00.000Z' }
+  const schema = z.object({ due: z.coerce.date() })
+  const { name, stored } = await opened('documents', schema, before)
+  const cards = db.documents(name, { schema })
+  t.like(await rejection(cards.change('k', { set: { due: null } } as never)), { code: 'CODEC' })
+  await t.throwsAsync(
+    cards.update('k', (card) => card!, { normalize: 'false' } as never),
+    { name: 'TypeError' },
+  )
+  t.deepEqual(await stored(), before)
+})
