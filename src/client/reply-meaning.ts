@@ -57,7 +57,7 @@ export function isRepeatable({ op, unconditional }: Fields): boolean {
   return op !== 'atomic.increment' && !unconditional
 }
 
-/** It acts on whatever its coordinator reads. Begun after its retry, it would undo the next write. */
+/** True for a write without a context. A late first attempt of it would replace whatever was written since its retry. */
 export function isBlind({ op, context, operation }: Fields): boolean {
   return (op === 'put' || op === 'delete' || (op === 'touch' && !!operation)) && !context
 }

@@ -17,7 +17,7 @@ type Found = 'looking' | 'nobody' | MemberJson
 export class Failover {
   readonly #changed: () => void
   #found: Found | undefined
-  /** When to search again, if nobody who was up has answered. */
+  /** When to search again, if no member that was last seen up has answered. */
   #retryMs = Number.POSITIVE_INFINITY
   #leaving: ReturnType<typeof setTimeout> | undefined
 

@@ -1,12 +1,12 @@
 /** `rotunda token create`, `list` and `revoke`. */
-import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { createDurablyNow, writeDurablyNow } from '../../io/durable-file.js'
 import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
 import { type Grant, parseScope } from '../../protocol/tokens/tokens.js'
-import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
+import { hashOf, proofOf } from '../../server/access.js'
+import { newToken } from '../new-token.js'
 import { hasToken, isReadableByAll } from '../remote/credentials.js'
 import { ask, json, postJson } from '../remote/http.js'
 import { printError, printJson, printLine, table } from '../terminal.js'
@@ -26,7 +26,6 @@ interface MadeToken extends Token {
 }
 
 const PATH = '/v1/tokens'
-const TOKEN_BYTES = 32
 
 /** The token is generated locally and only its hash is sent, so an eavesdropper learns nothing useful. */
 export async function createToken(invocation: Invocation): Promise<number> {
@@ -41,7 +40,7 @@ export async function createToken(invocation: Invocation): Promise<number> {
     throw new UsageError('--by-certificate makes no token, and a connection string needs one')
   if (connectTo !== undefined && !connectionString)
     throw new UsageError('--connect-to needs --connection-string')
-  const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}`
+  const token = newToken()
   const draft = connectionString ? stringOfGiven(invocation.settings, token) : token
   // The file comes first: a token that cannot be saved must not take its name in the cluster.
   if (out !== undefined) saveToken(out, draft)

@@ -19,7 +19,7 @@ type Key = string | Uint8Array
 export const MAX_CHANGE_BYTES = 1024 * 1024
 
 export function digestOf(versions: Base['versions']): string {
-  return md5Hex(versions.length === 1 ? versions[0]!.value : concatBytes(versions.map(({ value }) => value)))
+  return md5Hex(concatBytes(versions.map(({ value }) => value)))
 }
 
 export class DocumentWriter<Document> implements KeyWriter {

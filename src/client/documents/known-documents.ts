@@ -12,7 +12,7 @@ import type { RecentValues } from '../schemas/recent-values.js'
 export type KnownDocuments = RecentValues<KnownDocument>
 
 const WARY_CHANGES = 4
-/** A streak ends after so many times the length of its gap. */
+/** A client that changes a document without a break pauses for rivals, after this many times the length of that pause. */
 const STREAK_GAPS = 16
 const MAX_STREAK_MS = 1_000
 const MIN_GAP_MS = 16

@@ -151,8 +151,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     if (task !== undefined && 'status' in task) return this.#end(task, out)
     const { id, self, needed, durableBy, disks, canRelay, ballot } = this.#plan
     if (task === undefined) {
-      const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: self } as const
-      return this.#end(markedIf(outcome.sloppy, nothing), out)
+      return this.#end(markedIf(outcome.sloppy, nothingWritten(self)), out)
     }
     const [placement, hasReadSloppily] = [this.#placement, outcome.sloppy]
     this.#writing = new WriteMachine(
@@ -166,6 +165,11 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   #end(outcome: Written | Failure, out: Effects): void {
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }
+}
+
+/** The answer to a write that had nothing to do. */
+export function nothingWritten(self: string): Written {
+  return { status: 'ok', context: NOTHING, object: undefined, fastest: self }
 }
 
 export function noOwnerRead(n: number): Failure {

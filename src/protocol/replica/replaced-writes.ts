@@ -32,7 +32,7 @@ export class ReplacedWrites {
     this.#unknownMs = startedMs
   }
 
-  /** Call it for each change of a row. Undefined: there is none. */
+  /** Records a change of a row. `before` or `after` is undefined if the key has no row then. */
   note(rowKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     this.#keyHash = hashOf(0, rowKey, 0, rowKey.length)
     if (before !== undefined) forEachSibling(before, objectAt(before), this.#hold)

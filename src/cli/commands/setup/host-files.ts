@@ -11,7 +11,8 @@ import { UsageError } from '../../../config/errors.js'
 import { createDurablyNow, writeDurablyNow } from '../../../io/durable-file.js'
 import { makeDirectory } from '../../../io/files.js'
 import { jsonOrUndefined } from '../../../io/plain-json.js'
-import { hashOf, TOKEN_PREFIX } from '../../../server/access.js'
+import { hashOf } from '../../../server/access.js'
+import { newToken } from '../../new-token.js'
 import { printError, printLine, shellWord } from '../../terminal.js'
 import type { FileSettings, HostSettings } from './host-settings.js'
 import { installUnit, serviceUser, usesSystemd } from './systemd.js'
@@ -31,9 +32,16 @@ export type FileName = keyof typeof MODES | 'join.key'
 
 export class HostFiles {
   readonly #host: HostSettings
+  #knownUser: ReturnType<typeof serviceUser> | undefined
 
   constructor(host: HostSettings) {
     this.#host = host
+  }
+
+  /** The unit's user, which the first use creates. Undefined without systemd. */
+  get #user() {
+    this.#knownUser ??= usesSystemd(this.#host) ? serviceUser(this.#host) : undefined
+    return this.#knownUser
   }
 
   path(name: FileName): string {
@@ -69,8 +77,7 @@ export class HostFiles {
   /** Makes the user and the directories. It comes before an invitation is used up. */
   prepare(): void {
     const { directory, node } = this.#host
-    const user = usesSystemd(this.#host) ? serviceUser(this.#host) : undefined
-    const mode = user === undefined ? 0o700 : 0o755
+    const mode = this.#user === undefined ? 0o700 : 0o755
     // The operator's umask must not lock the node's user out.
     process.umask(0o022)
     for (const path of [directory, dirname(node.dataDirectory)]) makeDirectory(path, mode)
@@ -101,12 +108,12 @@ export class HostFiles {
   }
 
   orderFirstStart(first: Omit<FirstStart, 'tokens'>): void {
-    const hash = (name: FileName) => hashOf(this.keep(name, () => `${TOKEN_PREFIX}${randomText()}\n`).trim())
+    const hash = (name: FileName) => hashOf(this.keep(name, () => `${newToken()}\n`).trim())
     const tokens = { status: hash('status.token'), admin: hash('admin.token') }
     const { dataDirectory } = this.#host.node
     writeDurablyNow(firstStartPath(dataDirectory), `${JSON.stringify({ ...first, tokens })}\n`)
-    if (!usesSystemd(this.#host)) return
-    const { uid, gid } = serviceUser(this.#host)
+    if (this.#user === undefined) return
+    const { uid, gid } = this.#user
     for (const path of [dataDirectory, firstStartPath(dataDirectory)]) chownSync(path, uid, gid)
   }
 
@@ -114,8 +121,8 @@ export class HostFiles {
   async finish(did: string, then: string): Promise<void> {
     const config = shellWord(this.path('config.json'))
     let steps = [`rotunda start --config ${config}`, `export ROTUNDA_CONFIG=${config}`]
-    if (usesSystemd(this.#host)) {
-      const { gid } = serviceUser(this.#host)
+    if (this.#user !== undefined) {
+      const { gid } = this.#user
       for (const [name, mode] of Object.entries(MODES) as [FileName, number][]) {
         if (!this.has(name)) continue
         chownSync(this.path(name), -1, gid)

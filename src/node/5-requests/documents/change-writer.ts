@@ -3,6 +3,7 @@
 import { decodeObject, readContext, splitRowKey } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { markedIf, quorum, quorumOf, withinZone } from '../../../protocol/coordinator/quorum.js'
+import { nothingWritten } from '../../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite, Written } from '../../../protocol/coordinator/write-plan.js'
 import { ChangeMachine } from '../../../protocol/documents/change-machine.js'
 import { hashOf } from '../../../protocol/documents/document.js'
@@ -165,10 +166,6 @@ function authorOf(self: string, placement: Placement): number {
 
 function zoneAmongSeveral(self: string, { owners, zones }: Placement): string | undefined {
   return zones?.span(owners) ? zones.of(self) : undefined
-}
-
-function nothingWritten(self: string): Written {
-  return { status: 'ok', context: NOTHING, object: undefined, fastest: self }
 }
 
 const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'
