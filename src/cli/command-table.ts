@@ -205,6 +205,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'keyField',
       'pad',
       'columns',
+      'headerLine',
       'shortRows',
       'dialect',
       'null',

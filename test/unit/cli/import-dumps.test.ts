@@ -27,8 +27,13 @@ const DUMPS: [file: string, writtenBy: string, flags: Flags, advice: RegExp][] =
     { dialect: 'postgres-csv' },
     /--dialect postgres-csv.*--types \S*at:time/,
   ],
-  ['postgres.tsv', 'COPY … (HEADER)', {}, /text dump.*--types \S*at:time.*--pad id:10/],
-  ['postgres-bare.tsv', 'COPY', { columns }, /--columns/],
+  [
+    'postgres.tsv',
+    'COPY … (HEADER)',
+    { dialect: 'postgres-text' },
+    /^line \d of f has [^|]*--dialect postgres-text[^|]*$/,
+  ],
+  ['postgres-bare.tsv', 'COPY', { columns, dialect: 'postgres-text' }, /--columns/],
   ['postgres.ndjson', 'row_to_json', {}, /--types at:time/],
   ['postgres-array.txt', 'json_agg', {}, /--types at:time/],
   ['postgres-copy-json.txt', 'COPY of row_to_json', { dialect: 'postgres-text' }, /--dialect postgres-text/],
@@ -64,11 +69,19 @@ const MONGO =
   '{"_id":{"$oid":"6f"},"at":[{"$date":{"$numberLong":"-1"}},{"$date":"2030-01-02T03:04:05Z"}],"n":{"$numberLong":"9007199254740993"}}'
 const DYNAMO =
   '{"Item":{"id":{"S":"a"},"m":{"M":{"S":{"L":[{"N":"1.50"},{"NULL":true},{"BOOL":false}]}}},"s":{"NS":["1"]}}}'
+const STRAY = 'id\ta\n1\t"x\n2\tC:\\U 27"\n'
+const SORTED = 'b,x\nid,a\nz,y\n'
 const SAVED_EXPORT = "key,ok,n,zip\r\na,TRUE,5,53111\r\n'+49,,,"
 
 const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flags][] = [
   ['a plain table gets no note', 'id\ta\tNo.\n1\tC:\\Users\t2030-01-02T03:04:05.000Z', /^1 [^|]*$/],
   ['backslashes alone do not make a dump', 'id\ta\n1\tC:\\temp', /--dialect mysql\|1 .*C:\\\\temp/],
+  [
+    '\\N in TSV is refused before any record',
+    'id\ta\n1\tx\n2\t\\N',
+    /^line 3 of f has \\N.*postgres-text.*--null.*--dialect plain$/,
+  ],
+  ['\\N among numbers is refused too', 'id\tn\n1\t2\n2\t\\N', /^line 3 of f has \\N/, { numbers: ['n'] }],
   ['--dialect plain keeps \\N', 'id\ta\n1\t\\N', '1 {"id":"1","a":"\\\\N"}', { dialect: 'plain' }],
   [
     'a \\N beyond the sample ends the import',
@@ -80,7 +93,12 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     'id\ta\n1\t"Hi"',
     /^cells of "a" lose their double quotes, as in line 2/,
   ],
-  ['a dump may have CRLF and an end marker', 'id\ta\r\n1\t\\N\r\n\\.\r\n', /\|1 {"id":"1","a":null}$/],
+  [
+    'a dump may have CRLF and an end marker',
+    'id\ta\r\n1\t\\N\r\n\\.\r\n',
+    /\|1 {"id":"1","a":null}$/,
+    { dialect: 'postgres-text' },
+  ],
   [
     'an unknown escape is reported',
     'id\ta\n1\tC:\\Users',
@@ -88,7 +106,12 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     { dialect: 'mysql' },
   ],
   ['--null spares quoted cells', 'id,a,b\n1,"NA",NA', '1 {"id":"1","a":"NA","b":null}', { null: 'NA' }],
-  ['--numbers leaves a NULL out', 'id\tn\n1\t\\N', /\|1 {"id":"1"}$/, { numbers: ['n'] }],
+  [
+    '--numbers leaves a NULL out',
+    'id\tn\n1\t\\N',
+    /\|1 {"id":"1"}$/,
+    { numbers: ['n'], dialect: 'postgres-text' },
+  ],
   ['an SQL script is refused', '--\n-- PostgreSQL database dump\n', /^f is an SQL script/],
   ['the aligned output of psql is refused', ' id | a\n----+---\n  1 | x', /^f is a table drawn.*\\copy/],
   ['the header ID is found, before a cell id', 'ID,lang\n1,id', /column "ID".*\|1 {"ID":"1","lang":"id"}$/],
@@ -254,10 +277,46 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
   ['a key without its spaces gets a note', 'id\na ', /^"id" has.*--types id:text\|a {"id":"a "}$/],
   ['the type text keeps the spaces of a key', 'id\na ', 'a  {"id":"a "}', typed('id:text')],
   [
-    'a stray quote in TSV joins no rows',
-    'id\ta\tb\n1\t"x\ty\n2\tx\ty\n3\t27"\ty\n',
-    /^the double quotes in f are read as text[^|]*\|1 {"id":"1","a":"\\"x","b":"y"}\|2 [^|]*\|3 /,
+    'a quote in TSV that is never closed is text',
+    'id\ta\n1\t"x\n2\ty\n',
+    '1 {"id":"1","a":"\\"x"}|2 {"id":"2","a":"y"}',
   ],
+  [
+    'quotes in TSV that would break a row are text',
+    'id\ta\tb\n1\t"x\ty"\n',
+    '1 {"id":"1","a":"\\"x","b":"y\\""}',
+  ],
+  ['quotes that may join rows are refused', STRAY, /^line 2 [^|]*--dialect unquoted[^|]*--dialect plain$/],
+  [
+    '--dialect unquoted keeps them',
+    STRAY,
+    '1 {"id":"1","a":"\\"x"}|2 {"id":"2","a":"C:\\\\U 27\\""}',
+    { dialect: 'unquoted' },
+  ],
+  ['--dialect plain joins the rows', STRAY, /\|1 {"id":"1","a":"x\\n2\\tC:\\\\U 27"}$/, { dialect: 'plain' }],
+  [
+    'a quoted cell makes a stray quote a fault',
+    'id\ta\n1\t"a ""b"""\n2\t"x\n3\ty\n',
+    /line 3 of f: .*never closed.*--dialect unquoted/,
+  ],
+  [
+    'records above the header are refused',
+    SORTED,
+    /^line 2 of f .* line 1 may be a record.*--header-line 2.*--columns id,a$/,
+  ],
+  ['--header-line leaves them out', SORTED, 'z {"id":"z","a":"y"}', { headerLine: 2 }],
+  ['--columns stores them', SORTED, 'b {"id":"b","a":"x"}|z {"id":"z","a":"y"}', { columns: ['id', 'a'] }],
+  [
+    'a sparse record above the header is refused',
+    'b,x,,,\nid,a,b,c,d\nz,,y,,\n',
+    /^line 2 .*--header-line 2/,
+  ],
+  [
+    'a title of two cells above full rows is left out',
+    'Saved,May,,,\nid,a,b,c,d\nz,v,w,x,y\n',
+    /^line 2 of f is the header[^|]*\|z /,
+  ],
+  ['--header-line must name a header', SORTED, /^f has no header.*line 1 has "b", "x"/, { headerLine: 1 }],
   [
     'a stray quote beyond the sample ends the import',
     `id\ta\n1\t${'x'.repeat(300_000)}\n2\t"x\n3\t27"\n`,

@@ -86,7 +86,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     waitForCompaction: 'true', cancelCompaction: 'true',
     waitForIndex: 'true', index: 'f', equals: '1', oneOf: '[1]', fromTerm: '1', below: '2', startsWith: '"a"',
     keyField: 'a,b', numbers: 'c', decimal: 'comma', encoding: 'latin2',
-    pad: 'a:8', columns: 'a,b', dialect: 'mysql', null: 'NA', nest: 'true', shortRows: 'true', types: 'a:time,b:json', timeZone: 'UTC', repeatedHour: 'later',
+    pad: 'a:8', columns: 'a,b', dialect: 'mysql', null: 'NA', nest: 'true', headerLine: '3', shortRows: 'true', types: 'a:time,b:json', timeZone: 'UTC', repeatedHour: 'later',
     exact: 'true', anonymousNarrowTokens: 'true', noInitial: 'true', cursor: 'c', atomic: 'true',
     requireAuth: 'true', under: 'a/', seconds: '5', inFlight: '7', benchValueBytes: '5', keys: '9', reads: '90', rate: '8', tokenFile: 't', out: 'o', scope: 'read:a,write:a', ends: '2030-01-31',
   } // biome-ignore format: one table

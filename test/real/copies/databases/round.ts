@@ -59,7 +59,7 @@ export class Round {
     if (this.#namesEdit && /"word".* further rows/.test(said)) return wrong
     assert.ok(this.#rows.length <= refusals.length + this.#stored.size, 'rows are missing')
     // A file that is read in the wrong dialect may differ anywhere.
-    const lacksDialect = /--dialect mongodb stores|quotes in \S+ are read as text/.test(said)
+    const lacksDialect = said.includes('--dialect mongodb stores')
     for (const { path, isCut, text } of wrong) {
       // The name may have kept its quotes.
       const names = [path, `"${path}"`].map((name) => JSON.stringify(name))

@@ -3,7 +3,7 @@ import { CsvError, type Options, Parser } from 'csv-parse'
 import { parse } from 'csv-parse/sync'
 import { limits } from '../../../../common/limits.js'
 import { Fault } from '../../../../config/errors.js'
-import { DUMP_ADVICE, lineBreaksIn, quoted, type Row, type RowReader } from './record.js'
+import { DUMP_ADVICE, lineBreaksIn, quoted, type Row, type RowReader, UNQUOTED_ADVICE } from './record.js'
 
 const CAUSES: Readonly<Record<string, string>> = {
   CSV_QUOTE_NOT_CLOSED: 'a double quote is never closed',
@@ -37,7 +37,12 @@ class KeepingParser extends Parser {
 
 /** `ltrim`: spaces after a delimiter are no part of a cell. Without `hasQuotes`, double quotes are text. */
 export function csvReader(sample: string, delimiter: string, ltrim: boolean, hasQuotes = true): RowReader {
-  const advice = delimiter === '\t' || sample.includes('\\"') ? `; ${DUMP_ADVICE}` : ''
+  const advice =
+    delimiter === '\t'
+      ? `; ${UNQUOTED_ADVICE}; ${DUMP_ADVICE}`
+      : sample.includes('\\"')
+        ? `; ${DUMP_ADVICE}`
+        : ''
   const options: Options = {
     delimiter,
     ltrim,
@@ -74,6 +79,7 @@ export function csvReader(sample: string, delimiter: string, ltrim: boolean, has
       if (failure) throw failure
     },
     faultOf({ cells, raw, line }) {
+      if (!hasQuotes) return undefined
       // The parser keeps the quotes of a cell that is quoted wrongly. TSV often quotes nothing, so there they may be text.
       const broken = cells.find((cell) => cell[0] === '"' && !raw.includes(inQuotes(cell)))
       if (broken === undefined || (delimiter === '\t' && !/[\t\r\n]/.test(broken))) return undefined

@@ -36,13 +36,14 @@ export function jsonRecords(source: AsyncIterable<Buffer>, sample: string, optio
   }
 }
 
-function refuseTableFlags({ name, numbers, dialect, null: nullText }: RecordOptions): void {
+function refuseTableFlags({ name, numbers, dialect, null: nullText, headerLine }: RecordOptions): void {
   if (numbers?.length)
     throw new UsageError(
       `--numbers is for CSV and TSV, but ${name} is JSON, whose values keep their types; --types converts them`,
     )
   if (dialect === 'rotunda') throw new UsageError(`--dialect rotunda is for tables: ${EXPORT_ADVICE}`)
-  const flag = nullText !== undefined ? '--null' : dialect === 'postgres-csv' && `--dialect ${dialect}`
+  const ofDialect = (dialect === 'postgres-csv' || dialect === 'unquoted') && `--dialect ${dialect}`
+  const flag = nullText !== undefined ? '--null' : headerLine ? '--header-line' : ofDialect
   if (flag) throw new UsageError(`${flag} is for CSV and TSV, but ${name} is JSON`)
 }
 

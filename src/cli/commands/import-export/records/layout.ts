@@ -6,9 +6,16 @@ import { Fault, UsageError } from '../../../../config/errors.js'
 import { shellWord } from '../../../terminal.js'
 import { type ExportedColumns, exportedColumns } from '../exported-table.js'
 import { csvReader, isTabRows } from './csv-rows.js'
-import { dumpReader, unknownEscapeIn } from './dump-rows.js'
+import { dumpReader } from './dump-rows.js'
 import type { RecordOptions } from './options.js'
 import { DUMP_ADVICE, ENCLOSED_ADVICE, namesText, type Row, type RowReader } from './record.js'
+
+/** The beginning of a file, up to the end of a line. */
+export interface Sample {
+  readonly text: string
+  readonly hasBom: boolean
+  readonly isWhole: boolean
+}
 
 export interface Layout {
   readonly reader: RowReader
@@ -29,8 +36,6 @@ export interface Layout {
 const DELIMITERS = [',', ';', '\t', '|']
 const MAX_TITLE_ROWS = 50
 const NULL_CELL = /(^|[\t,;|])\\N([\t,;|]|$)/m
-/** A quoted header, or a quoted cell with a doubled quote or a line break. */
-const QUOTED_TSV = /^"|\t"[^"\t]*(""|\n[^"\t]*"[\t\r\n])/
 
 export const isBlank = (cell: string): boolean => cell.trim() === ''
 export const nameIn = (cell: string): string => cell.trim().normalize()
@@ -39,41 +44,29 @@ export const columnName = (cell: string, at: number): string => nameIn(cell) || 
 export const folded = (cell: string): string => nameIn(cell).toLowerCase()
 
 /** Throws Fault if the file is no table with the key's columns. */
-export function layoutOf(sample: string, hasBom: boolean, options: RecordOptions): Layout {
-  const { name, notes, columns = [] } = options
+export function layoutOf({ text: sample, hasBom, isWhole }: Sample, options: RecordOptions): Layout {
+  const { name, columns = [], dialect: given } = options
   if (/^(.*\r?\n)?-- (PostgreSQL database|MySQL|MariaDB) dump/.test(sample))
     throw new Fault(`${name} is an SQL script: write each table as CSV or text, with \\copy or mysql --batch`)
   if (/^(.*\|.*\r?\n-+\+|\+-)[-+]+\r?\n/.test(sample))
     throw new Fault(
       `${name} is a table drawn for a terminal: write it with \\copy … csv header, or with mysql --batch`,
     )
-  // An export has a byte-order mark, and no database writes one.
-  const isDump =
-    !hasBom && options.dialect === undefined && options.null === undefined && looksLikeDump(sample)
-  if (isDump)
-    notes.say(
-      `${name} is read as the text dump of a database: \\N is null, and \\n a line break; --dialect plain keeps backslashes`,
-    )
-  const given = isDump ? 'postgres-text' : options.dialect
   refuseMistypedNull(sample, options)
   const readers = DELIMITERS.flatMap((delimiter) => {
+    if (given === 'unquoted') return csvReader(sample, delimiter, false, false)
     if (given === 'mysql' || given === 'postgres-text') {
-      const hasQuotes = (given === 'mysql' || isDump) && isEnclosed(sample, delimiter, columns.length > 0)
+      const hasQuotes = given === 'mysql' && isEnclosed(sample, delimiter, columns.length > 0)
       return dumpReader(sample, delimiter, hasQuotes, columns.length || undefined)
     }
     const mayBeSpaced = delimiter !== '\t' && given !== 'postgres-csv'
     return (mayBeSpaced ? [false, true] : [false]).map((ltrim) => csvReader(sample, delimiter, ltrim))
   })
   const { reader: found, row: header } = (columns.length > 0 ? givenHeader : foundHeader)(readers, options)
-  const hasStray = given === undefined && hasStrayQuote(sample, found, header)
-  if (hasStray)
-    notes.say(
-      `the double quotes in ${name} are read as text, since they would join cells or rows; --dialect plain reads them as quotes`,
-    )
-  const reader = hasStray ? csvReader(sample, '\t', false, false) : found
+  const isUnquoted = given === undefined && cannotBeQuoted({ text: sample, isWhole }, found, header, options)
+  const reader = isUnquoted ? csvReader(sample, '\t', false, false) : found
   const all = reader.sampled()
-  if (all.some(({ line, cells }) => line < header.line && !cells.every(isBlank)))
-    notes.say(`line ${header.line} of ${name} is the header; the lines above it are left out`)
+  if (!options.headerLine) checkTitle(all, header, options)
   const exported = (given ? given === 'rotunda' : hasBom)
     ? exportedColumns(header.cells, header.raw, reader.delimiter)
     : undefined
@@ -107,23 +100,44 @@ function refuseMistypedNull(sample: string, { null: text, name }: RecordOptions)
     )
 }
 
-/** True for TSV whose lines are all whole rows, unless its quotes are read. */
-function hasStrayQuote(sample: string, reader: RowReader, header: Row): boolean {
+/** Lines above the header are a title, unless one is filled like a record: sorting a file moves its header down. */
+function checkTitle(all: readonly Row[], header: Row, { name, notes, shortRows }: RecordOptions): void {
+  const filledIn = ({ cells }: Row) => cells.filter((cell) => !isBlank(cell)).length
+  const rows = all.filter((row) => filledIn(row) > 0)
+  const above = rows.filter(({ line }) => line < header.line)
+  if (above.length === 0) return
+  const width = header.cells.findLastIndex((cell) => !isBlank(cell)) + 1
+  const fits = ({ cells }: Row) => (cells.length < width ? shortRows : cells.slice(width).every(isBlank))
+  const isFilled = (count: number) =>
+    count > width / 2 || (count > 1 && rows.some((row) => row.line > header.line && filledIn(row) <= count))
+  const record = above.find((row) => fits(row) && isFilled(filledIn(row)))
+  if (record)
+    throw new Fault(
+      `line ${header.line} of ${name} looks like the header, but line ${record.line} may be a record: to leave out the lines above the header, give --header-line ${header.line}; to store them, give --columns ${shellWord(header.cells.slice(0, width).map(columnName).join())}`,
+    )
+  notes.say(`line ${header.line} of ${name} is the header; the lines above it are left out`)
+}
+
+/**
+ * True for TSV whose quotes can only be text: each line is a whole row, no cell stands in quotes, and read as quotes
+ * they would break rows. Where both readings are possible, the table refuses the rows that quotes would join.
+ */
+function cannotBeQuoted(
+  { text, isWhole }: Omit<Sample, 'hasBom'>,
+  reader: RowReader,
+  header: Row,
+  { shortRows }: RecordOptions,
+): boolean {
   const { length } = header.cells
-  if (
-    reader.delimiter !== '\t' ||
-    header.raw.includes('"') ||
-    !sample.includes('"') ||
-    !isTabRows(sample, length)
-  )
-    return false
+  if (reader.delimiter !== '\t' || header.raw.includes('"') || !text.includes('"')) return false
+  if (!isTabRows(text, length) || /(^|\t)"([^"\t\r\n]|"")*"(\t|$)/m.test(text)) return false
+  const linesIn = (part: string) => part.split(/[\r\n]/).filter((line) => !isBlank(line)).length
   const rows = reader.sampled().filter(({ raw }) => !isBlank(raw))
-  // A quote that is still open in the last line may be closed beyond the sample.
-  const lines = sample.split(/\r\n?|\n/).filter((line) => !isBlank(line))
-  return (
-    rows.length < lines.length - 1 ||
-    rows.some(({ cells, raw }) => cells.length !== length || isTabRows(raw, length))
-  )
+  // An open quote may be closed beyond the sample. In the last line, it may be that of a file that was cut off.
+  const isNeverClosed = isWhole && rows.reduce((sum, { raw }) => sum + linesIn(raw), 1) < linesIn(text)
+  const isBroken = (row: Row) =>
+    (row.cells.length < length ? !shortRows : row.cells.length > length) || reader.faultOf(row)
+  return isNeverClosed || rows.some(isBroken)
 }
 
 /** With `ENCLOSED BY`, MySQL leaves only numbers, bits and NULL without quotes. */
@@ -131,16 +145,6 @@ export function hasBareText(rows: readonly Row[]): boolean {
   return rows.some(
     ({ written, raw }) =>
       !isBlank(raw) && written!.some((cell) => !/^("|\\?[^\p{L} ]$|\\N$|NULL$|[-\d.e+]+$)/u.test(cell)),
-  )
-}
-
-/** Escapes alone prove nothing, since `C:\temp` has one. */
-function looksLikeDump(sample: string): boolean {
-  return (
-    /^[^\n,;"]*\t/.test(sample) &&
-    /\t\\N(\t|$)|^\\N\t/m.test(sample) &&
-    !QUOTED_TSV.test(sample) &&
-    !unknownEscapeIn(sample)
   )
 }
 
@@ -161,17 +165,18 @@ function isEnclosed(sample: string, delimiter: string, mayLackHeader: boolean): 
   })
 }
 
-function candidates(readers: readonly RowReader[]) {
+function candidates(readers: readonly RowReader[], count = MAX_TITLE_ROWS) {
   return readers.flatMap((reader) =>
     reader
-      .sampled(MAX_TITLE_ROWS)
+      .sampled(count)
       .map((row) => ({ reader, row, width: row.cells.filter((cell) => !isBlank(cell)).length })),
   )
 }
 
 /** The delimiter is the one that gives most rows a cell for each of `--columns`. */
 function givenHeader(readers: readonly RowReader[], options: RecordOptions) {
-  const { columns = [], name, dialect } = options
+  const { columns = [], name, dialect, headerLine } = options
+  if (headerLine) throw new UsageError('--columns is for a table without a header: leave out --header-line')
   const all = candidates(readers).filter(({ width }) => width > 0)
   const fitting = all.filter(({ row }) => row.cells.length === columns.length)
   const fits = (one: RowReader) => fitting.filter(({ reader }) => reader === one).length
@@ -210,8 +215,8 @@ function checkNoHeader(readings: readonly Row[], { columns = [], name, notes }: 
     notes.say(`each line of ${name} is read as one cell; if it has more, give --columns the names of all`)
 }
 
-function foundHeader(readers: readonly RowReader[], { keyField, name }: RecordOptions) {
-  const all = candidates(readers)
+function foundHeader(readers: readonly RowReader[], { keyField, name, headerLine }: RecordOptions) {
+  const all = candidates(readers, headerLine).filter(({ row }) => row.line === (headerLine ?? row.line))
   type Candidate = (typeof all)[number]
   // A header such as `id, name` has a space after each delimiter, and so have its rows. Another reader drops them.
   const isSpaced = ({ reader, row }: Candidate) =>
@@ -244,7 +249,9 @@ function foundHeader(readers: readonly RowReader[], { keyField, name }: RecordOp
   const [likely] = all.filter((one) => 2 * reach(one) >= most).sort((a, b) => a.row.line - b.row.line)
   const seen = likely
     ? `line ${likely.row.line} has ${namesText(likely.row.cells.map(columnName))}`
-    : 'line 1 has a double quote that is never closed'
+    : headerLine
+      ? `no row begins in line ${headerLine}`
+      : 'line 1 has a double quote that is never closed'
   throw new Fault(
     `${name} has no header with the --key-field ${namesText(keyField)}; ${seen}. If it has no header at all, name its columns with --columns NAME,…`,
   )

@@ -11,6 +11,7 @@ export const RECORD_SETTINGS = [
   'dialect',
   'null',
   'columns',
+  'headerLine',
   'shortRows',
   'pad',
   'nest',

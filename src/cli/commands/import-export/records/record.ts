@@ -54,3 +54,4 @@ export const ENCLOSED_ADVICE = `write the file with INTO OUTFILE … FIELDS TERM
 export const KEY_ADVICE =
   'give a --key-field that has a value of its own in each, or several fields that have'
 export const DUMP_ADVICE = 'for the text dump of a database, give --dialect postgres-text or --dialect mysql'
+export const UNQUOTED_ADVICE = 'if its quotes and backslashes are text, give --dialect unquoted'

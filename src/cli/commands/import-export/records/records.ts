@@ -84,9 +84,15 @@ async function parsed(
         `line 1 of ${name} must begin with [ or {, not ${quoted(sample.trim().split('\n', 1)[0]!)}`,
       )
     // The last line of the sample may end within a number.
-    const end =
-      text.first.length < SAMPLE_BYTES ? 0 : Math.max(sample.lastIndexOf('\n'), sample.lastIndexOf('\r')) + 1
-    return { records: tableRecords(blocks, sample.slice(0, end || undefined), start > 0, options) }
+    const isWhole = text.first.length < SAMPLE_BYTES
+    const end = isWhole ? 0 : Math.max(sample.lastIndexOf('\n'), sample.lastIndexOf('\r')) + 1
+    return {
+      records: tableRecords(
+        blocks,
+        { text: sample.slice(0, end || undefined), hasBom: start > 0, isWhole },
+        options,
+      ),
+    }
   }
   return jsonRecords(blocks, sample, options)
 }

@@ -7,7 +7,7 @@ import { fieldIn, unguarded } from '../exported-table.js'
 import { ColumnNotes } from './column-notes.js'
 import { isTabRows, writtenCells } from './csv-rows.js'
 import { keyJoiner } from './keys.js'
-import { columnName, folded, isBlank, type Layout, layoutOf, nameIn } from './layout.js'
+import { columnName, folded, isBlank, type Layout, layoutOf, nameIn, type Sample } from './layout.js'
 import { nested } from './nest.js'
 import { typesFlag } from './notes.js'
 import { markOf } from './numbers.js'
@@ -20,6 +20,7 @@ import {
   quoted,
   type Row,
   type SourceRecord,
+  UNQUOTED_ADVICE,
 } from './record.js'
 import { type Converter, converterOf } from './types.js'
 
@@ -28,18 +29,17 @@ const EXPORT_ADVICE =
 /** What a spreadsheet leaves of a number that it finds too long. */
 const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/
 
-/** `sample`: the beginning of `source`. Throws Fault if there is no header, or the rest of the file cannot be read. */
+/** Throws Fault if there is no header, or the rest of the file cannot be read. */
 export async function* tableRecords(
   source: AsyncIterable<Buffer>,
-  sample: string,
-  hasBom: boolean,
+  sample: Sample,
   options: RecordOptions,
 ): AsyncGenerator<SourceRecord> {
   if (options.dialect === 'mongodb' || options.dialect === 'dynamodb')
     throw new UsageError(
       `--dialect ${options.dialect} is for JSON, but ${options.name} is a table: ${options.dialect === 'mongodb' ? 'run mongoexport without --type=csv, or ' : ''}leave out --dialect`,
     )
-  const layout = layoutOf(sample, hasBom, options)
+  const layout = layoutOf(sample, options)
   const table = new Table(layout, options)
   for await (const rows of layout.reader.batches(source, options.name))
     for (const row of rows) if (table.isData(row)) yield table.recordOf(row)
@@ -202,15 +202,15 @@ class Table {
       isTabRows(row.raw, header.cells.length)
     )
       throw refusal(
-        `a double quote that joins several whole rows; ${DUMP_ADVICE}; if they are one, --dialect plain`,
+        `a double quote that joins several whole rows: ${UNQUOTED_ADVICE}; ${DUMP_ADVICE}; if the rows are one, --dialect plain`,
       )
     for (const { at, type = 'text' } of this.#columns) {
-      const cell = type === 'text' ? (row.cells[at] ?? '') : ''
-      if (mayBeExport && unguarded(cell) !== cell)
+      const cell = row.cells[at] ?? ''
+      if (mayBeExport && type === 'text' && unguarded(cell) !== cell)
         throw refusal(`${quoted(cell)} with an apostrophe in front; ${EXPORT_ADVICE}`)
       if (hasTabs && cell === '\\N' && nullText === undefined && writtenCells(row)[at] === cell)
         throw refusal(
-          `\\N: to store it as null, give --null '\\N'; ${DUMP_ADVICE}; to keep it, --dialect plain`,
+          `\\N, which may be null or text: ${DUMP_ADVICE}; to store it as null and keep other backslashes, --null '\\N'; to keep it, --dialect plain`,
         )
     }
   }
