@@ -1,8 +1,7 @@
 /** Gives a member's invitations their file in the data directory, and what they hand to a new host. */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { limits } from '../common/limits.js'
-import type { NodeConfig } from '../config/node-config.js'
+import { type NodeConfig, sharedSettings } from '../config/node-config.js'
 import type { RenewedCertificate } from '../io/certificate.js'
 import { writeDurably } from '../io/durable-file.js'
 import { jsonOrUndefined } from '../io/plain-json.js'
@@ -17,17 +16,11 @@ export async function invitationPorts(
   const path = join(config.dataDirectory, 'invitations')
   // Without the file, or with a damaged one, no invitation is valid.
   const found = jsonOrUndefined(await readFile(path, 'utf8').catch(() => ''))
-  const { peerLinks, valueBytes, allowHosts, allowOrigins } = config
   return {
     stored: Array.isArray(found) && found.every(isRecord) ? found : [],
     save: (records) => writeDurably(path, `${JSON.stringify(records)}\n`),
     authority: () => certificate.authority,
-    settings: {
-      ...(peerLinks !== 'encrypted' && { peerLinks }),
-      ...(valueBytes !== limits.valueBytes && { valueBytes }),
-      ...(allowHosts.length > 0 && { allowHost: allowHosts }),
-      ...(allowOrigins.length > 0 && { allowOrigin: allowOrigins }),
-    },
+    settings: sharedSettings(config),
   }
 }
 

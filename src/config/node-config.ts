@@ -2,6 +2,7 @@
 
 import { networkInterfaces } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { limits } from '../common/limits.js'
 import { EXPOSURES } from '../common/status/access.js'
 import { type CertificateFiles, EVERY_ADDRESS } from '../io/certificate.js'
 import { findSecret, type Secret, SecretError } from '../io/secret.js'
@@ -267,4 +268,14 @@ export function exposure({
     ...(requireAuth || requireClientCertificate ? [] : [EXPOSURES.open]),
     ...(tls === undefined ? [EXPOSURES.clear] : []),
   ]
+}
+
+/** What a new host takes over from the member that invites it, by the names in a configuration file. Defaults are undefined. */
+export function sharedSettings({ peerLinks, valueBytes, allowHosts, allowOrigins }: NodeConfig) {
+  return {
+    peerLinks: peerLinks === 'encrypted' ? undefined : peerLinks,
+    valueBytes: valueBytes === limits.valueBytes ? undefined : valueBytes,
+    allowHost: allowHosts.length > 0 ? allowHosts : undefined,
+    allowOrigin: allowOrigins.length > 0 ? allowOrigins : undefined,
+  }
 }

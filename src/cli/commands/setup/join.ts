@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { hasData } from '../../../assembly/data-directory.js'
 import { Fault, UsageError } from '../../../config/errors.js'
+import { sharedSettings } from '../../../config/node-config.js'
 import { hostPortText, reachableHostPort } from '../../../config/parsers.js'
 import type { Invocation } from '../../../config/settings.js'
 import { parseInvitation } from '../../../formats/invitation.js'
@@ -26,7 +27,6 @@ interface Granted {
   readonly settings: FileSettings
 }
 
-const SHARED = ['peerLinks', 'valueBytes', 'allowHost', 'allowOrigin'] as const
 const THEN = 'See it take its share of the data:\n  rotunda status'
 
 export async function join(invocation: Invocation): Promise<number> {
@@ -46,10 +46,12 @@ export async function join(invocation: Invocation): Promise<number> {
     // The key is on the disk before the member sees it, so this host can always ask again.
     const key = files.keep('join.key', () => randomBytes(32).toString('hex'))
     const granted = await redeem(invitation, key, name)
-    const shared = SHARED.filter((one) => one in granted.settings && !(one in host.file))
+    const shared = Object.entries(granted.settings).filter(
+      ([one]) => one in sharedSettings(host.node) && !(one in host.file),
+    )
     const file = {
       ...host.file,
-      ...Object.fromEntries(shared.map((one) => [one, granted.settings[one]])),
+      ...Object.fromEntries(shared),
       join: [...new Set([...granted.join, ...(host.file.join as string[])])],
     }
     configOf(file)
