@@ -253,6 +253,8 @@ export const REASONS = {
   'still-moving': 'A change of the cluster must wait for the partitions of an earlier one.',
   'needs-force':
     'A removal could lose data, or a change does not fit on the disks. It is only done with `force`.',
+  'last-copy':
+    'A removal would leave partitions without a copy within reach. It is only done with `loseData`.',
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'no-index': 'No member that answered has an index on this field.',
   'index-building': 'Too few owners have built the index for a query.',

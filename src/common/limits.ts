@@ -170,6 +170,8 @@ export const limits = {
   socketAuthTimeoutMs: 30_000,
   /** Members of one cluster; the paper's full membership scales to hundreds. */
   members: 1_000,
+  /** The name of a zone. */
+  zoneBytes: 64,
   /** Processes of one member. */
   cores: 128,
   /**

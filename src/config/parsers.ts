@@ -234,13 +234,11 @@ export function label(text: string): string {
     : wants('1 to 64 letters, digits, dots, hyphens and underscores, the first a letter or digit', text)
 }
 
-const ZONE_BYTES = 64
-
 /** As in `rotunda zone`, it may have spaces and any letters. */
 export function zoneName(text: string): string {
-  return /^\P{Cc}+$/u.test(text) && Buffer.byteLength(text) <= ZONE_BYTES
+  return /^\P{Cc}+$/u.test(text) && Buffer.byteLength(text) <= limits.zoneBytes
     ? cleanText(text)
-    : wants(`a name of 1 to ${ZONE_BYTES} bytes`, text)
+    : wants(`a name of 1 to ${limits.zoneBytes} bytes`, text)
 }
 
 /** Anything that can be sent in an HTTP header. */

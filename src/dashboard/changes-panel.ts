@@ -4,10 +4,11 @@
  */
 
 import type { ClusterJson, PlanJson, ShareJson } from '../common/status/cluster-json.js'
+import { forecastText } from '../common/status/loss-forecast.js'
 import { zoneCopiesText } from '../common/status/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { currentMembers } from '../diagnostics/members.js'
-import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
+import { lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
 import { ask } from './api.js'
 import { button, type Child, columnHead, html, refusal, submitted } from './dom.js'
 import { Form } from './form.js'
@@ -100,8 +101,12 @@ function planOf({ kind }: Change, values: Values): Promise<PlanJson> {
 }
 
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
-async function make({ kind }: Change, values: Values): Promise<Extract<Shown, { is: 'told' }>> {
-  const request = { method: 'POST', body: JSON.stringify(values) } as const
+async function make(
+  { kind }: Change,
+  values: Values,
+  loseData?: true,
+): Promise<Extract<Shown, { is: 'told' }>> {
+  const request = { method: 'POST', body: JSON.stringify({ ...values, loseData }) } as const
   const { loss, warning } = await ask<Pick<PlanJson, 'loss'> & { warning?: string }>(
     `v1/cluster/${kind}`,
     request,
@@ -130,6 +135,8 @@ export class ChangesPanel {
   #fields = this.#emptyFields()
   /** Any change of the form removes it. */
   #shown: Shown
+  /** It holds only for the plan that is shown. */
+  readonly #consent = new Form({ loseData: '' }, () => this.#changed())
 
   constructor(changed: () => void) {
     this.#changed = changed
@@ -209,6 +216,7 @@ export class ChangesPanel {
           `${count(plan.moving, 'partition')} ${plan.moving === 1 ? 'is' : 'are'} already moving; this plan starts from their new owners.`,
         ),
       shares(plan),
+      plan.loss !== undefined && this.#consent.checkbox('loseData', 'Give up these keys'),
       change.does !== undefined &&
         html(
           'div',
@@ -236,8 +244,9 @@ export class ChangesPanel {
   }
 
   async #make(change: Change, values: Values): Promise<void> {
+    const loseData = this.#consent.values.loseData !== '' || undefined
     this.#show({ is: 'told', mood: 'note', text: 'Recording …' })
-    await make(change, values).then(
+    await make(change, values, loseData).then(
       (told) => this.#show({ ...told, newNode: change.newNode?.(values) }),
       (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
     )
@@ -245,6 +254,7 @@ export class ChangesPanel {
 
   #show(shown: Shown): void {
     this.#shown = shown
+    this.#consent.fill({ loseData: '' })
     this.#changed()
   }
 }

@@ -5,6 +5,7 @@
  * crates/kernel/src/placement/changes.rs describes the packed form of the changes.
  */
 import { encodeVarint } from '../common/encoding/varint.js'
+import { limits } from '../common/limits.js'
 import { binding, KernelError, Reader, wholeNumber } from './binding.js'
 
 /** Names a change. */
@@ -83,7 +84,6 @@ const MAX_AFTER = 1024
 const MAX_CORES = 127
 export const MIN_WEIGHT = 1e-6
 export const MAX_WEIGHT = 1e6
-export const MAX_ZONE_BYTES = 64
 const ID = /^[0-9a-f]{32}$/
 
 /** Packs changes for the placement functions. Throws KernelError for an invalid one. */
@@ -143,15 +143,15 @@ function arrivalParts({ member, weight, zone }: Arrival): Uint8Array[] {
 
 function zoneParts(zone = ''): Uint8Array[] {
   const bytes = Buffer.from(zone, 'utf8')
-  if (bytes.length > MAX_ZONE_BYTES)
-    throw new KernelError('bad-changes', `A zone's name has at most ${MAX_ZONE_BYTES} bytes.`)
+  if (bytes.length > limits.zoneBytes)
+    throw new KernelError('bad-changes', `A zone's name has at most ${limits.zoneBytes} bytes.`)
   return [encodeVarint(bytes.length), bytes]
 }
 
 function weightBytes(weight = 1): Uint8Array {
   if (!(weight >= MIN_WEIGHT && weight <= MAX_WEIGHT)) {
-    const limits = `A weight must be between ${MIN_WEIGHT} and ${MAX_WEIGHT}, not ${weight}.`
-    throw new KernelError('bad-changes', limits)
+    const message = `A weight must be between ${MIN_WEIGHT} and ${MAX_WEIGHT}, not ${weight}.`
+    throw new KernelError('bad-changes', message)
   }
   const bytes = Buffer.allocUnsafe(8)
   bytes.writeDoubleBE(weight)

@@ -2,8 +2,8 @@
 
 import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { share } from '../../common/status/loss-forecast.js'
 import { Fault } from '../../config/errors.js'
-import { share } from '../../diagnostics/storage/losses.js'
 import { type CopiedRow, decodeRows } from '../../formats/backup-rows.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'

@@ -8,13 +8,8 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
-import {
-  forecastText,
-  lossText,
-  majorityLossForecast,
-  wayBackText,
-} from '../../diagnostics/storage/losses.js'
-import { ask, errorBody, json, postJson } from '../remote/http.js'
+import { lossText, majorityLossForecast, wayBackText } from '../../diagnostics/storage/losses.js'
+import { ask, errorBody, type HttpRequest, json, postJson, refusal } from '../remote/http.js'
 import { isFromMember } from '../remote/member-routes.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { printError, printJson, printLine } from '../terminal.js'
@@ -58,7 +53,8 @@ export async function record(
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const force = settings.force || settings.forceFit || undefined
-  const post = () => postJson(url, `/v1/cluster/${kind}`, { ...wanted, force }, timeoutMs)
+  const body = { ...wanted, force, loseData: settings.loseData || undefined }
+  const post = () => postJson(url, `/v1/cluster/${kind}`, body, timeoutMs)
   let answer = await post()
   while (errorBody(answer)?.reason === 'still-moving') {
     if (!settings.wait)
@@ -96,26 +92,27 @@ export const leave = (invocation: Invocation): Promise<number> =>
   change('leave', invocation, invocation.settings.cancel ? { cancel: true } : {})
 
 export async function removeMember(invocation: Invocation): Promise<number> {
-  await checkLoss(invocation)
+  await planRemoval(invocation, { change: 'remove' })
   return change('remove', invocation, {})
 }
 
-/** Throws Fault if the member's removal leaves partitions without a copy within reach, unless --lose-data permits that. */
-async function checkLoss({ settings, operands }: Invocation): Promise<void> {
-  const { url, timeout: timeoutMs } = settings
-  const member = operands[0]!
-  const query = { change: 'remove', member }
+/** The plan of a change, or the node's refusal. A change that follows says itself what is wrong with it. */
+export async function askPlan(
+  { url, timeout: timeoutMs }: Invocation['settings'],
+  query: NonNullable<HttpRequest['query']>,
+): Promise<PlanJson | Error> {
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  // The change itself says what is wrong with the request.
-  if (answer.status === 400 || answer.status === 404) return
-  const { loss, majorityLoss } = json<PlanJson>(answer, url, [])
-  // Without --force, the refusal says it.
-  if (majorityLoss !== undefined && !majorityLoss.joining && settings.force)
-    printError(`warning: ${majorityLossForecast(member, majorityLoss)}`)
-  if (loss === undefined) return
-  const forecast = forecastText(member, loss)
-  if (!settings.loseData) throw new Fault(`${forecast} Nothing was changed; --lose-data gives up these keys.`)
-  printError(`warning: ${forecast}`)
+  return answer.status === 200 ? json<PlanJson>(answer, url, ['moves', 'members']) : refusal(answer, url)
+}
+
+/** Says what --force costs atomic keys. Without that flag, the node's refusal says it. */
+async function planRemoval({ settings, operands }: Invocation, query: object): Promise<PlanJson | undefined> {
+  const member = operands[0]!
+  const plan = await askPlan(settings, { ...query, member })
+  if (plan instanceof Error) return undefined
+  if (settings.force && plan.majorityLoss?.joining === false)
+    printError(`warning: ${majorityLossForecast(member, plan.majorityLoss)}`)
+  return plan
 }
 
 /** `rotunda acknowledge-loss`: ends the reports of a loss of data. */
@@ -130,12 +127,16 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
 }
 
 export async function replaceMember(invocation: Invocation): Promise<number> {
-  await checkLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
+  const plan = await planRemoval(invocation, { change: 'replace', by })
   const start = (await hasClusterCa(invocation))
     ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}. End the old host's tokens with "rotunda token revoke": admin-${member} and status-${member}`
     : `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
-  const room = await roomText(invocation, member, by)
+  // The new node does not run yet, so its room cannot be checked.
+  const bytes = plan?.members.find(({ name }) => name === by)?.receivesBytes
+  const room = bytes
+    ? ` It will receive about ${bytesText(bytes)}, and the move stands still if its disk lacks the room.`
+    : ''
   const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
   return record('replace', invocation, { member, by }, told)
 }
@@ -143,18 +144,6 @@ export async function replaceMember(invocation: Invocation): Promise<number> {
 async function hasClusterCa({ settings: { url, timeout: timeoutMs } }: Invocation): Promise<boolean> {
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs })
   return answer.status === 200 && json<ClusterJson>(answer, url, []).condition?.hasClusterCa === true
-}
-
-/** The new node does not run yet, so its room cannot be checked. Empty if the size is unknown. */
-async function roomText({ settings }: Invocation, member: string, by: string): Promise<string> {
-  const { url, timeout: timeoutMs } = settings
-  const query = { change: 'replace', member, by }
-  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  if (answer.status !== 200) return ''
-  const bytes = json<PlanJson>(answer, url, []).members?.find(({ name }) => name === by)?.receivesBytes
-  return bytes
-    ? ` It will receive about ${bytesText(bytes)}, and the move stands still if its disk lacks the room.`
-    : ''
 }
 
 export async function weight(invocation: Invocation): Promise<number> {

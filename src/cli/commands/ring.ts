@@ -1,13 +1,14 @@
 import { isCoreName } from '../../common/core-names.js'
 import type { PlanJson, RingJson, ShareJson } from '../../common/status/cluster-json.js'
+import { forecastText } from '../../common/status/loss-forecast.js'
 import { zoneCopiesText } from '../../common/status/zone-copies.js'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
-import { forecastText, majorityLossForecast } from '../../diagnostics/storage/losses.js'
+import { majorityLossForecast } from '../../diagnostics/storage/losses.js'
 import { ask, json } from '../remote/http.js'
 import { printError, printJson, printLine, table, wrapped } from '../terminal.js'
-import { record } from './membership.js'
+import { askPlan, record } from './membership.js'
 
 /** `rotunda ring`: which nodes own which partitions. */
 export async function ring({ settings }: Invocation): Promise<number> {
@@ -56,12 +57,8 @@ export function split(invocation: Invocation): Promise<number> {
 
 export async function copies(invocation: Invocation): Promise<number> {
   const wanted = wholeNumber(invocation.operands[0]!, 'COPIES')
-  const { url, timeout: timeoutMs } = invocation.settings
-  const query = { change: 'copies', copies: `${wanted}` }
-  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  // The change itself says what is wrong with the request.
-  const planned = answer.status === 200 ? json<PlanJson>(answer, url, ['n']) : undefined
-  if (planned !== undefined && planned.n.after < planned.n.before)
+  const planned = await askPlan(invocation.settings, { change: 'copies', copies: `${wanted}` })
+  if (!(planned instanceof Error) && planned.n.after < planned.n.before)
     for (const { problem } of planned.warnings ?? []) printError(`warning: afterwards, ${problem}.`)
   return record('copies', invocation, { copies: wanted }, ({ n }) => `The replication factor N is ${n}.`)
 }
@@ -109,11 +106,10 @@ function queryOf({ operands, given, settings }: Invocation): Query {
 }
 
 export async function plan(invocation: Invocation): Promise<number> {
-  const { url, timeout: timeoutMs, json: asJson } = invocation.settings
   const query = queryOf(invocation)
-  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  const content = json<PlanJson>(answer, url, ['moves', 'members'])
-  if (asJson) await printJson(content)
+  const content = await askPlan(invocation.settings, query)
+  if (content instanceof Error) throw content
+  if (invocation.settings.json) await printJson(content)
   else await printLine(planText(content, query.member ?? ''))
   return 0
 }

@@ -232,7 +232,7 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   if (isOfNoPath(error, url)) return noPath(url)
   const { code, message } = error
   // It has its numbers and its advice, and ends with a command to copy.
-  if (error.reason === 'needs-force') return new Fault(`${code}: ${message}`)
+  if (error.reason === 'needs-force' || error.reason === 'last-copy') return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`

@@ -2,12 +2,13 @@
 
 import { hostName, isCoreName } from '../../common/core-names.js'
 import type { Absence, MemberJson, RefusedNode } from '../../common/status/cluster-json.js'
+import { share } from '../../common/status/loss-forecast.js'
 import { ABSENCES, LINK_TROUBLES } from '../../common/status/terms.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { PROBES_ONLY_REMEDY } from '../load/requests.js'
 import { isUp, joinNames, urlOf } from '../members.js'
-import { largestOf, share } from '../storage/losses.js'
+import { largestOf } from '../storage/losses.js'
 import type { Survey, SurveyedMember } from '../survey.js'
 
 /** A member cannot serve because others are missing. Other checks report its storage problems. */

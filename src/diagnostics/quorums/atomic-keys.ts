@@ -2,9 +2,9 @@
 
 import { hostName } from '../../common/core-names.js'
 import type { AtomicBlocker, AtomicKeysJson } from '../../common/status/cluster-json.js'
+import { share } from '../../common/status/loss-forecast.js'
 import type { Check, Finding } from '../finding.js'
 import { joinNames } from '../members.js'
-import { share } from '../storage/losses.js'
 
 interface Words {
   /** What is so with one member, and with several. */

@@ -1,38 +1,16 @@
 /** Words the loss of partitions: before a removal, after it, and until a loss of any cause is acknowledged. */
 import type {
   ConditionJson,
-  LossForecastJson,
   LossJson,
   MajorityLossJson,
   PartitionShareJson,
   RecordedLoss,
 } from '../../common/status/cluster-json.js'
-import { count } from '../amounts.js'
+import { share } from '../../common/status/loss-forecast.js'
 import type { Check } from '../finding.js'
 import { joinNames } from '../members.js'
 import type { Survey } from '../survey.js'
 import { timeText } from './replicas.js'
-
-/** Hashing spreads keys evenly, so the share of partitions is the share of keys. */
-export function share(partitions: number, of: number): string {
-  const percent = (100 * partitions) / of
-  const keys = partitions === of ? 'all keys' : `about ${Number(percent.toPrecision(2))} % of the keys`
-  return `${partitions} of ${count(of, 'partition')} (${keys})`
-}
-
-/** What removing or replacing `name` would cost. Empty if every partition keeps a copy within reach. */
-export function forecastText(name: string, forecast: LossForecastJson | null | undefined): string {
-  if (forecast == null) return ''
-  const { partitions, of, atRisk, atRiskOn } = forecast
-  const sentences = [
-    partitions > 0 &&
-      `${name} has the last copy of ${share(partitions, of)}: without it they are lost, and only a backup brings them back.`,
-    atRisk > 0 &&
-      `Without ${name}, ${share(atRisk, of)} have copies only on ${joinNames(atRiskOn)}, which cannot be reached or are being refilled: if none of these has them, only a backup brings them back.`,
-    'If the disk of a missing member has survived, start a node on it first.',
-  ]
-  return sentences.filter((sentence) => sentence !== false).join(' ')
-}
 
 /** What removing or replacing `name` would cost atomic keys. */
 export function majorityLossForecast(name: string, { partitions, of, joining }: MajorityLossJson): string {

@@ -17,6 +17,7 @@
  */
 
 import { isCoreName } from '../../common/core-names.js'
+import { lastCopyText } from '../../common/status/loss-forecast.js'
 import type { SupportedVersions } from '../../formats/version-ranges.js'
 import { digestOf } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
@@ -309,14 +310,8 @@ export class Sponsor {
     if (turnout.got < turnout.needed)
       return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
     const { lost } = forecastLoss(state, [old.id], view.isUp)
-    if (lost > 0)
-      return decline(
-        out,
-        from,
-        request,
-        'later',
-        lastCopyText(old.name, lost, this.#membership.ring.partitions, command),
-      )
+    const loss = { partitions: lost, of: this.#membership.ring.partitions, atRisk: 0, atRiskOn: [] }
+    if (lost > 0) return decline(out, from, request, 'later', lastCopyText(old.name, loss, command))
     if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
       const reason = majorityLossText(this.#membership, [old.id], old.name, command)
       return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
@@ -431,10 +426,6 @@ const EMPTY = new Uint8Array(0)
 
 function nameTakenText(name: string): string {
   return `A member named ${name} is alive; names are unique in a cluster.`
-}
-
-function lastCopyText(name: string, lost: number, partitions: number, command: string): string {
-  return `${name} has the last copy of ${lost} of ${partitions} partitions: if it is replaced, their keys are lost, and only a backup brings them back. If its disk has survived, start a node on that instead. Otherwise: rotunda ${command} --lose-data`
 }
 
 function sameNameText(name: string): string {

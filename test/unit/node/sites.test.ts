@@ -81,7 +81,7 @@ function zonesOf(members: readonly string[]): Zones {
 
 function remove(cluster: ScriptedCluster, host: SimHost, member: string, force = false) {
   return cluster.ask<Changed>(host, (node, deadlineMs, done) =>
-    node.change({ kind: 'remove', member, force, deadlineMs }, done),
+    node.change({ kind: 'remove', member, force, loseData: true, deadlineMs }, done),
   )
 }
 

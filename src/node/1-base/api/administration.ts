@@ -92,6 +92,8 @@ export interface ChangeRequest {
   readonly by?: string | undefined
   /** For `remove` and `replace`: do not ask the other members. For the others: begin even if the data does not fit. */
   readonly force?: boolean | undefined
+  /** For `remove` and `replace`: go ahead although partitions are left without a copy within reach. */
+  readonly loseData?: boolean | undefined
   /** For `leave`: take it back. */
   readonly cancel?: boolean | undefined
   readonly deadlineMs: number

@@ -8,11 +8,12 @@
  *
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it. The vote also
  * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts). Several members get a vote each, and are
- * removed together or not at all.
+ * removed together or not at all. Forced or not, it gives up the last copy of a partition only with `loseData`.
  */
 
 import { limits } from '../../../common/limits.js'
 import type { LossForecastJson, PlacementWarning } from '../../../common/status/cluster-json.js'
+import { lastCopyText } from '../../../common/status/loss-forecast.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { Log } from '../../../ports/log.js'
 import { type AgreedRemovals, majorityLossText, otherRemovalText } from '../../../protocol/atomic/removals.js'
@@ -129,8 +130,8 @@ export class MembershipChanges {
     const members = [...acts.keys()]
     if (request.kind === 'remove' && request.force !== true)
       return this.#beginVote({ request, members, at: 0, done })
-    const answer = request.kind === 'remove' ? this.#withLoss(members, done) : done
-    this.#write([...acts.values()], request, answer)
+    const answer = request.kind === 'remove' ? this.#permitLoss(members, request, done) : done
+    if (answer !== undefined) this.#write([...acts.values()], request, answer)
   }
 
   #cancel(request: ChangeRequest, done: Waiting['done']): void {
@@ -154,10 +155,21 @@ export class MembershipChanges {
     this.#write([...acts.values()].flat(), request, done)
   }
 
-  /** Adds the cost of removing the members to the answer. Call it before the removal. */
-  #withLoss(members: readonly string[], done: Waiting['done']): Waiting['done'] {
-    const loss = lossOfRemoval(members, this.#deps.membership, this.#deps.peers)
-    return (outcome) => done(outcome.status === 'ok' && loss !== undefined ? { ...outcome, loss } : outcome)
+  /** Refuses a removal that would lose data unasked. Otherwise returns a `done` that adds the loss to the answer. */
+  #permitLoss(
+    members: readonly string[],
+    request: ChangeRequest,
+    done: Waiting['done'],
+  ): Waiting['done'] | undefined {
+    const { membership, peers } = this.#deps
+    const loss = lossOfRemoval(members, membership, peers)
+    if (loss === undefined) return done
+    if (request.loseData) return (outcome) => done(outcome.status === 'ok' ? { ...outcome, loss } : outcome)
+    // After a vote, the request has ids.
+    const member = members.map((id) => factsOf(membership.state, id)!.name).join()
+    const message = lastCopyText(member, loss, commandOf({ ...request, member }))
+    done({ status: 'error', code: 'QUORUM_UNMET', message, reason: 'last-copy', begun: false })
+    return undefined
   }
 
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
@@ -183,10 +195,12 @@ export class MembershipChanges {
     const old = findReplaceable(membership, member, (id) => peers.isConnected(id))
     if ('verdict' in old) return done(old.verdict === 'later' ? STILL_MOVING : refused(old.reason))
     if (force !== true) return this.#beginVote({ request, members: [old.id], at: 0, done })
+    const answer = this.#permitLoss([old.id], request, done)
+    if (answer === undefined) return
     const newcomer = placeholderFacts(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
     const replaced = withReplacement(state, self, { old: old.id, newcomer }, clock.wallMs())
-    this.#offer(replaced, { isIn, deadlineMs, done: this.#withLoss([old.id], done) })
+    this.#offer(replaced, { isIn, deadlineMs, done: answer })
   }
 
   #beginVote({ request, members, at, done }: Omit<Voting, 'vote'>): void {

@@ -2,7 +2,7 @@
 
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
 import { LOSS_FORECAST, PLAN, type PlanJson } from '../../../common/status/cluster-json.js'
-import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
+import { MAX_WEIGHT, MIN_WEIGHT } from '../../../kernel/index.js'
 import type {
   Changed,
   ChangeRequest,
@@ -65,6 +65,9 @@ const FORCE = toggle(
 const FORCE_FIT = toggle(
   'Begin even if a member lacks the room for what it would receive. The move then stands still until there is room.',
 )
+const LOSE_DATA = toggle(
+  'Go ahead although the member has, or may have, the last copy of partitions. Only a backup brings their keys back.',
+)
 const CANCEL = toggle('Take back a leave that has not ended.')
 
 export const WEIGHT = field<number>(
@@ -73,8 +76,8 @@ export const WEIGHT = field<number>(
 )
 
 export const ZONE = field<string>(
-  { type: 'string', maxLength: MAX_ZONE_BYTES },
-  `is a text of at most ${MAX_ZONE_BYTES} bytes`,
+  { type: 'string', maxLength: limits.zoneBytes },
+  `is a text of at most ${limits.zoneBytes} bytes`,
 )
 
 /** The valid range depends on the cluster, so the node checks it. The schemas below only document bounds. */
@@ -179,10 +182,10 @@ export const remove = change({
   kind: 'remove',
   summary: 'Remove a dead member permanently',
   description:
-    'Refused while any member reaches it, unless a majority of the members takes part, and if atomic keys would lose the majority of their owners. Several members, with commas, are removed together or not at all.',
+    'Refused while any member reaches it, unless a majority of the members takes part, if atomic keys would lose the majority of their owners, and if a partition would be left without a copy within reach. Several members, with commas, are removed together or not at all.',
   schema: 'MemberRemoved',
   example: { member: 'n2' },
-  fields: { ...MEMBER, force: FORCE },
+  fields: { ...MEMBER, force: FORCE, loseData: LOSE_DATA },
 })
 
 export const replace = change({
@@ -192,7 +195,7 @@ export const replace = change({
     "A machine that joins under the name `by` takes over the dead member's partitions. Refused like a removal, and if `by` is a member already.",
   schema: 'MemberReplaced',
   example: { member: 'n2', by: 'n4' },
-  fields: { ...MEMBER, by: BY, force: FORCE },
+  fields: { ...MEMBER, by: BY, force: FORCE, loseData: LOSE_DATA },
 })
 
 export const weight = change({

@@ -83,14 +83,12 @@ test('a removal that loses partitions says so, and every member repeats it until
   ]) {
     const { code, stderr } = await run(n1, ...change, '--force')
     t.is(code, 1)
-    t.regex(stderr, /n3 has the last copy .* Nothing was changed; --lose-data/)
+    t.regex(stderr, /n3 has the last copy of 8\d of 256 partitions \(about 3\d % .* --lose-data\n$/)
   }
+  const overHttp = await n1.request('POST', '/v1/cluster/remove', { body: '{"member":"n3","force":true}' })
+  t.like(JSON.parse(`${overHttp.body}`).error, { code: 'QUORUM_UNMET', reason: 'last-copy' })
   const removal = await run(n1, 'remove', 'n3', '--force', '--lose-data')
   t.is(removal.code, 0)
-  t.regex(
-    removal.stderr,
-    /^rotunda: warning: n3 has the last copy of 8\d of 256 partitions \(about 3\d % of the keys\)/,
-  )
   t.regex(removal.said, /^n3 is removed permanently\..*\nData is lost: .* rotunda restore /)
 
   const lost = (node: TestNode) => node.metric('lost_partitions')

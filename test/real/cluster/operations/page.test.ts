@@ -96,6 +96,7 @@ inChromium(
     t.is(await page.run('location.hash'), '#/activity')
     await press(page, 'Cluster')
     await untilText(page, '.members', /n1.*down for/s)
+    await giveUpKeys(t, page)
     await page.send('Emulation.setDeviceMetricsOverride', {
       width: 320,
       height: 640,
@@ -118,6 +119,25 @@ inChromium(
     t.notRegex(await page.run('verdict.innerText'), /switches|Stay here/)
   },
 )
+
+/** The other owners of some of n1's partitions are down. The node refuses both removals, since it has no majority. */
+async function giveUpKeys(t: ExecutionContext, page: Page): Promise<void> {
+  await page.run(`{
+    const send = fetch
+    window.removals = []
+    window.fetch = (url, init) => (\`\${url}\`.includes('/remove') && removals.push(init.body), send(url, init))
+  }`)
+  await type(page, '#change', 'remove')
+  await type(page, '#remove-member', 'n1')
+  for (const consents of [true, false]) {
+    await press(page, 'Show the plan')
+    await untilText(page, '.planned', /only a backup brings them back.*Give up these keys/s)
+    if (consents) await page.run("document.querySelector('[name=loseData]').click()")
+    await press(page, 'Remove n1 permanently')
+    await untilText(page, '.planned', /rotunda remove n1 --force/)
+  }
+  t.deepEqual(await page.run('removals'), ['{"member":"n1","loseData":true}', '{"member":"n1"}'])
+}
 
 /** Presses the first visible button or link that says so. */
 function press(page: Page, words: string): Promise<void> {

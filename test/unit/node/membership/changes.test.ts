@@ -288,10 +288,31 @@ test('the forecast of a removal counts the partitions without another copy, and 
 test('the answer to a removal or replacement has its forecast, and that to a leave has none', (t) => {
   for (const kind of ['remove', 'replace', 'leave'] as const) {
     const { begin, save, outcomes } = node(cluster(5, 1))
-    begin({ kind, member: 'n5', by: 'n9', force: true })
+    begin({ kind, member: 'n5', by: 'n9', force: true, loseData: true })
     save()
     t.is((outcomes[0] as Changed).loss !== undefined, kind !== 'leave')
   }
+})
+
+test('a last copy is given up only with loseData, after a vote and with force alike', (t) => {
+  for (const kind of ['remove', 'replace'] as const)
+    for (const force of [false, true])
+      for (const [n, up, told] of [
+        [1, [2, 3, 4], 'n5 has the last copy'],
+        [2, [2, 3], 'Without n5, .* copies only on n4'],
+      ] as const) {
+        const { membership, begin, vote, save, said } = node(cluster(5, n), [...up])
+        const ask = (loseData: boolean) => {
+          begin({ kind, member: 'n5', by: 'n9', force, loseData })
+          vote()
+          save()
+          return said()
+        }
+        const before = membership.state
+        t.regex(ask(false), new RegExp(`^QUORUM_UNMET: ${told}.* rotunda ${kind} n5 (n9 )?--lose-data$`))
+        t.is(membership.state, before)
+        t.is(ask(true), 'ok')
+      }
 })
 
 test('only a present member gives up a place that is reserved for its name', (t) => {

@@ -105,7 +105,7 @@ class Cluster {
   change(kind: 'remove' | 'leave', host: SimHost): void {
     if (kind === 'remove') this.world.markRemoved(host)
     this.ask((node, deadlineMs, done) =>
-      node.change({ kind, member: host.name, force: true, deadlineMs }, ({ status }) =>
+      node.change({ kind, member: host.name, force: true, loseData: true, deadlineMs }, ({ status }) =>
         done(status === 'ok' || undefined),
       ),
     )
