@@ -58,6 +58,7 @@ interface Recipe {
 
 const valuesOf = async (bucket: Any): Promise<Any[]> =>
   (await all<Any>(bucket.entries())).map(([, value]) => value)
+const NO_SESSIONS = { destroyAllOf() {} }
 const notAgain = () => assert.fail('it runs again')
 
 /** `bob` has the value `ann`, and `cy` an unused claim on `free`. All have a field that the schema does not know. */
@@ -193,6 +194,17 @@ const RECIPES: Recipe[] = [
     },
   },
   {
+    calls: { closeTenant: ['a', NO_SESSIONS] },
+    prepare: (app) => app.members.setMany(['a/ann', 'ab/ann'].map((key) => [key, {}])),
+    async check(app, _, done) {
+      for await (const tenant of app.closedTenants.keys()) await app.closedTenants.set(tenant, 0)
+      const erased = await app.eraseClosedTenants(NO_SESSIONS)
+      if (done) assert.deepEqual(erased, [done[0]])
+      assert.doesNotMatch(`${erased}`, /\//)
+      assert.deepEqual(await all(app.members.keys()), erased[0] === 'a' ? ['ab/ann'] : ['a/ann', 'ab/ann'])
+    },
+  },
+  {
     calls: { setAddress: ['ada', { city: 'Ulm' }] },
     prepare: (_, raw) => raw.documents('customers').set('ada', { addressLine: 'Elm 1, Bonn' }),
     check: async (app, _, done) =>
@@ -288,9 +300,9 @@ function variants(value: Any): Any[] {
 }
 
 function bucketsOf(prefix: string, schemas: typeof SCHEMAS = {}): Database {
-  const open = (kind: 'atomic' | 'documents') => (name: string, options?: object) =>
+  const open = (kind: keyof Database) => (name: string, options?: object) =>
     (db as Any)[kind](`${prefix}-${name}`, { ...options, schema: schemas[name] })
-  return { atomic: open('atomic'), documents: open('documents') } as Database
+  return { atomic: open('atomic'), bucket: open('bucket'), documents: open('documents') } as Database
 }
 
 for (const { calls, framed, prepare, check } of RECIPES)

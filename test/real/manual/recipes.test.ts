@@ -4,13 +4,16 @@
  * test/real/cluster/clients/recipes.test.ts kills nodes and processes.
  */
 
+import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
+import { RotundaStore } from '../../../src/adapters/sessions/fastify-session.js'
 import { type Database, open, type Page } from '../../../src/client/node.js'
 import { rotunda } from '../../support/processes/run.js'
 import { until } from '../../support/processes/until.js'
-import { cluster, db, n1, n3, times } from './cluster.js'
+import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
+import { cluster, db, HOUR_MS, n1, n3, times } from './cluster.js'
 import {
   type Around,
   accountFaults,
@@ -553,3 +556,52 @@ test.serial(
     await t.throwsAsync(server.saveTicket('acme/x', 1, {}), { message: /slash/ })
   },
 )
+
+const DELETION = recipeCodeOf('docs/recipes/delete-tenant.md').join('\n')
+
+/** What is left of the tenants acme and acme2, if acme is closed and its first erasure dies at the call numbered `step`. */
+async function leftAfterErasure(code: string, step: number): Promise<{ left: string[]; hasDied: boolean }> {
+  let calls = 0
+  const [dying, other, store] = fresh((call) => (calls++ === step ? Promise.reject(LOST) : call()))
+  const sessions = new RotundaStore<{ cookie: { originalMaxAge: null }; user: string }>(db, {
+    bucket: `${scopes}-sessions`,
+    userOf: ({ user }) => user,
+  })
+  const logIn = (id: string, user: string) => sessions.set(id, { cookie: { originalMaxAge: null }, user })
+  const buckets = [
+    store.bucket('members'),
+    store.documents('tickets@grouped'),
+    store.bucket('attachments'),
+    store.atomic('counters'),
+  ]
+  const write = (key: string) => Promise.all(buckets.map((bucket) => bucket.set(key, {})))
+  await Promise.all(['acme/ada', 'acme2/bob'].flatMap((user) => [write(user), logIn(`of ${user}`, user)]))
+
+  const { closeTenant, eraseClosedTenants, isClosed } = load(other, code)
+  await closeTenant('acme', sessions)
+  assert.deepEqual([await isClosed('acme'), await isClosed('acme2')], [true, false])
+  assert.deepEqual([await eraseClosedTenants(sessions), await sessions.ids()], [[], ['of acme2/bob']])
+  // These requests had passed the check before the tenant was closed. Then the wait ends.
+  await Promise.all([write('acme/cy'), logIn('late', 'acme/ada')])
+  await store.atomic('closed-tenants').set('acme', Date.now() - 2 * HOUR_MS)
+
+  const erased = await load(dying, code)
+    .eraseClosedTenants(sessions)
+    .catch((error) => (error === LOST ? eraseClosedTenants(sessions) : Promise.reject(error)))
+  assert.deepEqual(erased, ['acme'])
+  const keys = await Promise.all(buckets.map((bucket) => all(bucket.keys())))
+  return { left: [...keys.flat(), ...(await sessions.ids())], hasDied: calls > step }
+}
+
+test.serial('a deleted tenant leaves no key and no session, wherever the erasure dies', async (t) => {
+  const ofOther = [...Array(4).fill('acme2/bob'), 'of acme2/bob']
+  let step = 0
+  for (let hasDied = true; hasDied; step++) {
+    const outcome = await leftAfterErasure(DELETION, step)
+    t.deepEqual(outcome.left, ofOther, `call ${step}`)
+    hasDied = outcome.hasDied
+  }
+  t.true(step > 4)
+  const oneLogout = DELETION.replace(/await logOutAll.*(?=\s+for \(const bucket)/, '')
+  t.true((await leftAfterErasure(oneLogout, step)).left.includes('late'))
+})

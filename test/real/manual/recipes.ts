@@ -4,8 +4,8 @@ import { type Database, type Mirror, type Page, SKIP } from '../../../src/client
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { pagesIn, textOf } from '../ecosystem/samples/samples.js'
 
-/** The tests in test/real/ecosystem/hosts run these. */
-const ELSEWHERE = ['docs/recipes/atomic-keys.md', 'docs/recipes/cart.md']
+/** Their tests load them by themselves. */
+const ELSEWHERE = ['docs/recipes/atomic-keys.md', 'docs/recipes/cart.md', 'docs/recipes/delete-tenant.md']
 const PAGES = pagesIn('docs/recipes').filter((page) => !ELSEWHERE.includes(page))
 const TEXT = PAGES.map(textOf).join('')
 
@@ -66,6 +66,9 @@ export interface Recipes {
     overdue(now: Date): Promise<Page<{ id: string }>>
     overdueBadge(now: Date): Promise<number>
   }
+  closeTenant(tenant: string, sessions: object): Promise<void>
+  isClosed(tenant: string): Promise<boolean>
+  eraseClosedTenants(sessions: object): Promise<string[]>
   addressOf(customer: unknown): unknown
   setAddress(id: string, address: object): Promise<void>
   backfill(): Promise<number>
@@ -130,6 +133,7 @@ export function scoped(db: Database, prefix: string, around: Around = (call) => 
     })
   return {
     atomic: (name: string) => intercepted(db.atomic(prefix + name)),
+    bucket: (name: string) => intercepted(db.bucket(prefix + name)),
     documents: (name: string) => intercepted(db.documents(prefix + name)),
   } as Database
 }

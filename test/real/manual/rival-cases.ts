@@ -241,6 +241,13 @@ export const CASES: readonly RivalCase[] = [
       naive: [/\(old \? (withOpenDue.*) : SKIP\)/, '$1', /brings .* back/],
     },
     {
+      uses: ['function closeTenant'],
+      prepare: `await closeTenant('acme', {})`,
+      run: `await closeTenant('acme', {})`,
+      check: `if (!rival || rival.kind === 'update') assert.ok(await isClosed('acme'))`,
+      creates: ['closed-tenants'],
+    },
+    {
       uses: ['function backfill'],
       prepare: CUSTOMER,
       run: `await setAddress('ada', { city: 'Ulm' })`,

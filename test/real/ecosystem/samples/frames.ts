@@ -22,11 +22,13 @@ const asPrinted = (code: string): string =>
   code.replace(/^console\.log\((.*)\) +\/\/ (.*)/gm, 'assert.deepEqual($1, $2)')
 
 export const FRAMES: readonly Frame[] = [
-  ...['backfill', 'cart', 'devices', 'find-by-email', 'tenants', 'transfer', 'unique-fields'].map((name) => ({
-    page: `docs/recipes/${name}.md`,
-    text: `from './${name}.mjs'`,
-    around: asPrinted,
-  })),
+  ...'backfill cart delete-tenant devices find-by-email tenants transfer unique-fields'
+    .split(' ')
+    .map((name) => ({
+      page: `docs/recipes/${name}.md`,
+      text: `from './${name}.mjs'`,
+      around: asPrinted,
+    })),
   {
     page: 'docs/develop/locks.md',
     text: 'buildReport',
@@ -94,6 +96,23 @@ ${code}
 app.get('/login', async (request) => (request.session.user = user))
 app.get('/', async (request) => request.session.user)
 await checkLogin(${FASTIFY_URL})`,
+  },
+  {
+    page: SESSIONS,
+    text: 'RotundaStore<Session>',
+    around: (code) => `${FASTIFY}
+import fastifyCookie from '@fastify/cookie'
+import fastifySession from '@fastify/session'
+app.register(fastifyCookie)
+${code}
+app.post('/login', async ({ session }) => (session.userId = userId))
+app.post('/', async ({ session }) => session.userId ?? 'nobody')
+const post = (url: string, cookie = '') => app.inject({ method: 'POST', url, headers: { cookie, 'x-forwarded-proto': 'https' } })
+const logIn = async () => String((await post('/login')).headers['set-cookie']).split(';')[0]
+const [here, elsewhere] = [await logIn(), await logIn()]
+assert.equal((await post('/', elsewhere)).body, userId)
+await post('/log-out-elsewhere', here)
+assert.deepEqual([(await post('/', here)).body, (await post('/', elsewhere)).body], [userId, 'nobody'])`,
   },
   {
     page: RATE_LIMITS,
