@@ -3,6 +3,7 @@
  * `purge` removes them: those that live longer than it allows, and those that were stored before it had expiry.
  */
 import type { Bucket } from '../client/bucket.js'
+import type { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'
 
 /** `until`: milliseconds since 1970; null: never. */
@@ -23,15 +24,25 @@ export function canExpire(ttlMs: number): boolean {
   return ttlMs <= limits.ttlSeconds * 1_000
 }
 
-/** Replaces the value of `key` with one that expires after `ttlMs`, which may be Infinity. */
+/**
+ * Replaces the value of `key` with one that expires after `ttlMs`, which may be Infinity.
+ * `mayBeSibling` saves the cluster the read of a key that is probably new: a value that is there may then stay.
+ */
 export async function setExpiring<Entry extends Expiring<unknown>>(
   bucket: Bucket<Entry>,
   key: string,
   content: Omit<Entry, 'until'>,
   ttlMs: number,
+  mayBeSibling = false,
 ): Promise<void> {
   const entry = { ...content, until: Number.isFinite(ttlMs) ? Date.now() + ttlMs : null } as Entry
-  await bucket.set(key, entry, { ttlMs: canExpire(ttlMs) ? ttlMs : Number.POSITIVE_INFINITY })
+  const keptMs = canExpire(ttlMs) ? ttlMs : Number.POSITIVE_INFINITY
+  try {
+    if (mayBeSibling) return void (await bucket.put(key, entry, { context: null, ttlMs: keptMs }))
+  } catch (error) {
+    if ((error as RotundaError)?.code !== 'TOO_MANY_SIBLINGS') throw error
+  }
+  await bucket.set(key, entry, { ttlMs: keptMs })
 }
 
 export async function* pagesOf<One>(all: AsyncIterable<One>): AsyncGenerator<One[]> {

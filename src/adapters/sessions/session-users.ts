@@ -2,7 +2,7 @@
  * Finds the sessions of a user. A third bucket has an entry `"user"/id` for each, which is written before the session and outlives it:
  * for twice the session's life, so that most saves and touches need not renew it.
  *
- * An entry counts only once a listing has shown it. Listings ask a majority of the owners, and no fallbacks, so later ones show it too. A session
+ * An entry counts only once a read has shown it that asked a majority of its owners, and no fallbacks. Listings ask the same, so they show it too. A session
  * is *unlisted* until then, as in a partition, or if a store without `userOf` has saved it. To end those too, the key `"user"` says when all were last
  * ended. Each load of an unlisted session reads that key, and each write tries to list the session.
  *
@@ -40,9 +40,9 @@ interface Entry extends Expiring<true> {
 const HOUR_MS = 60 * 60 * 1_000
 /** Browsers keep no cookie for longer. */
 const LONGEST_SESSION_MS = 400 * 24 * HOUR_MS
-/** A login waits this long for the listing of its entry. */
+/** A login waits this long for the read of its entry. */
 const CONFIRM_MS = 1_000
-/** After a listing has failed, saves do not wait for another for this long. */
+/** After such a read has failed, saves do not wait for another for this long. */
 const CONFIRM_AGAIN_MS = 5_000
 
 /** The quotes keep one user's keys from beginning like another's. */
@@ -82,18 +82,17 @@ export class SessionUsers {
   }
 
   /** `ttlMs`: what is left of the session's life. Resolves with the listing's `untilMs`. */
-  async add(user: string, id: string, ttlMs: number): Promise<number> {
+  async add(user: string, id: string, ttlMs: number, isNew: boolean): Promise<number> {
     const untilMs = Date.now() + 2 * ttlMs
     const { entries, prefixOf } = this.#own
     const key = prefixOf(user) + id
-    await setExpiring(entries, key, { value: true }, 2 * ttlMs + HOUR_MS)
+    await setExpiring(entries, key, { value: true }, 2 * ttlMs + HOUR_MS, isNew)
     if (Math.abs(Date.now() - this.#failedMs) < CONFIRM_AGAIN_MS) return 0
     try {
-      const keys = entries.keys({ prefix: key, limit: 1, r: 'quorum', timeoutMs: CONFIRM_MS })
-      for await (const listed of keys) if (listed === key) return untilMs
-    } catch {
-      this.#failedMs = Date.now()
-    }
+      const { versions, sloppy } = await entries.versions(key, { r: 'quorum', timeoutMs: CONFIRM_MS })
+      if (!sloppy) return versions.length > 0 ? untilMs : 0
+    } catch {}
+    this.#failedMs = Date.now()
     return 0
   }
 

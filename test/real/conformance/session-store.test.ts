@@ -31,18 +31,19 @@ function storeOn(Store: typeof RotundaStore, client: Client, options: RotundaSto
   const calls: string[] = []
   const bucket: Client['bucket'] = (name, bucketOptions) => {
     const hooked = client.bucket(name, bucketOptions)
-    for (const method of ['get', 'versions', 'put', 'set', 'touch', 'delete'] as const) {
+    for (const method of ['get', 'versions', 'put', 'set', 'touch', 'delete', 'keys'] as const) {
       const call = hooked[method].bind(hooked) as (...given: unknown[]) => never
       hooked[method] = (...given: unknown[]) => {
         calls.push(`${method}${String(name).replace(options.bucket!, '')}`)
         return call(...given)
       }
     }
-    // A login gives the listing of its entry a second, which a busy machine may exceed.
-    const keys = hooked.keys.bind(hooked)
-    hooked.keys = (range) => keys({ ...range, timeoutMs: 60_000 })
+    // A login gives the read of its entry a second, which a busy machine may exceed.
+    const versions = hooked.versions.bind(hooked)
+    hooked.versions = (key, how) => versions(key, { ...how, timeoutMs: 60_000 })
     const put = hooked.put.bind(hooked)
     hooked.put = async (...given) => {
+      if (name !== options.bucket) return await put(...given)
       await hooks.beforePut?.()
       const written = await put(...given)
       await hooks.afterPut?.()
@@ -302,6 +303,56 @@ test('a logout holds against the first save of a session, also by a store that l
   a.hooks.beforePut = () => db.bucket(`${bucket}-logouts`).set('new', { value: true, until: null })
   await a.set('new', sessionFor(HOUR_MS))
   t.is(await b.get('new'), null)
+})
+
+/** A new session as @fastify/session makes it. */
+const ofFastify = (id: string, session: SessionData) => ({ ...session, sessionId: id, save() {} })
+
+test('a login reads twice, and a login with userOf lists nothing', async (t) => {
+  const { a } = await opened(RotundaStore, db, BY_USER)
+  t.deepEqual(a.calls(), ['versions', 'put', 'versions-logouts'])
+  await a.set('f', ofFastify('f', sessionFor(HOUR_MS)))
+  t.deepEqual(a.calls(), ['versions', 'get-logouts', 'put'])
+  await a.set('u', sessionOf('al'))
+  t.deepEqual(a.calls(), ['versions', 'put-users', 'versions-users', 'put', 'versions-logouts'])
+  await a.destroy('u')
+  t.deepEqual(a.calls(), ['versions', 'put-logouts', 'delete', 'delete-users'])
+})
+
+for (const resolve of ['siblings', 'newest'])
+  test(`resolve ${resolve}: logging out everywhere ends a login that is under way`, async (t) => {
+    const { a, b } = await opened(RotundaStore, db, BY_USER, { resolve })
+    a.hooks.beforePut = () => b.store.destroyAllOf('al')
+    await a.set('e', sessionOf('al'))
+    await a.set('f', ofFastify('f', sessionOf('al')))
+    t.deepEqual(await b.store.ids(), ['s'])
+  })
+
+test('once its tombstone is collected, a destroyed id is free, but not for a request under way', async (t) => {
+  const bucket = await newBucket()
+  const marks = db.bucket(`${bucket}-logouts`)
+  for (const id of ['e', 'f']) await marks.set(id, { value: true, until: null })
+  const aged: Client['bucket'] = (name, options) => {
+    const opened = db.bucket(name, options)
+    const versions = opened.versions.bind(opened)
+    opened.versions = async (key) => {
+      const read = await versions(key)
+      if (name !== bucket) for (const { writtenAt } of read.versions) writtenAt.setTime(+writtenAt - HOUR_MS)
+      return read
+    }
+    return opened
+  }
+  const store = new RotundaStore({ bucket: aged }, { bucket })
+  await store.set('e', sessionFor(HOUR_MS))
+  await store.set('f', ofFastify('f', sessionFor(HOUR_MS)))
+  t.deepEqual([await store.ids(), await marks.count()], [['e'], 1])
+})
+
+test('a user can log in under one id more often than a key has siblings', async (t) => {
+  const { a } = await opened(RotundaStore, db, BY_USER)
+  for (let turn = 0; turn <= limits.siblings; turn++)
+    for (const session of [sessionFor(HOUR_MS), sessionOf('al')]) await a.set('s', session)
+  t.deepEqual(await idsOf(a.store, 'al'), ['s'])
 })
 
 test('a logout holds against a session that arrives later, as from another site', async (t) => {
@@ -731,7 +782,7 @@ test.serial('regenerates and logouts everywhere hold when a partition heals', as
   await cluster.heal()
   t.deepEqual(await a.ids(), ['kept', 'later', 'saved'])
   t.deepEqual((await a.get('saved'))!.cart, ['own'])
-  // Its next request lists it, unless the listing is slow.
+  // Its next request lists it, unless the read of its entry is slow.
   const stored = near.bucket<{ listing: { untilMs: number } }>('sessions')
   while ((await stored.get('later')).value!.listing.untilMs === 0)
     await a.touch('later', (await a.get('later'))!)
