@@ -9,6 +9,7 @@ import { limits } from '../../../common/limits.js'
 import type { AtomicOperation } from '../../../common/values/atomic-operation.js'
 import { WireError } from '../../../formats/bytes.js'
 import type { Random } from '../../../ports/random.js'
+import type { Scheduler } from '../../../ports/scheduler.js'
 import { idOf } from '../../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../../protocol/atomic/floor.js'
 import { FENCED, ForwardedRequest, type NextStep } from '../../../protocol/atomic/forwarded-request.js'
@@ -43,6 +44,7 @@ import { Voter, type VoterDeps } from './voter.js'
 
 export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly clock: ClusterClock
+  readonly scheduler: Pick<Scheduler, 'afterTurn'>
   readonly random: Random
   readonly peers: Peers
   readonly conversations: Conversations
@@ -333,9 +335,15 @@ export class AtomicKeys implements Service {
       if (this.waits.add(request) === 1) this.#releaseHeld()
       return
     }
-    const { name } = request
+    const { name, operation } = request
     const queue = this.#queues.get(name)
-    if (queue === undefined) return this.#run(name, { running: NONE, waiting: [request] })
+    if (queue === undefined) {
+      const first = { running: NONE, waiting: [request] }
+      if (operation.kind !== 'lock' || operation.step === 'renew') return this.#run(name, first)
+      // A release often comes together with the next acquisition, and one round does both.
+      this.#queues.set(name, first)
+      return this.#deps.scheduler.afterTurn(() => this.#run(name, first))
+    }
     // Increments have a bound of their own, and must not keep out the write that resets their counter.
     const others = queue.waiting.length - (this.#increments.get(name) ?? 0)
     if (others < limits.keyQueueOperations) queue.waiting.push(request)

@@ -65,8 +65,6 @@ interface Line extends LockName {
   seen: LockSeen | undefined
   stepping: number
   isReviewDue: boolean
-  /** Releases in a row that came through this node and granted the lock to one of its waiters. */
-  handovers: number
   watch: Watch | undefined
   cancelTimer: (() => void) | undefined
 }
@@ -78,6 +76,7 @@ const LONGEST_QUIET_MS = 60_000
 /** After this many handovers the results of steps tell all, and a watch would only add reads. It is back after a pause. */
 const HANDOVERS_WITHOUT_WATCH = 8
 const HANDOVER_PAUSE_MS = 100
+const RUNS_REMEMBERED = 256
 const LEAVE_ATTEMPTS = 5
 
 const TOO_MANY: Failure = {
@@ -105,6 +104,11 @@ const INTERRUPTED: Failure = {
 export class LockWaiters implements Locks {
   readonly #deps: LockWaitersDeps
   readonly #lines = new Map<string, Line>()
+  /**
+   * By lock: the releases in a row that came through this node and granted it to one of its waiters, and when the last
+   * did. It outlasts a line, which ends with each grant if a client sends its waiters one by one.
+   */
+  readonly #runs = new Map<string, { readonly handovers: number; readonly lastMs: number }>()
   #size = 0
 
   constructor(deps: LockWaitersDeps) {
@@ -155,13 +159,27 @@ export class LockWaiters implements Locks {
     const line = this.#lines.get(nameOf(request))
     const waiter = line?.waiters.get(lease)
     if (waiter !== undefined) this.#giveUp(line!, waiter, RELEASED)
-    const heir = line?.waiters.get(line.seen?.lock?.waiting[0] ?? '')?.claim
+    // The oldest waiter may be joining the queue just now.
+    const next = line?.waiters.get(line.seen?.lock?.waiting[0] ?? '') ?? line?.waiters.values().next().value
+    const heir = next?.claim
     this.#ask(request, { step: 'release', lease, heir }, deadlineMs, (outcome) => {
-      const isHandedOver =
-        outcome.status === 'ok' && heir !== undefined && isGrantedTo(outcome.lock, heir.lease)
-      if (line !== undefined) line.handovers = isHandedOver ? line.handovers + 1 : 0
+      if (heir !== undefined)
+        this.#released(line!.name, outcome.status === 'ok' && isGrantedTo(outcome.lock, heir.lease))
       done(outcome)
     })
+  }
+
+  #released(name: string, isHandedOver: boolean): void {
+    const handovers = this.#handoversOf(name) + 1
+    this.#runs.delete(name)
+    if (isHandedOver) this.#runs.set(name, { handovers, lastMs: this.#deps.clock.monotonicMs() })
+    if (this.#runs.size > RUNS_REMEMBERED) this.#runs.delete(this.#runs.keys().next().value!)
+  }
+
+  /** A pause ends a run. */
+  #handoversOf(name: string): number {
+    const run = this.#runs.get(name)
+    return run && this.#deps.clock.monotonicMs() - run.lastMs < HANDOVER_PAUSE_MS ? run.handovers : 0
   }
 
   interrupt(): void {
@@ -180,7 +198,6 @@ export class LockWaiters implements Locks {
       seen: undefined,
       stepping: 0,
       isReviewDue: false,
-      handovers: 0,
       watch: undefined,
       cancelTimer: undefined,
     }
@@ -265,7 +282,8 @@ export class LockWaiters implements Locks {
   /** Watches the key, and reads it when its lease ends: only a round finds that out. */
   #follow(line: Line): void {
     const { clock, scheduler, database } = this.#deps
-    if (line.handovers >= HANDOVERS_WITHOUT_WATCH) return this.#readWithoutWatch(line, HANDOVER_PAUSE_MS)
+    if (this.#handoversOf(line.name) >= HANDOVERS_WITHOUT_WATCH)
+      return this.#readWithoutWatch(line, HANDOVER_PAUSE_MS)
     if (line.watch === undefined) {
       const range = { bucket: atomicBucket(line.bucket), prefix: line.key, exact: true }
       // The key may have gone since the last step. Without this cursor, the watch would not show that.
@@ -298,10 +316,7 @@ export class LockWaiters implements Locks {
     line.watch?.close()
     line.watch = undefined
     line.cancelTimer?.()
-    line.cancelTimer = this.#deps.scheduler.after(afterMs, () => {
-      line.handovers = 0
-      this.#read(line)
-    })
+    line.cancelTimer = this.#deps.scheduler.after(afterMs, () => this.#read(line))
   }
 
   /** If this node cannot serve the key, its waiters are told, so that they ask another. */

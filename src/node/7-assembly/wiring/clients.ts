@@ -65,12 +65,13 @@ export function wireSettings(base: Base, { membershipService }: Cluster) {
 
 export function wireAtomic(base: Base, { membershipService }: Cluster, later: Later) {
   const { guard, options, membership, peers, startupMembers } = base
-  const { clock, random } = base.ports
+  const { clock, scheduler, random } = base.ports
   const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
   const adoptions = new Adoptions({ clock, membership, reply })
   const raiseFloor = (floor: number) => membershipService.raiseFloor(floor)
   const atomicKeys = new AtomicKeys({
     clock,
+    scheduler,
     random,
     guard,
     membership,

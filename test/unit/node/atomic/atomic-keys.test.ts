@@ -98,6 +98,15 @@ test('AtomicKeys sends a write again only if it was certainly not applied', (t) 
   }
 })
 
+test('AtomicKeys decides an acquisition and a release of one turn in one round', (t) => {
+  const { node, keys, ask, end, answers } = serving([A, B, C])
+  ask({ kind: 'lock', step: 'acquire', lease: 'y', attempt: '1', label: '', ttlMs: 1, queues: true })
+  ask({ kind: 'lock', step: 'release', lease: 'x' })
+  node.timeline.advance(1)
+  end(failed('QUORUM_UNMET'))
+  t.deepEqual([keys.counts.rounds, answers], [1, ['QUORUM_UNMET', 'QUORUM_UNMET']])
+})
+
 test('AtomicKeys makes no inquiry after the deadline', (t) => {
   const { node, ask, end, answers } = serving()
   ask(INCREMENT)

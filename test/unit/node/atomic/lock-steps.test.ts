@@ -211,6 +211,20 @@ test('LockWaiters watches again after a run of local handovers', (t) => {
   t.deepEqual([scene.after(200), scene.watches], ['[i,j] i:i', 1])
 })
 
+test('LockWaiters hands over to a waiter that is still joining, and keeps its run between waiters', (t) => {
+  const scene = new Scene()
+  const leases = ['other', ...'abcdefgh']
+  for (const [at, lease] of leases.slice(1).entries()) {
+    scene.acquire(lease)
+    scene.release(leases[at]!)
+    t.is(scene.after(), `[${lease}] ${lease}:${lease}`)
+  }
+  scene.acquire('i')
+  t.deepEqual([scene.after(), scene.asks, scene.watches], ['[h,i]', 17, 0])
+  scene.releaseElsewhere('h')
+  t.is(scene.after(200), '[i] i:i')
+})
+
 test('LockWaiters bounds its waiters and their steps', (t) => {
   const scene = new Scene()
   for (let lease = 0; lease <= limits.lockWaiters; lease++) scene.acquire(String(lease), 0)
