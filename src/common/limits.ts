@@ -93,8 +93,9 @@ export const limits = {
   listValueBytes: 4 * MiB,
   /** The keys and values of all pages that a node is gathering. */
   listBytesHeld: 128 * MiB,
-  /** Rounds to fill one page. The last ones pass over `listPageKeys` deleted keys of each member. */
+  /** Rounds to fill one page, and the deleted or expired rows that a member reads in one, before it answers. */
   listPageRounds: 6,
+  listEndedRows: 2_000,
   /** Each index of a bucket costs each of its writes. Creations that race may exceed these two. */
   bucketIndexes: 8,
   indexes: 256,

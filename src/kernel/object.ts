@@ -537,6 +537,25 @@ export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
   return earliest
 }
 
+/** The wall time from which the object at `at` has only tombstones and expired versions: 0 or Infinity if time does not matter. */
+export function objectEndMs(bytes: Uint8Array, at = 0): number {
+  const reader = pastClock(bytes, at)
+  let latest = 0
+  for (let left = countOf(reader); left > 0; left--) {
+    const next = reader.varint() + reader.at
+    const flags = reader.byte()
+    if ((flags & (EXPIRY | TOMBSTONE)) === 0) return Number.POSITIVE_INFINITY
+    // A tombstone with an expiry is a touch. It may extend a version that another replica has.
+    if ((flags & EXPIRY) !== 0) {
+      skipToExpiry(reader)
+      latest = Math.max(latest, reader.u48())
+    }
+    if (reader.at > next) reader.fail('A sibling is longer than it says')
+    reader.skip(next - reader.at)
+  }
+  return latest
+}
+
 /** How many writes the object at `at` has seen. The fixed actors, which end in `ff`, number no writes. */
 export function dotCount(bytes: Uint8Array, at: number): number {
   const reader = sharedReader.over(bytes, at + CLOCK_AT)

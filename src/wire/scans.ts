@@ -63,6 +63,11 @@ export interface ListKeys extends Timed {
   /** Empty = from the start. */
   readonly after: Uint8Array
   readonly limit: number
+  /**
+   * Leave out the rows that have only tombstones and expired versions, except the last of an unfinished page. It is
+   * written behind `leftMs`, and needs that.
+   */
+  readonly omitsEnded?: boolean | undefined
 }
 /** Like `ListKeys`, and answered like it. */
 export interface ListRange extends Omit<ListKeys, 'type'> {
@@ -83,7 +88,7 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
 export interface ListIndex extends Omit<ListRange, 'type'> {
   readonly type: 'listIndex'
   readonly field: string
-  /** For several terms: only these positions, lowest first. It is written behind `leftMs`, and needs that. */
+  /** For several terms: only these positions, lowest first. It is written behind `omitsEnded`, and needs that. */
   readonly spans?: readonly PositionSpan[] | undefined
 }
 /** Empty means no bound. */
@@ -157,11 +162,12 @@ const keyState: Field<KeyState> = { write: writeKeyState, read: readKeyState }
 const keyStates = counted(keyState, 4)
 const ofPrefix = { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes }
 const leftMs = trailing(u32)
+const omitsEnded = trailing(flag)
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   partitionRead: { ring: digest64, maxRows: u32, maxBytes: u32, end: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
-  listKeys: { ...ofPrefix, leftMs },
+  listKeys: { ...ofPrefix, leftMs, omitsEnded },
   listRange: {
     ...ofPrefix,
     start: keyBytes,
@@ -170,6 +176,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     valueBytes: u32,
     skipped: nodeIds,
     leftMs,
+    omitsEnded,
   },
   listIndex: {
     ...ofPrefix,
@@ -182,6 +189,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     skipped: nodeIds,
     field: text(limits.indexFieldBytes),
     leftMs,
+    omitsEnded,
     spans: trailing(counted(record({ prefix: position, start: position, end: position }), 12)),
   },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },

@@ -23,6 +23,8 @@ export const WIRE_NEEDED = {
   ballots: 20,
   /** A query of an index names several terms. */
   oneOf: 20,
+  /** The pages of a listing leave out rows that are deleted or expired. */
+  omitsEnded: 20,
   /** A forwarded write carries the digest of its content, so that an owner remembers its chosen name. */
   contentDigests: 20,
 } as const

@@ -101,7 +101,7 @@ export class Supervisor {
     this.#activitySource = source
     this.#ports = { ...ports, clock: node.clock }
     this.#options = options
-    this.#storagePorts = ports
+    this.#storagePorts = { ...ports, clock: node.clock }
     this.lasting = lastingParts(this.#ports)
     this.guard = this.#newGuard()
     const { name, peerAddress } = options

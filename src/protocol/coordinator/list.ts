@@ -9,6 +9,9 @@
  * If R owners hold the same versions of a key, they decide whether it is live. If they differ, a quorum read does. A
  * value comes with the answer of one owner, and the digests of the others vouch for it.
  *
+ * Members may leave out rows that have only tombstones and expired versions. A merge of such rows has no live version
+ * either, and an owner that leaves out a key disagrees with one that has a stale value.
+ *
  * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
  *
  * In a query the members send positions in an index instead of keys. These only name candidates: each key is decided

@@ -71,6 +71,7 @@ const STEPS = {
   listValueBytes: BYTES,
   listPageReads: FEW,
   listPageRounds: [1, 2],
+  listEndedRows: FEW,
   quickScanRows: SOME,
   rangeCacheSpanKeys: SOME,
   rangeCacheScans: [1],

@@ -122,6 +122,7 @@ const ofKey = {
   conflict: fc.boolean(),
   digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
 }
+const omitsEnded = fc.option(fc.boolean(), { nil: undefined })
 const leftMs = fc.option(u32, { nil: undefined })
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
 
@@ -225,7 +226,15 @@ export const message = fc.oneof(
     object: fc.constant(NOTHING),
     state: fc.constant(NOTHING),
   }),
-  of('listKeys', { leftMs, ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
+  of('listKeys', {
+    leftMs: u32,
+    omitsEnded,
+    ring,
+    limit: u32,
+    bucket: bytes(255),
+    prefix: bytes(100),
+    after: bytes(100),
+  }),
   of('keyPage', {
     status,
     incomplete: fc.boolean(),
@@ -234,7 +243,8 @@ export const message = fc.oneof(
     keys: fc.array(keyState, { maxLength: 5 }),
   }),
   of('listRange', {
-    leftMs,
+    leftMs: u32,
+    omitsEnded,
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
     ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
     skipped: fc.array(
@@ -244,6 +254,7 @@ export const message = fc.oneof(
   }),
   of('listIndex', {
     leftMs: u32,
+    omitsEnded: fc.boolean(),
     spans: fc.option(fc.array(fc.record({ prefix: bytes(9), start: bytes(9), end: bytes(9) })), {
       nil: undefined,
     }),

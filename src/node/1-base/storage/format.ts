@@ -44,7 +44,7 @@ export function engineToRowKey(key: Uint8Array): Uint8Array {
   return key.subarray(1)
 }
 
-function indexKeyOf(rowKey: Uint8Array): Buffer {
+export function indexKeyOf(rowKey: Uint8Array): Buffer {
   return tagged(INDEX, rowKey.subarray(HASH_BYTES))
 }
 

@@ -33,6 +33,7 @@ import { CommitQueue, type InFlightBatch, type RecordedPosition, WatermarkWriter
 import { DatabaseSize } from './database-size.js'
 import { holdsData, recordKey, rowKeyToEngine, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
+import { LiveKeys } from './live-keys.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
 import { RangeCache } from './range-cache.js'
@@ -72,8 +73,9 @@ import {
 import { ALREADY_ACKNOWLEDGED, WriteBuffer } from './write-buffer.js'
 
 const READ_AGAIN_MS = 100
-/** The size of the range cache, as a share of the row cache. */
-const RANGE_CACHE_SHARE = 1 / 16
+/** The caches of ranges, as shares of the row cache. Together they take a sixteenth. */
+const RANGE_CACHE_SHARE = 3 / 64
+const LIVE_KEYS_SHARE = 1 / 64
 
 export class StorageGuard {
   readonly stats: GuardStats
@@ -91,6 +93,7 @@ export class StorageGuard {
   readonly #engine: OwnedEngine
   readonly #cache: RowCache
   readonly #ranges: RangeCache
+  readonly #liveKeys: LiveKeys
   /** In the modes `buffered` and `memory` only. */
   readonly #buffer: WriteBuffer | undefined
   readonly #commits: CommitQueue
@@ -151,11 +154,12 @@ export class StorageGuard {
     this.#engine = engine
     this.#cache = cache
     this.#ranges = ranges
+    this.#liveKeys = new LiveKeys(options.cacheBytes * LIVE_KEYS_SHARE, clock)
     this.#buffer = buffer
     this.#commits = commits
     const reading = { engine, threads: new ReadThreads(engine, turn), turn, commits, bounds, damage, mayRead }
     this.#reads = new ReadQueue({ ...reading, cache, buffer, stats })
-    this.#scans = new ScanQueue({ ...reading, slices, ranges, mayWrite })
+    this.#scans = new ScanQueue({ ...reading, slices, ranges, liveKeys: this.#liveKeys, mayWrite })
     this.#records = new RecordReads(reading)
     this.#watermark = new WatermarkWriter({
       sideFile,
@@ -558,6 +562,7 @@ export class StorageGuard {
 
   #committed({ writes }: InFlightBatch, batch: readonly BatchOperation[]): void {
     this.#ranges.committed(batch)
+    this.#liveKeys.committed(batch)
     const { stats } = this
     stats.commits++
     let bytes = 0
@@ -579,6 +584,7 @@ export class StorageGuard {
     if (operation.type === 'record' && holdsData(operation)) this.bounds.saw(operation.value!.length)
     if (operation.type !== 'row' && operation.type !== 'drop') return
     this.#reads.invalidate(operation.rowKey)
+    this.#liveKeys.rowCommitted(operation)
     if (operation.type === 'drop') this.#cache.delete(operation.rowKey)
     else {
       this.#cache.set(operation.rowKey, operation.row)
@@ -620,6 +626,7 @@ export class StorageGuard {
     this.#epoch = { boot, incarnation, lost }
     this.#failedFlight = undefined
     this.#ranges.clear()
+    this.#liveKeys.clear()
     this.#cache.clear()
     this.#commits.resume(lastCommit, this.#epoch)
     this.#commits.restore(this.#buffer?.takeKept() ?? [])
@@ -681,6 +688,7 @@ export class StorageGuard {
     const rows = this.#buffer?.abandon() ?? 0
     if (rows > 0) this.#ports.log.error('storage-buffer-lost', { rows })
     this.#ranges.clear()
+    this.#liveKeys.clear()
     this.#cache.clear()
     for (const done of this.#whenClosed.splice(0)) done()
   }

@@ -26,6 +26,8 @@ export interface TextRange {
 export interface FoundKeys {
   readonly keys: readonly string[]
   readonly done: boolean
+  /** How far it reaches unless it is done. Default: to its last key. */
+  readonly last?: string
 }
 
 interface Span {
@@ -57,14 +59,23 @@ export class RangeCache {
     this.#budget = budget
   }
 
+  get isEmpty(): boolean {
+    return this.#chunks.length === 0 && this.#scans.size === 0
+  }
+
   /** What a scan would give; undefined if that is not known. */
   find(range: TextRange): FoundKeys | undefined {
+    const found = this.knownPart(range)
+    return found?.done || found?.keys.length === range.maxRows ? found : undefined
+  }
+
+  /** What a scan would give before it reaches the `unknownPart`. */
+  knownPart(range: TextRange): FoundKeys | undefined {
     const span = this.#atStartOf(range)
     if (span === undefined) return undefined
     const { from, to, reverse, maxRows } = range
     const [first, end] = [placeOf(span.keys, from), placeOf(span.keys, to)]
     const done = span.from <= from && to <= span.to && end - first <= maxRows
-    if (!done && end - first < maxRows) return undefined
     link(span.older!, span.newer!)
     this.#used(span)
     if (reverse) return { keys: span.keys.slice(Math.max(first, end - maxRows), end).reverse(), done }
@@ -92,10 +103,14 @@ export class RangeCache {
     }
   }
 
+  /** True if no key of an expected range has been written since, except in this part. */
+  grewOnlyIn(range: TextRange, part: TextRange): boolean {
+    return this.#scans.get(range)?.every(([key, isPut]) => !isPut || holds(part, key)) === true
+  }
+
   committed(batch: readonly BatchOperation[]): void {
-    if (this.#chunks.length === 0 && this.#scans.size === 0) return
-    for (const { type, key } of batch) if (isIndexKey(key)) this.#changed([latin1(key), type === 'put'])
-    this.#evict()
+    if (this.isEmpty) return
+    for (const { type, key } of batch) if (isIndexKey(key)) this.changed([latin1(key), type === 'put'])
   }
 
   /** Also discards the scans under way. */
@@ -106,7 +121,7 @@ export class RangeCache {
     this.bytes = 0
   }
 
-  #changed(change: Change): void {
+  changed(change: Change): void {
     const [key] = change
     for (const [range, changes] of this.#scans)
       if (holds(range, key) && changes.push(change) > limits.rangeCacheSpanKeys) this.#scans.delete(range)
@@ -114,6 +129,7 @@ export class RangeCache {
     if (span === undefined || !holds(span, key)) return
     this.bytes += apply(span, change) * (key.length + KEY_BYTES)
     if (span.keys.length > limits.rangeCacheSpanKeys) this.#remove(span)
+    this.#evict()
   }
 
   /** Joins it with the spans that it meets. */
@@ -180,9 +196,9 @@ function link(older: Span, newer: Span): void {
   newer.older = older
 }
 
-function spanOf({ from, to, reverse }: TextRange, { keys, done }: FoundKeys): Span {
-  if (reverse) return { from: done ? from : keys.at(-1)!, to, keys: keys.toReversed() }
-  return { from, to: done ? to : `${keys.at(-1)}\0`, keys: [...keys] }
+function spanOf({ from, to, reverse }: TextRange, { keys, done, last = keys.at(-1)! }: FoundKeys): Span {
+  if (reverse) return { from: done ? from : last, to, keys: keys.toReversed() }
+  return { from, to: done ? to : `${last}\0`, keys: [...keys] }
 }
 
 /** Cuts a span that is too long, well away from the keys from `first` to `end`. Each cut forgets one key. */

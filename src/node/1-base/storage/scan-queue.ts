@@ -30,6 +30,7 @@ import {
   rowKeyToEngine,
   successor,
 } from './format.js'
+import type { LiveKeys } from './live-keys.js'
 import type { OwnedEngine } from './owned-engine.js'
 import type { FoundKeys, RangeCache, TextRange } from './range-cache.js'
 import type { DamageLog } from './read-queue.js'
@@ -56,6 +57,7 @@ interface ScanQueueDeps {
   readonly commits: CommitQueue
   readonly damage: DamageLog
   readonly ranges: RangeCache
+  readonly liveKeys: LiveKeys
   mayRead(): boolean
   mayWrite(): boolean
 }
@@ -74,6 +76,8 @@ interface Waiting {
 
 /** The share of the threads that quick scans may take. */
 const QUICK_SHARE = 1 / 2
+/** A range with fewer ended rows than this is not worth remembering. */
+const ENDED_SHARE = 1 / 4
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
 /** The read-ahead of a bucket listing, in index rows. It costs about as much as one more seek. */
@@ -110,14 +114,52 @@ export class ScanQueue {
   }
 
   index(asked: IndexRange, done: (page: IndexPage) => void, whole: boolean): void {
-    const { ranges, turn, mayWrite } = this.#deps
+    const { liveKeys, turn, mayWrite } = this.#deps
     const head = latin1(headOf(asked))
     const range = indexRange(head, asked)
-    const scan = () => this.#scanIndex(asked, range, done)
     if (!whole) return turn.after(() => done({ keys: [], ...FAILED }))
-    // While the storage is fenced, the cache lacks the batch that has failed.
+    const { endedByMs, build } = asked
+    const cache = endedByMs !== undefined && mayWrite() && liveKeys.cacheFor(endedByMs, build !== undefined)
+    if (cache) this.#liveKeys(cache, asked, head, range, done)
+    else this.#allKeys(asked, head, range, done)
+  }
+
+  /** Like a scan, the page shows one moment: a key whose term changes cannot slip between its two parts. */
+  #liveKeys(
+    cache: RangeCache,
+    asked: IndexRange,
+    head: string,
+    range: TextRange,
+    done: (page: IndexPage) => void,
+  ): void {
+    const remember = cache.expect(range)
+    const show = ({ keys, next, damaged, failed }: IndexPage): void => {
+      const report = (hasEnded: readonly boolean[]): void => {
+        const ended = hasEnded.filter(Boolean).length
+        if (damaged || failed || ended === 0 || ended < ENDED_SHARE * hasEnded.length)
+          return remember(undefined)
+        const live = keys.filter((_, at) => hasEnded[at] === false).map((key) => head + latin1(key))
+        remember({ keys: live, done: false, last: head + latin1(keys[hasEnded.length - 1]!) })
+      }
+      done({ keys, next, damaged, failed, report })
+    }
+    const known = cache.knownPart(range)
+    if (known === undefined) return this.#allKeys(asked, head, range, show)
+    const first = cachedPage(head, known)
+    const rest = { ...cache.unknownPart(range), maxRows: range.maxRows - known.keys.length }
+    if (known.done || rest.maxRows === 0) return this.#deps.turn.after(() => show(first), true)
+    this.#allKeys(asked, head, rest, (page) => {
+      if (!cache.grewOnlyIn(range, rest)) this.#allKeys(asked, head, range, show)
+      else show({ ...page, keys: first.keys.concat(page.keys) })
+    })
+  }
+
+  #allKeys(asked: IndexRange, head: string, range: TextRange, done: (page: IndexPage) => void): void {
+    const { ranges, turn, mayWrite } = this.#deps
+    const scan = () => this.#scanIndex(asked, range, done)
+    // While the storage is fenced, the caches lack the batch that has failed.
     if (!mayWrite()) return scan()
-    if (asked.maxRows > limits.quickScanRows)
+    if (range.maxRows > limits.quickScanRows)
       return asked.isListing && asked.after === undefined ? this.#tryShort(asked, range, done) : scan()
     const known = ranges.find(range)
     if (known !== undefined) return turn.after(() => done(cachedPage(head, known)), true)

@@ -271,11 +271,15 @@ export interface IndexRange {
   /** Only keys that come after this one, in the direction of the scan. */
   readonly after?: Uint8Array | undefined
   readonly maxRows: number
+  /** The page may lack keys whose rows have ended by this wall time (live-keys.ts). */
+  readonly endedByMs?: number | undefined
 }
 
 export interface IndexPage extends Page {
   /** Keys of the bucket in the order of the scan. The index names keys that have a row, which may be all tombstones. */
   readonly keys: readonly Uint8Array[]
+  /** With `endedByMs`. Must be called: it takes for each of the first keys whether its row, read afterwards, had ended. */
+  readonly report?: (hasEnded: readonly boolean[]) => void
 }
 
 /** A bucket that has rows here, and the first of their keys. */

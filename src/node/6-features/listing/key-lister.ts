@@ -1,10 +1,19 @@
 /** A member's side of listings, including this node's own: its next keys of a range, and the names of its buckets. */
 
-import { latin1 } from '../../../common/encoding/bytes.js'
+import { compareShort, latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import { DIGEST_BYTES, liveCount, makeRowKeys, objectDigest, versionDigest } from '../../../kernel/index.js'
+import {
+  DIGEST_BYTES,
+  decodeObject,
+  liveCount,
+  makeRowKeys,
+  objectDigest,
+  objectEndMs,
+  versionDigest,
+} from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { senderOf } from '../../../protocol/coordinator/list.js'
+import { isDocument } from '../../../protocol/documents/origins.js'
 import { showsConflict, visibleVersions } from '../../../protocol/documents/versions.js'
 import { placesByGroup, rowKeyIn } from '../../../protocol/groups/layout.js'
 import { indexName } from '../../../protocol/indexes/definitions.js'
@@ -37,6 +46,8 @@ export interface KeyListerDeps {
   reply(to: string, message: Message): void
 }
 
+/** A further step scans this many more keys for each ended row so far. */
+const STEP_GROWTH = 3
 const NOTHING = new Uint8Array(0)
 const WHOLE_PREFIX = { start: NOTHING, end: NOTHING, reverse: false, valueBytes: 0, skipped: [] } as const
 const EMPTY_PAGE = {
@@ -74,29 +85,52 @@ export class KeyLister implements Service {
   }
 
   #list(asker: string, question: Question, build?: Build): void {
-    const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
-    if (!mayScan(this.#deps.membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
-    const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
-    const time = new PageTime(this.#deps.clock, question.leftMs)
+    const { membership } = this.#deps
+    if (!mayScan(membership.ring, question.ring)) return this.#refuse(asker, question.id, ReplicaStatus.stale)
+    const scan = this.#scan(new PageTime(this.#deps.clock, question.leftMs))
+    const limit = Math.max(1, Math.min(question.limit, limits.listPageKeys + 1))
+    const draft = { asker, question, build, scan, limit, keys: [], liveBytes: 0, ended: 0, last: undefined }
+    this.#step(draft, unlessEmpty(question.after), undefined)
+  }
+
+  /** Adds the next keys to a page. It takes further steps only for the room that ended rows have left. */
+  #step(draft: Draft, after: Uint8Array | undefined, lastBefore: Uint8Array | undefined): void {
+    const { asker, question, build, scan, limit, keys, ended } = draft
+    const { id, bucket, prefix, start, end, reverse, spans, omitsEnded } = question
     const range = {
       bucket,
       build: build?.id,
       prefix,
       start,
       end: unlessEmpty(end),
-      after: unlessEmpty(after),
+      after,
       reverse,
-      maxRows,
-      isWanted: time.isAwaited,
+      maxRows: Math.min(limit - keys.length + STEP_GROWTH * ended, limits.listPageKeys + 1),
+      isWanted: scan.time.isAwaited,
       isListing: true,
+      endedByMs: omitsEnded ? this.#deps.clock.wallMs() : undefined,
     }
-    const scan = this.#scan(time)
-    this.#scanSpans(range, question.spans, (page) => {
+    this.#scanSpans(range, spans, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
-      if (!time.isAwaited()) return
       // The sweep of a dropped build may have overtaken the scan.
-      if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
-      else this.#readRows(asker, question, page, build !== undefined, scan)
+      if (!scan.time.isAwaited() || page.failed || build?.isDropped) {
+        page.report?.([])
+        if (scan.time.isAwaited()) this.#refuse(asker, id, ReplicaStatus.unavailable)
+        return
+      }
+      this.#readRows(draft, page, range.endedByMs, (hasEnded) => {
+        page.report?.(hasEnded)
+        const isAllRead = hasEnded.length === page.keys.length
+        const last = draft.last?.key
+        const hasMoved = draft.ended > ended && compareShort(last!, lastBefore ?? NOTHING) !== 0
+        const hasRoom = !isFull(draft) && draft.ended < limits.listEndedRows && scan.time.mayGrow(draft.ended)
+        if (!hasMoved || !hasRoom || !isAllRead || page.next === undefined || page.damaged)
+          this.#answer(draft, page.damaged, isAllRead && page.next === undefined)
+        // It starts over as the rounds of a listing do. The storage knows the ended rows by now.
+        else if (hasSeveralTerms(draft))
+          this.#step({ ...draft, keys: [], liveBytes: 0, last: undefined }, after, last)
+        else this.#step(draft, last, last)
+      })
     })
   }
 
@@ -109,11 +143,22 @@ export class KeyLister implements Service {
       after !== undefined && Buffer.compare(prefix, after.subarray(0, prefix.length)) === (reverse ? 1 : -1)
     const left = (reverse ? spans : spans.toReversed()).filter((span) => !isPassed(span))
     const keys: Uint8Array[] = []
+    const pages: IndexPage[] = []
+    const report = (hasEnded: readonly boolean[]): void => {
+      const rest = [...hasEnded]
+      for (const page of pages) {
+        const own = rest.splice(0, page.keys.length)
+        page.report?.(own)
+      }
+    }
     const take = (page: IndexPage): void => {
       keys.push(...page.keys)
+      if (page.keys.length > 0) pages.push(page)
+      else page.report?.([])
       const span = left.pop()
-      if (span === undefined || page.next !== undefined || page.failed) return done({ ...page, keys })
-      if (keys.length === range.maxRows || page.damaged) return done({ ...page, keys, next: keys.at(-1) })
+      if (span === undefined || page.next !== undefined || page.failed) return done({ ...page, keys, report })
+      if (keys.length === range.maxRows || page.damaged)
+        return done({ ...page, keys, report, next: keys.at(-1) })
       const maxRows = range.maxRows - keys.length
       guard.scanIndex({ ...range, ...span, end: unlessEmpty(span.end), maxRows }, take)
     }
@@ -125,62 +170,70 @@ export class KeyLister implements Service {
     return { ring, ticket: gate.ticket(), time }
   }
 
-  /** A page of large values ends early, so that it is answered in time. */
+  /** A page of large values ends early, so that it is answered in time. `done` learns which of the rows had ended. */
   #readRows(
-    asker: string,
-    { id, ring, bucket, start, valueBytes, skipped }: Question,
+    draft: Draft,
     page: IndexPage,
-    isQuery: boolean,
-    { ring: began, ticket, time }: Scan,
+    endedByMs: number | undefined,
+    done: (hasEnded: readonly boolean[]) => void,
   ): void {
-    const { membership, reply } = this.#deps
+    const { membership } = this.#deps
+    const { asker, question, build, scan, keys } = draft
+    const { bucket, valueBytes, skipped } = question
     const rowKeys = makeRowKeys(
       bucket,
-      isQuery ? page.keys.map(keyAt) : page.keys,
+      build ? page.keys.map(keyAt) : page.keys,
       placesByGroup(membership, bucket),
     )
-    // Only a range of terms can have a key twice, and it always has a start.
-    const met = isQuery && start.length > 0 ? new Set<string>() : undefined
+    const met = hasSeveralTerms(draft) ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
       valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
-    const keys: KeyState[] = []
-    let liveBytes = 0
+    const hasEnded: boolean[] = []
     readEachNow(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
       lane: rowKeys.length > limits.quickScanRows ? 'job' : 'page',
-      isWanted: (ahead = 0) => time.mayGrow(keys.length + ahead),
+      isWanted: (ahead = 0) => scan.time.mayGrow((draft.last ? 1 : 0) + ahead),
       each: (row, index) => {
-        // A key with several terms is decided at its first entry.
-        if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size) {
-          keys.push(unknownState(page.keys[index]!))
-          return true
-        }
-        const state = stateOf(page.keys[index]!, row)
+        const key = page.keys[index]!
         const { object = NOTHING } = row
-        // Larger ones are read by key, and only if the page has room for them.
-        const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
-        keys.push(isSent ? withObject(state, object) : state)
-        if (state.live) liveBytes += object.length
-        return valueBytes === 0 || liveBytes < Math.min(valueBytes, limits.listValueBytes)
+        const isEnded = endedByMs !== undefined && hasEndedBy(endedByMs, row, build !== undefined)
+        hasEnded.push(isEnded)
+        draft.last = { key, endedRow: isEnded ? row : undefined }
+        if (isEnded) draft.ended++
+        // A key with several terms is decided at its first entry.
+        else if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size)
+          keys.push(unknownState(key))
+        else {
+          const state = stateOf(key, row)
+          // Larger ones are read by key, and only if the page has room for them.
+          const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
+          keys.push(isSent ? withObject(state, object) : state)
+          if (state.live) draft.liveBytes += object.length
+        }
+        return !isFull(draft)
       },
-      done: () => {
-        if (!time.isAwaited()) return
-        // Under a newer ring, rows may have been dropped meanwhile.
-        if (!mayScan(this.#deps.membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
-        const incomplete = !membership.gate.wasWhole(ticket) || page.damaged
-        const done = page.next === undefined && keys.length === rowKeys.length
-        reply(asker, {
-          type: 'keyPage',
-          id,
-          status: ReplicaStatus.ok,
-          incomplete,
-          state: cutoverReport(membership.self, began, membership.ring),
-          keys,
-          done,
-        })
-      },
+      done: () => done(hasEnded),
+    })
+  }
+
+  #answer({ asker, question, scan, keys, last }: Draft, isDamaged: boolean, done: boolean): void {
+    const { membership, reply } = this.#deps
+    const { id, ring, bucket, valueBytes } = question
+    if (!scan.time.isAwaited()) return
+    // Under a newer ring, rows may have been dropped meanwhile.
+    if (!mayScan(membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+    // The last key tells how far the page reaches.
+    if (!done && last?.endedRow) keys.push(this.#statesIn(bucket, valueBytes > 0)(last.key, last.endedRow))
+    reply(asker, {
+      type: 'keyPage',
+      id,
+      status: ReplicaStatus.ok,
+      incomplete: !membership.gate.wasWhole(scan.ticket) || isDamaged,
+      state: cutoverReport(membership.self, scan.ring, membership.ring),
+      keys,
+      done,
     })
   }
 
@@ -258,6 +311,36 @@ interface Scan {
 }
 
 type Question = Omit<ListRange, 'type'> & Pick<ListIndex, 'spans'>
+
+/** A page that is being filled. */
+interface Draft {
+  readonly asker: string
+  readonly question: Question
+  readonly build: Build | undefined
+  readonly scan: Scan
+  readonly limit: number
+  readonly keys: KeyState[]
+  liveBytes: number
+  /** The number of rows that were read and left out. */
+  ended: number
+  /** The last key whose row was read. */
+  last: { readonly key: Uint8Array; readonly endedRow: LocalRow | undefined } | undefined
+}
+
+/** A query needs the entries of an expired document: a version with other terms, on another owner, may extend it. */
+function hasEndedBy(wallMs: number, { object, incomplete }: LocalRow, isQuery: boolean): boolean {
+  if (object === undefined || object.length === 0 || incomplete || objectEndMs(object) > wallMs) return false
+  return !isQuery || !decodeObject(object).siblings.some(isDocument)
+}
+
+function isFull({ question: { valueBytes }, limit, keys, liveBytes }: Draft): boolean {
+  return keys.length === limit || (valueBytes > 0 && liveBytes >= Math.min(valueBytes, limits.listValueBytes))
+}
+
+/** Only a range of terms can have a key twice, and it always has a start. */
+function hasSeveralTerms({ build, question }: Draft): boolean {
+  return build !== undefined && question.start.length > 0
+}
 
 function unknownState(key: Uint8Array): KeyState {
   return { key, live: false, conflict: false, digest: NOTHING }

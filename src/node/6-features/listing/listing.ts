@@ -1,5 +1,5 @@
 /**
- * Lists keys across the members of a scope. A page usually takes one round, which is a ListMachine. Where deleted keys leave it
+ * Lists keys across the members of a scope. A page usually takes one round, which is a ListMachine. Where deleted keys or stale entries leave it
  * short, further rounds look ever further ahead. It runs here and not in `Conversations` because it also starts quorum
  * reads of single keys.
  */
@@ -66,6 +66,8 @@ interface Page {
   borrows: boolean
   /** Only a majority is asked, until a round fails. */
   spares: boolean
+  /** A round may need all owners, until one has failed. */
+  mayNeedAll: boolean
   /** A round may begin again without its late members, once for the page. */
   mayHedge: boolean
   /** The number of rounds that have succeeded, and the last key that they examined. */
@@ -84,6 +86,7 @@ interface Round {
   /** From then on it waits only for a quorum. */
   readonly patientUntilMs: number
   readonly asked: Asked
+  readonly needsAll: boolean
   readonly begunMs: number
   /** How long the slowest answer so far has taken. */
   tookMs: number | undefined
@@ -174,6 +177,7 @@ export class Listing implements Service {
       borrows: false,
       spares,
       mayHedge: spares,
+      mayNeedAll: true,
       rounds: 0,
       after,
       retries: 0,
@@ -249,11 +253,17 @@ export class Listing implements Service {
     const scope = scopeOf(membership, page.request)
     const asked = this.#asked(scope, page.borrows ? 'quorum' : page.r)
     const { voters } = asked
-    if (query?.only && !this.#allKnowOneOf(asked.members)) return page.done(ONE_OF_TOO_EARLY)
+    if (query?.only && !this.#allKnow('oneOf', asked.members)) return page.done(ONE_OF_TOO_EARLY)
     const begunMs = clock.monotonicMs()
-    const members = page.spares ? this.#deps.spareMembers.leaveOut(asked, begunMs) : asked.members
-    page.spares = members.length < asked.members.length
-    const question = this.#question(id, page, members, asked)
+    const mayOmit = !conflicts && this.#allKnow('omitsEnded', asked.members)
+    // The delete of an atomic key may never be chosen, and then the owner that was not asked has the value.
+    const isExact = isAtomicBucket(bucket) && needsValues(page.request)
+    const needsAll = isExact && mayOmit && page.rounds > 0 && page.mayNeedAll && this.#areAllWell(asked)
+    const r = needsAll ? 'all' : page.r
+    const members =
+      page.spares && !needsAll ? this.#deps.spareMembers.leaveOut(asked, begunMs) : asked.members
+    if (!needsAll) page.spares = members.length < asked.members.length
+    const question = this.#question(id, page, members, asked, isExact ? needsAll : mayOmit)
     // Export and other callers that name no R must go on while every partition has a majority.
     const needsHalf = page.borrows && page.request.r === 'local'
     const machine = new ListMachine({
@@ -262,7 +272,7 @@ export class Listing implements Service {
       question,
       reverse: descends(page.request),
       limit: wantedBy(page) * (startsOver(page.request) ? ROUND_GROWTH ** page.rounds : 1),
-      r: page.r,
+      r,
       voters,
       halfOf: needsHalf ? this.#asked(scope, 'local').voters : undefined,
       recount: (reports) => {
@@ -290,6 +300,7 @@ export class Listing implements Service {
       heldBytes: page.bytes,
       patientUntilMs,
       asked,
+      needsAll,
       begunMs,
       tookMs: undefined,
     })
@@ -298,11 +309,19 @@ export class Listing implements Service {
   }
 
   /** A member that was just downgraded says so on its link before gossip does. */
-  #allKnowOneOf(members: readonly string[]): boolean {
+  #allKnow(feature: keyof typeof WIRE_NEEDED, members: readonly string[]): boolean {
     const { versions, peers, membership } = this.#deps
     const isOld = (member: string) =>
-      member !== membership.self && peers.isConnected(member) && versions.wireWith(member) < WIRE_NEEDED.oneOf
-    return versions.inUse.wire >= WIRE_NEEDED.oneOf && !members.some(isOld)
+      member !== membership.self &&
+      peers.isConnected(member) &&
+      versions.wireWith(member) < WIRE_NEEDED[feature]
+    return versions.inUse.wire >= WIRE_NEEDED[feature] && !members.some(isOld)
+  }
+
+  #areAllWell({ scope, members }: Asked): boolean {
+    const { peers, membership } = this.#deps
+    const isWell = (id: string) => (id === membership.self || peers.isUp(id)) && !peers.health.isAvoided(id)
+    return !isMoving(scope) && members.every(isWell)
   }
 
   #asked(scope: Scope, r: QuorumChoice): Asked {
@@ -333,6 +352,7 @@ export class Listing implements Service {
     page: Page,
     members: Asked['members'],
     { scope, share }: Asked,
+    omits: boolean,
   ): ListKeys | ListRange | ListIndex {
     const { membership, peers } = this.#deps
     const { ring, self } = membership
@@ -347,7 +367,9 @@ export class Listing implements Service {
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
     const digest = digestToAsk(ring)
-    const common = { id, ring: digest, bucket, prefix, after, limit }
+    // A member of 0.10.0 refuses the field, and the spans of `oneOf` need it.
+    const omitsEnded = omits || (query?.only === undefined ? undefined : false)
+    const common = { id, ring: digest, bucket, prefix, after, limit, omitsEnded }
     if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
     const valueBytes = values ? Math.ceil(limits.listValueBytes * share) : 0
@@ -391,7 +413,9 @@ export class Listing implements Service {
     this.#forget(round)
     const hasSpared = page.spares
     page.spares &&= outcome.status === 'ok'
+    page.mayNeedAll &&= outcome.status === 'ok'
     if (outcome.status === 'ok') this.#add(page, outcome)
+    else if (round.needsAll && lacksOwners(outcome)) this.#beginRound(page)
     else if (hasSpared && lacksOwners(outcome)) this.#beginRound(page)
     // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)

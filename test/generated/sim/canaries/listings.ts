@@ -72,6 +72,15 @@ export const LISTING_CANARIES: readonly Canary[] = [
     },
   },
   {
+    name: 'ended-rows-stay-ended',
+    description: 'A key that is written again is missing from a range that was remembered as deleted.',
+    patches: [{ file: GUARD, find: 'this.#liveKeys.rowCommitted(operation);', replace: '' }],
+    test: {
+      file: 'unit/node/listing/ended-rows',
+      title: 'deleted and expired rows are read once, by listings and queries in both directions',
+    },
+  },
+  {
     name: 'listing-spares-too-many',
     description: 'A listing asks one owner of each partition, and misses the keys that this one lacks.',
     patches: [

@@ -311,8 +311,8 @@ test('a page behind many deleted keys ends after a few rounds or half of its tim
   const cluster = ScriptedCluster.formed(3, { gcEveryMs: 0 })
   const n1 = filled(cluster)
   for (const key of KEYS.slice(0, -1)) cluster.write(n1, 'delete', key)
-  const { listPageKeys, listPageRounds } = limits
-  Object.assign(limits, { listPageKeys: 2 })
+  const { listPageKeys, listPageRounds, listEndedRows } = limits
+  Object.assign(limits, { listPageKeys: 2, listEndedRows: 1 })
   try {
     for (const [delayMs, expected] of [
       [0, listPageRounds],
@@ -335,6 +335,6 @@ test('a page behind many deleted keys ends after a few rounds or half of its tim
       t.is(rounds, expected)
     }
   } finally {
-    Object.assign(limits, { listPageKeys })
+    Object.assign(limits, { listPageKeys, listEndedRows })
   }
 })
