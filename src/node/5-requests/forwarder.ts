@@ -18,7 +18,7 @@ import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { Placement } from '../../protocol/effects.js'
 import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { speaksOf, versionsInUse } from '../../protocol/membership/versions.js'
+import type { VersionsInUse } from '../../protocol/membership/versions.js'
 import { encodeBlindTimes, type ForwardAtomicDone, type ForwardWriteDone } from '../../wire/messages.js'
 import { WIRE_NEEDED } from '../../wire/versions.js'
 import type { Counts } from '../1-base/metrics.js'
@@ -33,6 +33,8 @@ export interface ForwarderDeps {
   readonly peers: Peers
   readonly conversations: Conversations
   readonly counts: Pick<Counts, 'coordinatedAsFallback'>
+  /** Services that are created later. */
+  readonly node: { readonly membershipService: { readonly versions: { readonly inUse: VersionsInUse } } }
 }
 
 /** Runs if no owner begins the request. Without one, the request fails. */
@@ -130,8 +132,7 @@ export class Forwarder {
   #bodyOf(write: CoordinatedWrite): ForwardedWrite {
     const { content } = write
     if (content === undefined) return forwardBody(write)
-    const { state, own } = this.#deps.membership
-    const isKnown = versionsInUse(state, speaksOf(own)).wire >= WIRE_NEEDED.contentDigests
+    const isKnown = this.#deps.node.membershipService.versions.inUse.wire >= WIRE_NEEDED.contentDigests
     return isKnown ? { ...forwardBody(write), content } : forwardBody(write)
   }
 

@@ -59,7 +59,7 @@ function routing(twist = AS_IS) {
   const node = new FakeNode()
   Object.assign(node.ring, { zones: Zones.of([]) })
   twist(node)
-  const membershipService = { holdsWrites: false }
+  const membershipService = { holdsWrites: false, versions: { inUse: { wire: 1 } } }
   const services = { membershipService, startupMembers: { isTooSmall: false }, prunable: { at() {} } }
   const coordinator = new Coordinator(node.deps({ node: services, durability: 'fsync' }))
   const answers: (Found | Failure)[] = []
