@@ -164,8 +164,18 @@ export const CODECS: Readonly<Record<CodecName, Codec>> = { json, msgpack, text,
 /** Deeper than real documents, and still safe for JSON.parse and our recursion. */
 const MAX_JSON_DEPTH = 1_000
 
-function refuseJson(what: string, path: string): never {
-  throw new TypeError(`${what} at ${path || 'the top'} would not come back from JSON as it is`)
+/** The names and indexes that lead to a value. They become a text only for an error. */
+type Path = (string | number)[]
+
+function pathText(path: Path): string {
+  return path.reduce<string>(
+    (text, step) => (typeof step === 'number' ? `${text}[${step}]` : text ? `${text}.${step}` : step),
+    '',
+  )
+}
+
+function refuseJson(what: string, path: Path): never {
+  throw new TypeError(`${what} at ${pathText(path) || 'the top'} would not come back from JSON as it is`)
 }
 
 function classNameOf(value: object): string {
@@ -173,7 +183,7 @@ function classNameOf(value: object): string {
 }
 
 /** Validates the value. Returns true if it contains -0, which is valid JSON but lost by JSON.stringify. */
-function checkJson(value: unknown, path: string, depth: number): boolean {
+function checkJson(value: unknown, path: Path): boolean {
   switch (typeof value) {
     case 'string':
     case 'boolean':
@@ -182,30 +192,37 @@ function checkJson(value: unknown, path: string, depth: number): boolean {
       return Number.isFinite(value) ? Object.is(value, -0) : refuseJson(String(value), path)
     case 'object':
       if (value === null) return false
-      if (depth > MAX_JSON_DEPTH)
+      if (path.length > MAX_JSON_DEPTH)
         throw new TypeError(
-          `a circular value, or one nested more than ${MAX_JSON_DEPTH} deep, at ${path.slice(0, 100)}…`,
+          `a circular value, or one nested more than ${MAX_JSON_DEPTH} deep, at ${pathText(path).slice(0, 100)}…`,
         )
-      return Array.isArray(value) ? checkArray(value, path, depth) : checkObject(value, path, depth)
+      return Array.isArray(value) ? checkArray(value, path) : checkObject(value, path)
     default:
       return refuseJson(typeof value === 'undefined' ? 'undefined' : `a ${typeof value}`, path)
   }
 }
 
-function checkArray(array: readonly unknown[], path: string, depth: number): boolean {
-  let hasNegativeZero = false
-  for (let index = 0; index < array.length; index++)
-    hasNegativeZero = checkJson(array[index], `${path}[${index}]`, depth + 1) || hasNegativeZero
+function checkPart(part: unknown, path: Path, step: string | number): boolean {
+  path.push(step)
+  const hasNegativeZero = checkJson(part, path)
+  path.pop()
   return hasNegativeZero
 }
 
-function checkObject(object: object, path: string, depth: number): boolean {
+function checkArray(array: readonly unknown[], path: Path): boolean {
+  let hasNegativeZero = false
+  for (let index = 0; index < array.length; index++)
+    hasNegativeZero = checkPart(array[index], path, index) || hasNegativeZero
+  return hasNegativeZero
+}
+
+function checkObject(object: object, path: Path): boolean {
   if (!isPlainObject(object)) refuseJson(`an instance of ${classNameOf(object)}`, path)
   if ('toJSON' in object && typeof object.toJSON === 'function') refuseJson('an object with toJSON', path)
   let hasNegativeZero = false
-  for (const [name, member] of Object.entries(object)) {
-    if (member === undefined) continue
-    hasNegativeZero = checkJson(member, path === '' ? name : `${path}.${name}`, depth + 1) || hasNegativeZero
+  for (const name of Object.keys(object)) {
+    const member: unknown = object[name as never]
+    if (member !== undefined) hasNegativeZero = checkPart(member, path, name) || hasNegativeZero
   }
   return hasNegativeZero
 }
@@ -224,7 +241,7 @@ function stringifyWithNegativeZero(value: unknown): string {
  * Undefined members are left out.
  */
 export function jsonText(value: unknown): string {
-  return checkJson(value, '', 0) ? stringifyWithNegativeZero(value) : JSON.stringify(value)
+  return checkJson(value, []) ? stringifyWithNegativeZero(value) : JSON.stringify(value)
 }
 
 /** The part of Standard Schema (https://standardschema.dev) that is used here: Zod, Valibot, ArkType and others have it. */
