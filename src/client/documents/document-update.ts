@@ -3,9 +3,11 @@
 import { STRING_OR_NUMBER } from '../../common/encoding/json-scan.js'
 import { decoder } from '../../common/encoding/msgpack.js'
 import { arrayEdit } from '../../common/values/array-edit.js'
+import { jsonHash } from '../../common/values/json-hash.js'
 import { jsonText } from '../codecs.js'
 import { CodecError } from '../errors.js'
 import { canonicalText } from '../merges.js'
+import { isSame } from '../schemas/trees.js'
 import { isObject } from './document-change.js'
 
 type Fields = Record<string, unknown>
@@ -25,7 +27,7 @@ export function updateText(
   if (!isObject(from) || !isObject(to)) return undefined
   const [first = ''] = Object.keys(from)
   dropEqualFields(from, to)
-  if (isBrief) shorten(from, to)
+  if (isBrief) shorten(from, to, read.digest !== undefined)
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
   if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
@@ -47,6 +49,8 @@ export function wholeUpdateText(
 
 /** Throws a CodecError if `text` has an integer of `stored` as JavaScript has rounded it. */
 export function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
+  // JavaScript prints such an integer with 16 digits or more, or with an exponent.
+  if (!/\d{16}|e\+/.test(text)) return text
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))
@@ -87,9 +91,7 @@ function dropEqualFields(from: Fields, to: Fields): boolean {
   for (const name of Object.keys(from)) {
     if (!Object.hasOwn(to, name)) continue
     const [old, now] = [from[name], to[name]]
-    if (
-      isObject(old) && isObject(now) ? dropEqualFields(old, now) : canonicalText(old) === canonicalText(now)
-    ) {
+    if (isObject(old) && isObject(now) ? dropEqualFields(old, now) : isSame(old, now)) {
       delete from[name]
       delete to[name]
     }
@@ -97,20 +99,33 @@ function dropEqualFields(from: Fields, to: Fields): boolean {
   return Object.keys(from).length + Object.keys(to).length === 0
 }
 
-/** Drops old texts, and the elements that an append or a removal does not touch. The update does the same without them. */
-function shorten(from: Fields, to: Fields): void {
+/**
+ * Drops old texts, and the elements that an append or a removal does not touch. The update does the same without them.
+ * A rewrite needs the old array only to find what others have done to it, so not if the document `isAsRead`.
+ */
+function shorten(from: Fields, to: Fields, isAsRead: boolean): void {
   for (const [name, old] of Object.entries(from)) {
     const now = to[name]
     if (typeof old === 'string' && now !== '') from[name] = ''
-    else if (isObject(old) && isObject(now)) shorten(old, now)
+    else if (isObject(old) && isObject(now)) shorten(old, now, isAsRead)
     else if (Array.isArray(old) && Array.isArray(now)) {
-      const [read, made] = [old.map(canonicalText), now.map(canonicalText)]
-      if (arrayEdit(read, made) === 'rewrite') continue
-      const untouched = new Set(made)
-      // One element stays, or a removal would look as if it emptied the array.
-      for (const text of [made[0]!, ...made.slice(read.length)]) untouched.delete(text)
-      from[name] = old.filter((_, at) => !untouched.has(read[at]!))
-      to[name] = now.filter((_, at) => !untouched.has(made[at]!))
+      const sides = touchedElements(old, now)
+      if (sides) [from[name], to[name]] = sides
+      else if (isAsRead) from[name] = ''
     }
   }
+}
+
+/** Both arrays without most of the elements that stay. Undefined for a rewrite. */
+function touchedElements(old: unknown[], now: unknown[]): unknown[][] | undefined {
+  let kept = 0
+  const gone: unknown[] = []
+  for (const element of old)
+    if (isSame(element, now[kept])) kept++
+    else if (gone.push(element) > old.length - now.length) return undefined
+  // One element stays, or a removal would look as if it emptied the array.
+  const touched = new Set([now[0], ...gone, ...now.slice(kept)].map((element) => jsonHash(element)))
+  const sides = [old, now].map((side) => side.filter((element) => touched.has(jsonHash(element))))
+  const [read, made] = sides.map((side) => side.map(canonicalText))
+  return arrayEdit(read, made!) === 'rewrite' ? undefined : sides
 }

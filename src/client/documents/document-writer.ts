@@ -65,7 +65,9 @@ export class DocumentWriter<Document> implements KeyWriter {
     }
     const digest = base.reruns ? digestOf(base.versions) : undefined
     let refused: string | undefined
-    for (const isBrief of sibling ? [] : [false, true]) {
+    // The node checks that the document is as it was read, so it needs no more than the brief text.
+    const forms = digest && base.seen !== undefined && !draft.defaults ? [true] : [false, true]
+    for (const isBrief of sibling ? [] : forms) {
       // The node would compare what `normalize` has stored with a shortened array.
       const defaults = isBrief && digest ? undefined : draft.defaults
       const text = updateText(

@@ -21,7 +21,10 @@ import { isFloat } from './encoding/exact-numbers.js'
 import {
   arrayOf,
   asMember,
+  asMembers,
   elementsOf,
+  isSameMember,
+  membersIn,
   memberText,
   nameText,
   parsed,
@@ -184,7 +187,7 @@ class Edit {
     const names = [...new Set([...Object.keys(from), ...Object.keys(to)])]
     return this.#withFields(object, names, path, (name, field, innerPath) => {
       const [read, made] = [from, to].map((side) => (Object.hasOwn(side, name) ? side[name] : undefined))
-      const isSame = read !== undefined && made !== undefined && memberText(read) === memberText(made)
+      const isSame = read !== undefined && made !== undefined && isSameMember(read, made)
       return isSame ? field : this.#updated(field, read, made, innerPath)
     })
   }
@@ -238,7 +241,7 @@ class Edit {
     const edit = arrayEdit(read && from, to)
     if (edit === 'append') return this.#appended(field, made.map(textOf), from.length)
     if (edit === 'rewrite')
-      return this.#rewritten(field, made.map(textOf), arrayChanges(from, field, this.#seen), path)
+      return this.#rewritten(field, made, to, arrayChanges(from, field, this.#seen), path)
     // Emptying a position must not leave the half that another update has changed. That rewrite stays whole.
     if (to.length === 0 && isPartlyRewritten(from, field, this.#seen)) return field
     const kept = new Set(to)
@@ -252,19 +255,22 @@ class Edit {
   #withoutArray(field: Field, read: readonly Json[], path: number): Field {
     const since = arrayChanges(read.map(memberText), field, this.#seen)
     const isRewritten = read.length > 0 && since.removed === undefined
-    const left = isRewritten ? this.#rewritten(field, [], since, path) : this.remove(field, read)
+    const left = isRewritten ? this.#rewritten(field, [], [], since, path) : this.remove(field, read)
     return showArray(left) === '[]' ? this.#replaced(left, undefined, path) : left
   }
 
   /** Appends the elements from the index `start` on, unless another change has appended equal ones since the read. */
   #appended(field: Field, elements: readonly string[], start: number): Field {
-    const [shown, tail] = [elementsOf(showArray(field)), elements.slice(start)]
-    const wanted = [...shown, ...surplusOf(tail, surplusOf(shown, elements.slice(0, start)))]
-    const set = this.#withMembers(field, tail.map(asMember), fieldOf(newCell(CELL.PRESENT, this.#dot)))
+    const [shown, tail] = [showArray(field), elements.slice(start)]
+    const members = asMembers(tail)
+    const meanwhile = surplusOf(membersIn(shown, members), elements.slice(0, start))
+    const wanted = [...elementsOf(shown), ...surplusOf(tail, meanwhile)]
+    const set = this.#withMembers(field, members, fieldOf(newCell(CELL.PRESENT, this.#dot)))
     const cells = set.cells.filter(({ role }) => role !== 'order')
-    const canonical = (array: readonly string[]) => arrayOf(array.map(asMember))
-    if (cells.length === set.cells.length && canonical(elementsOf(showArray(set))) === canonical(wanted))
-      return set
+    const isWanted = (array: readonly string[]) =>
+      array.length === wanted.length &&
+      array.every((one, at) => one === wanted[at] || asMember(one) === asMember(wanted[at]!))
+    if (cells.length === set.cells.length && isWanted(elementsOf(showArray(set)))) return set
     const array = newCell(CELL.VALUE, this.#dot, this.#stampAbove(field), arrayOf(wanted))
     // A dot names only one value in a field, and `replaceAll` may have used it.
     const isDotUsed = cells.some((cell) => cell.kind === CELL.VALUE && isMadeBy(cell, [this.#dot]))
@@ -272,15 +278,17 @@ class Edit {
     return withCell({ ...set, cells: cells.filter(({ kind }) => kind !== CELL.VALUE) }, array)
   }
 
-  /** What others have appended also stays a member, so it outlasts a concurrent rewrite. */
+  /** What others have appended also stays a member, so it outlasts a concurrent rewrite. `texts` are `made` as members. */
   #rewritten(
     field: Field,
-    elements: readonly string[],
+    made: readonly Json[],
+    texts: readonly string[],
     { appended, removed }: ArrayChanges,
     path: number,
   ): Field {
-    const kept = elements.filter((element) => !removed?.has(asMember(element)))
-    const array = this.#replaced(field, parsed(arrayOf([...kept, ...surplusOf(appended, kept)])), path)
+    const isKept = (_: unknown, at: number) => !removed?.has(texts[at]!)
+    const others = surplusOf(appended, texts.filter(isKept)).map(parsed)
+    const array = this.#replaced(field, [...made.filter(isKept), ...others], path)
     const members = NO_FIELDS.with(
       appended.map(asMember).map((member) => [member, field.members.get(member)]),
     )
@@ -330,7 +338,7 @@ class Edit {
 
   /** Notes cuts for the totals of other writers. This writer's later totals already lack what it removes. */
   #noteCuts(removed: Field, path: number): void {
-    if (removed === EMPTY_FIELD) return
+    if (removed.fields.isEmpty && !removed.cells.some(isCount)) return
     const writer = ordinaryOf(this.#document, termOf(this.#document, this.#dot.term)!.writer)
     for (const cut of cutsOf(this.#document, removed, path)) {
       if (this.cuts.length >= limits.documentCuts) return
@@ -440,9 +448,11 @@ const TYPE_NAMES: Readonly<Record<Exclude<FieldType, 'missing' | 'null'>, string
 const parsedArrays = new WeakMap<Cell, readonly { element: string; member: string }[]>()
 
 function withoutMembers(array: Cell, gone: ReadonlySet<string>): Cell {
-  const elements =
-    parsedArrays.get(array) ??
-    elementsOf(array.text).map((element) => ({ element, member: asMember(element) }))
+  let elements = parsedArrays.get(array)
+  if (elements === undefined) {
+    const texts = elementsOf(array.text)
+    elements = asMembers(texts).map((member, at) => ({ element: texts[at]!, member }))
+  }
   const left = elements.filter(({ member }) => !gone.has(member))
   const cell = { ...array, text: arrayOf(left.map(({ element }) => element)) }
   parsedArrays.set(cell, left)

@@ -78,7 +78,8 @@ function lacksPartOf(read: Json, made: Json): boolean {
     return Object.keys(read).some(
       (name) => !Object.hasOwn(made, name) || lacksPartOf(read[name]!, made[name]!),
     )
-  if (!Array.isArray(read) || !Array.isArray(made)) return false
+  // Beside a digest, clients send an empty text for an array that they have rewritten.
+  if (!Array.isArray(read) || !Array.isArray(made)) return read === '' && Array.isArray(made)
   const kept = new Set(made.map(stringifyExact))
   return read.some((element) => !kept.has(stringifyExact(element)))
 }
@@ -104,7 +105,7 @@ export function checkChange(json: unknown): Change {
     if (operator !== 'update') check.mirror(operator, argument)
     else check.update(argument)
   }
-  const gotBytes = Buffer.byteLength(stringifyExact(json))
+  const gotBytes = check.mostBytes > limits.changeBytes ? Buffer.byteLength(stringifyExact(json)) : 0
   if (gotBytes > limits.changeBytes)
     throw tooLarge(`A change has at most ${limits.changeBytes} bytes`, {
       limitBytes: limits.changeBytes,
@@ -115,8 +116,13 @@ export function checkChange(json: unknown): Change {
 
 export const OPERATOR_NAMES = 'set, increment, add, remove, replace, replaceAll or update'
 
+/** The most that JSON takes for one character, and for a float with the punctuation of its field. */
+const [CHAR_BYTES, FIELD_BYTES] = [6, 32]
+
 class ChangeCheck {
-  readonly #path: string[] = []
+  /** The change's JSON is no longer. That spares most changes their printing. It begins with room for the operators. */
+  mostBytes = 1_024
+  readonly #path: (string | number)[] = []
   #fields = 0
 
   mirror(operator: Operator, object: Record<string, unknown>): void {
@@ -150,6 +156,7 @@ class ChangeCheck {
       throw malformed('digest of an update must be an MD5 as 32 hex digits in lower case')
     if (expiresAt !== undefined && parseExpiry(expiresAt) === undefined)
       throw malformed('expiresAt of an update must be a time such as 2031-03-04T08:30:00Z')
+    this.mostBytes += CHAR_BYTES * `${seen}${context}${expiresAt}`.length
     for (const side of [from, to, defaults]) this.mirror('update', side)
   }
 
@@ -177,27 +184,37 @@ class ChangeCheck {
   #each(container: object, check: (value: unknown) => void): void {
     const { documentDepth, changeFields } = limits
     if (this.#path.length >= documentDepth) throw tooDeep()
-    const names = Object.keys(container)
-    this.#fields += names.length
+    const names = Array.isArray(container) ? undefined : Object.keys(container)
+    const { length } = names ?? (container as unknown[])
+    this.#fields += length
     if (this.#fields > changeFields)
       throw tooLarge(`A change has at most ${changeFields} fields and members`, { limit: changeFields })
-    for (const name of names) {
+    for (let at = 0; at < length; at++) {
+      const name = names?.[at] ?? at
+      const value = (container as Record<string, unknown>)[name]
+      this.mostBytes += FIELD_BYTES + CHAR_BYTES * (charsOf(name) + charsOf(value))
       this.#path.push(name)
-      check((container as Record<string, unknown>)[name])
+      check(value)
       this.#path.pop()
     }
   }
 }
 
+/** The length of a text, or of a number that is no float. */
+function charsOf(value: unknown): number {
+  if (typeof value === 'string') return value.length
+  return typeof value === 'bigint' || value instanceof ExactNumber ? stringifyExact(value).length : 0
+}
+
 export function isObject(value: unknown): value is JsonObject {
-  return Object.prototype.toString.call(value) === '[object Object]'
+  return typeof value === 'object' && Object.prototype.toString.call(value) === '[object Object]'
 }
 
 const SHOWN_NAME_CHARS = 80
 
 /** A path for messages, such as `items.milk` or `items["a.b"]`. */
-export function fieldName(path: readonly string[]): string {
-  const parts = path.map((name, at) => {
+export function fieldName(path: readonly (string | number)[]): string {
+  const parts = path.map(String).map((name, at) => {
     if (name.length > SHOWN_NAME_CHARS) return `[${JSON.stringify(`${name.slice(0, SHOWN_NAME_CHARS)}…`)}]`
     return /^[\w$-]+$/.test(name) ? `${at === 0 ? '' : '.'}${name}` : `[${JSON.stringify(name)}]`
   })

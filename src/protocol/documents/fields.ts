@@ -27,6 +27,8 @@ const INCREMENT_BY_ONE = 5
 const MEMBERS = 6
 const FIELDS = 7
 const TAGS = 8
+const STAMP_BYTES = 6
+const [QUOTE, COMMA, COLON] = [0x22, 0x2c, 0x3a]
 
 /** The term of cells that came from a put. Every version of the document has seen them. */
 export const ORIGIN = 0
@@ -150,6 +152,10 @@ class Entries {
     return this.#scanned().length - 1
   }
 
+  get section(): Buffer {
+    return this.source.bytes.subarray(this.#start, this.#end)
+  }
+
   get counting(): readonly number[] {
     this.#scanned()
     return this.#counting
@@ -159,6 +165,41 @@ class Entries {
     const reader = this.#at(index)
     const length = reader.varint()
     return this.source.bytes.toString('latin1', reader.at, reader.at + length)
+  }
+
+  /** The names from `from` to before `to`. They are cut from one text, since each call into the buffer costs more than a name. */
+  names(from: number, to: number): string[] {
+    const start = this.#scanned()[from]!
+    const text = this.bytes(from, to).toString('latin1')
+    const names: string[] = []
+    for (let index = from; index < to; index++) {
+      const reader = this.#at(index)
+      const length = reader.varint()
+      names.push(text.slice(reader.at - start, reader.at - start + length))
+    }
+    return names
+  }
+
+  copyName(index: number, out: Output): void {
+    const reader = this.#at(index)
+    const length = reader.varint()
+    out.copy(this.source.bytes, reader.at, reader.at + length)
+  }
+
+  /** Copies the text of an entry that is one value and nothing else, as most are. Returns false for any other. */
+  copyLoneValue(index: number, out: Output): boolean {
+    const [reader, end] = [this.#at(index), this.#scanned()[index + 1]!]
+    reader.skip(reader.varint())
+    const head = reader.varint() < 2 ? -1 : reader.varint()
+    const term = head % TAGS === CELL.VALUE ? this.source.terms[(head - CELL.VALUE) / TAGS] : undefined
+    if (term === undefined) return false
+    if (term !== ORIGIN) {
+      reader.varint()
+      reader.skip(STAMP_BYTES)
+    }
+    if (reader.varint() !== end - reader.at) return false
+    out.copy(this.source.bytes, reader.at, end)
+    return true
   }
 
   field(index: number): Field {
@@ -279,11 +320,56 @@ export class Fields {
     const stored = this.#stored
     this.#inOrder(
       (from, to) => {
-        for (let index = from; index < to; index++) entries.push([stored.name(index), stored.field(index)])
+        for (const [at, name] of stored.names(from, to).entries())
+          entries.push([name, stored.field(from + at)])
       },
       (name, field) => entries.push([name, field]),
     )
     return entries
+  }
+
+  /** All names, rising. */
+  names(): string[] {
+    const names: string[] = []
+    this.#inOrder(
+      (from, to) => {
+        for (const name of this.#stored.names(from, to)) names.push(name)
+      },
+      (name) => names.push(name),
+    )
+    return names
+  }
+
+  /** True if both certainly have the same names. It does not read them. */
+  hasNamesOf(other: Fields): boolean {
+    const [a, b] = [this.#stored, other.#stored]
+    if (this.#edits !== other.#edits) return false
+    return a === b || a.section.equals(b.section)
+  }
+
+  /** Writes the inside of a JSON object. `show` writes the value of each field that is not a lone value. */
+  show(out: Output, show: (field: Field, out: Output) => void): void {
+    const [stored, start] = [this.#stored, out.length]
+    const beginName = () => {
+      if (out.length > start) out.byte(COMMA)
+      out.byte(QUOTE)
+    }
+    this.#inOrder(
+      (from, to) => {
+        for (let index = from; index < to; index++) {
+          beginName()
+          stored.copyName(index, out)
+          out.byte(QUOTE)
+          out.byte(COLON)
+          if (!stored.copyLoneValue(index, out)) show(stored.field(index), out)
+        }
+      },
+      (name, field) => {
+        beginName()
+        out.latin1(`${name}":`)
+        show(field, out)
+      },
+    )
   }
 
   /** The fields that may have increments in or below them. */

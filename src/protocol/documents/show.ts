@@ -4,16 +4,22 @@
  */
 import { byShownOrder } from '../../common/values/member-order.js'
 import type { Document } from './document.js'
-import { arrayOf, asMember, elementsOf, surplusOf } from './encoding/json-text.js'
+import { arrayOf, asMembers, elementsOf, membersIn, surplusOf } from './encoding/json-text.js'
+import { Output } from './encoding/output.js'
 import { CELL, type Cell, type Field, type Fields } from './fields.js'
 import { withoutLost } from './replaces.js'
 import { isCount, sumOf } from './totals.js'
 
 export type FieldType = 'missing' | 'null' | 'object' | 'array' | 'number' | 'text' | 'boolean'
 
+/** JSON is written here and copied, since its length is not known before. */
+const SHARED_BUFFER = Buffer.allocUnsafeSlow(256 * 1024)
+
 /** Fields are in the byte order of their names. Call `withoutRepeats` on a joined document first. */
 export function showDocument({ root }: Document): Buffer {
-  return Buffer.from(showObject(root), 'latin1')
+  const out = new Output(SHARED_BUFFER)
+  showObject(root, out)
+  return Buffer.from(out.written)
 }
 
 export function typeOf(field: Field): FieldType {
@@ -55,9 +61,8 @@ export function numberIn(field: Field): number {
   return (text === 'null' ? 0 : Number(text)) + sumOf(field.cells)
 }
 
-export function showField(field: Field): string {
-  const type = typeOf(field)
-  if (type === 'object') return showObject(field)
+/** For a field that is no object. */
+export function showLeaf(field: Field, type = typeOf(field)): string {
   if (type === 'array') return showArray(field)
   if (type === 'number' && field.cells.some(isCount)) return showCount(field)
   return latestValue(field)?.text ?? 'null'
@@ -73,10 +78,16 @@ function showCount(field: Field): string {
   return String(amounts.reduce((all, amount) => all + BigInt(amount), BigInt(value)))
 }
 
-function showObject(object: Field): string {
-  const { fields } = withoutLost(object)
-  const entries = fields.entries().map(([name, field]) => `"${name}":${showField(field)}`)
-  return `{${entries.join(',')}}`
+function showObject(object: Field, out: Output): void {
+  out.latin1('{')
+  withoutLost(object).fields.show(out, showField)
+  out.latin1('}')
+}
+
+function showField(field: Field, out: Output): void {
+  const type = typeOf(field)
+  if (type === 'object') showObject(field, out)
+  else out.latin1(showLeaf(field, type))
 }
 
 /**
@@ -87,14 +98,17 @@ export function showArray(field: Field): string {
   const value = latestValue(field)?.text
   const array = value?.startsWith('[') ? value : '[]'
   if (field.members.isEmpty) return array
-  let elements = elementsOf(array)
-  const members = new Set(field.members.entries().map(([member]) => member))
+  const members = new Set(field.members.names())
+  const unplaced = new Set(members)
+  let ordered: string[] = []
   const orders = field.cells.filter(({ role }) => role === 'order').sort((a, b) => a.amount - b.amount)
-  for (const { text } of orders)
-    elements = elements.concat(
-      surplusOf(elementsOf(text), elements).filter((element) => members.has(asMember(element))),
-    )
-  const known = new Set(elements.map(asMember))
-  const added = [...members].filter((member) => !known.has(member))
-  return arrayOf([...elements, ...added.sort(byShownOrder)])
+  for (const { text } of orders) {
+    const further = surplusOf(elementsOf(text), elementsOf(array).concat(ordered))
+    const own = asMembers(further)
+    for (const member of own) unplaced.delete(member)
+    ordered = ordered.concat(further.filter((_, at) => members.has(own[at]!)))
+  }
+  for (const member of membersIn(array, [...unplaced])) unplaced.delete(member)
+  const added = ordered.concat([...unplaced].sort(byShownOrder))
+  return arrayOf(array === '[]' ? added : [array.slice(1, -1), ...added])
 }

@@ -18,10 +18,10 @@ import {
 } from '../../kernel/index.js'
 import type { Document } from '../documents/document.js'
 import { nameText } from '../documents/encoding/json-text.js'
-import { CELL, isEmpty } from '../documents/fields.js'
+import { CELL, EMPTY_FIELD, type Field, isEmpty } from '../documents/fields.js'
 import { documentIn, documentsAmong, isDocument } from '../documents/origins.js'
 import { withoutLost } from '../documents/replaces.js'
-import { showField, typeOf } from '../documents/show.js'
+import { showLeaf, typeOf } from '../documents/show.js'
 import { isCount } from '../documents/totals.js'
 import { filedAs, isScalar, termOf } from './terms.js'
 
@@ -43,6 +43,17 @@ export function filedTerms(object: Uint8Array, paths: readonly Path[]): Set<stri
   })
 }
 
+/** For each path, true if both objects are certainly filed under the same terms. It finds no terms, and so is cheap for any number. */
+export function areFiledAlike(one: Uint8Array, other: Uint8Array, paths: readonly Path[]): boolean[] {
+  const [a, b] = [one, other].map((object) => {
+    const only = onlyValue(object)
+    const [sibling, second] = only !== undefined && isDocument(only) ? decodeObject(object).siblings : []
+    return sibling === undefined || second !== undefined ? undefined : documentIn(sibling)
+  })
+  if (a === undefined || b === undefined) return []
+  return unlessMalformed(() => paths.map((path) => hasSameTerms(storedField(a, path), storedField(b, path))))
+}
+
 /** The terms of the values that a get shows. `visible` is from `visibleVersions`. */
 export function shownTerms(visible: Uint8Array, path: Path): string[] {
   const only = onlyValue(visible)
@@ -60,13 +71,51 @@ export function termsOfValue(value: Uint8Array, path: Path): string[] {
 }
 
 /** The terms that a reader sees in a document. Throws KernelError for malformed bytes. */
-export function termsOfDocument({ root }: Document, path: Path): string[] {
+export function termsOfDocument(document: Document, path: Path): string[] {
+  const field = shownLeaf(document, path)
+  return isEmpty(field) ? [] : termsOfText(showLeaf(field))
+}
+
+/** `excessOfTerms` for a change of a document. Throws KernelError for malformed bytes. */
+export function excessOfChange(
+  paths: readonly Path[],
+  after: Document,
+  before: Document,
+): Failure | undefined {
+  return excessOfTerms(
+    paths.filter((path) => !hasSameTerms(shownLeaf(after, path), shownLeaf(before, path))),
+    (path) => termsOfDocument(after, path),
+    (path) => termsOfDocument(before, path),
+  )
+}
+
+/** The empty field unless a reader sees something at the path that is no object. */
+function shownLeaf({ root }: Document, path: Path): Field {
   let field = root
   for (const name of path) {
-    if (field !== root && typeOf(field) !== 'object') return []
+    if (field !== root && typeOf(field) !== 'object') return EMPTY_FIELD
     field = withoutLost(field).fields.get(nameText(name))
   }
-  return isEmpty(field) || typeOf(field) === 'object' ? [] : termsOfText(showField(field))
+  return typeOf(field) === 'object' ? EMPTY_FIELD : field
+}
+
+function storedField({ root }: Document, path: Path): Field {
+  return path.reduce((field, name) => field.fields.get(nameText(name)), root)
+}
+
+/** False if they may differ. Whether a counter is filed also depends on the fields above it. */
+function hasSameTerms(a: Field, b: Field): boolean {
+  const isSame = a.cells.every((cell, at) => {
+    const { kind, role, amount, text } = b.cells[at] ?? {}
+    return (
+      !isCount(cell) &&
+      cell.kind === kind &&
+      cell.role === role &&
+      cell.amount === amount &&
+      cell.text === text
+    )
+  })
+  return isSame && a.cells.length === b.cells.length && a.members.hasNamesOf(b.members)
 }
 
 /** The refusal of a write that grows an indexed field beyond the limit. `before` is called only for such a field. */
@@ -92,9 +141,9 @@ function termsOfVersions(siblings: readonly Sibling[], path: Path): string[] {
     unlessMalformed(() => {
       const document = documentIn(sibling)
       if (document === undefined) return []
-      const { cells, members } = path.reduce((field, name) => field.fields.get(nameText(name)), document.root)
+      const { cells, members } = storedField(document, path)
       const values = cells.filter(({ kind, role }) => kind === CELL.VALUE && role !== 'order')
-      const set = members.isEmpty ? [] : [`[${members.entries().map(([member]) => member)}]`]
+      const set = members.isEmpty ? [] : [`[${members.names()}]`]
       const stored = [...values.map(({ text }) => text), ...set].flatMap(termsOfText)
       if (!cells.some(isCount)) return stored
       hasCounts = true
@@ -117,9 +166,9 @@ function termsOfJoins(siblings: readonly Sibling[], path: Path): string[] {
 }
 
 /** A client may put any bytes under the type of documents. */
-function unlessMalformed(terms: () => string[]): string[] {
+function unlessMalformed<Item>(list: () => Item[]): Item[] {
   try {
-    return terms()
+    return list()
   } catch (error) {
     if (error instanceof KernelError || error instanceof RotundaError || error instanceof SyntaxError)
       return []

@@ -10,7 +10,7 @@ import {
   INDEX_REGISTER,
   indexName,
 } from '../../../src/protocol/indexes/definitions.js'
-import { filedTerms, shownTerms } from '../../../src/protocol/indexes/extract.js'
+import { areFiledAlike, filedTerms, shownTerms } from '../../../src/protocol/indexes/extract.js'
 import {
   between,
   equalTo,
@@ -132,6 +132,32 @@ function histories(counts: boolean) {
       }
     })
 }
+
+test('rows that count as filed alike have the same terms', (t) => {
+  fc.assert(
+    fc.property(histories(true), ({ steps }) => {
+      const replica = new DocumentReplica('a')
+      replica.change({})
+      for (const { change } of steps) {
+        const before = replica.object
+        replica.change(change as Change)
+        if (areFiledAlike(before, replica.object, [PATH])[0])
+          t.deepEqual(filedTerms(replica.object, [PATH]), filedTerms(before, [PATH]))
+      }
+    }),
+    RUNS,
+  )
+})
+
+test('a change beside an indexed array or set leaves its row filed alike', (t) => {
+  for (const operator of ['set', 'add']) {
+    const replica = new DocumentReplica('a')
+    replica.change({ [operator]: nested(['x', 'y']) })
+    const before = replica.object
+    replica.change({ increment: { a: { n: 1 } } })
+    t.deepEqual(areFiledAlike(before, replica.object, [PATH, ['a', 'n']]), [true, false])
+  }
+})
 
 for (const counts of [false, true])
   test(

@@ -12,7 +12,7 @@ import { counted, f64, flag, record, text, u53 } from '../../../formats/layout.j
 import { readVersioned, writeVersioned } from '../../../formats/records.js'
 import { rowObject } from '../../../kernel/index.js'
 import { definitionOf } from '../../../protocol/indexes/definitions.js'
-import { filedTerms, type Path } from '../../../protocol/indexes/extract.js'
+import { areFiledAlike, filedTerms, type Path } from '../../../protocol/indexes/extract.js'
 import { GROUP } from '../../../protocol/indexes/terms.js'
 import type { KeyCommit } from '../../../protocol/replica/key-queues.js'
 import { validStamp } from '../../1-base/records.js'
@@ -132,11 +132,16 @@ export class IndexBuilds {
     const indexed = this.#byBucket.get(names.slice(BUCKET_AT, keyAt))
     if (indexed === undefined) return undefined
     const key = names.slice(keyAt)
-    const termsOf = (one: RowRead) =>
-      typeof one === 'object' ? filedTerms(rowObject(one), indexed.paths) : []
-    const [old, now] = [termsOf(before), termsOf(row)]
+    const [oldObject, object] = [before, row].map((one) =>
+      typeof one === 'object' ? rowObject(one) : undefined,
+    )
+    const isAlike = oldObject && object && !isBuffered ? areFiledAlike(oldObject, object, indexed.paths) : []
+    const builds = indexed.builds.filter(({ isBuilt }, at) => !(isBuilt && isAlike[at]))
+    const paths = builds.map(({ path }) => path)
+    const termsOf = (one: Uint8Array | undefined) => (one && paths.length > 0 ? filedTerms(one, paths) : [])
+    const [old, now] = [termsOf(oldObject), termsOf(object)]
     let [added, removed]: [string[], string[]] = [[], []]
-    for (const [at, build] of indexed.builds.entries()) {
+    for (const [at, build] of builds.entries()) {
       const [gone, come] = [
         entriesFor(build, key, old[at], now[at]),
         entriesFor(build, key, now[at], old[at]),

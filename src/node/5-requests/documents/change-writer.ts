@@ -12,7 +12,7 @@ import { isDocument } from '../../../protocol/documents/origins.js'
 import { MAYBE_ELSEWHERE } from '../../../protocol/documents/verdict.js'
 import { showsConflict } from '../../../protocol/documents/versions.js'
 import { type Failure, holdersOf, type Placement } from '../../../protocol/effects.js'
-import { excessOfTerms, termsOfDocument } from '../../../protocol/indexes/extract.js'
+import { excessOfChange } from '../../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../../protocol/membership/membership.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
 import type { PrunableFingerprints } from '../../2-local/replica/prunable-fingerprints.js'
@@ -146,12 +146,7 @@ export class ChangeWriter extends ChangeQueue {
       ballot,
       earlier,
       prunable: node.prunable.at(nowMs),
-      refusalOf: (changed, before) =>
-        excessOfTerms(
-          paths,
-          (path) => termsOfDocument(changed, path),
-          (path) => termsOfDocument(before, path),
-        ),
+      refusalOf: (changed, before) => excessOfChange(paths, changed, before),
     })
   }
 }

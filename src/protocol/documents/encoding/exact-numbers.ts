@@ -63,7 +63,9 @@ export function stringifyExact(json: unknown): string {
 
 function holdsExact(json: unknown): boolean {
   if (typeof json !== 'object' || json === null) return typeof json === 'bigint'
-  return json instanceof ExactNumber || Object.values(json).some(holdsExact)
+  if (Array.isArray(json)) return json.some(holdsExact)
+  for (const name in json) if (holdsExact(json[name as never])) return true
+  return json instanceof ExactNumber
 }
 
 /** True if the number is a float, in its shortest spelling or with the 17 digits that C prints. */

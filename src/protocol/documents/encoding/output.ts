@@ -2,6 +2,9 @@
 import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../../common/encoding/varint.js'
 import type { Reader } from '../../../kernel/index.js'
 
+/** Up to this length a loop is cheaper than a native call. */
+const SHORT_BYTES = 48
+
 export class Output {
   #bytes: Buffer
   length = 0
@@ -14,6 +17,11 @@ export class Output {
   /** Not copied. */
   get written(): Buffer {
     return this.#bytes.subarray(0, this.length)
+  }
+
+  byte(byte: number): void {
+    this.#reserve(1)
+    this.#bytes[this.length++] = byte
   }
 
   varint(number: number): void {
@@ -43,11 +51,29 @@ export class Output {
     this.length += bytes.length
   }
 
+  /** The bytes from `from` to before `to`. */
+  copy(source: Uint8Array, from: number, to: number): void {
+    if (to - from > 2 * SHORT_BYTES) return this.raw(source.subarray(from, to))
+    this.#reserve(to - from)
+    const bytes = this.#bytes
+    let { length } = this
+    for (let at = from; at < to; at++) bytes[length++] = source[at]!
+    this.length = length
+  }
+
+  /** One byte for each character. */
+  latin1(text: string): void {
+    this.#reserve(text.length)
+    const [bytes, start] = [this.#bytes, this.length]
+    if (text.length > SHORT_BYTES) bytes.write(text, start, 'latin1')
+    else for (let at = 0; at < text.length; at++) bytes[start + at] = text.charCodeAt(at)
+    this.length += text.length
+  }
+
   /** A length, and one byte for each character. */
   text(text: string): void {
     this.varint(text.length)
-    this.#reserve(text.length)
-    this.length += this.#bytes.write(text, this.length, 'latin1')
+    this.latin1(text)
   }
 
   /** Leaves room for a number that is known later, and returns its place for `fill`. */

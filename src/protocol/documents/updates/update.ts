@@ -10,7 +10,7 @@ import { limits } from '../../../common/limits.js'
 import { arrayEdit } from '../../../common/values/array-edit.js'
 import { creatorsOf, isConditionalPut } from '../deletes/deletes.js'
 import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from '../document.js'
-import { asMember, elementsOf } from '../encoding/json-text.js'
+import { asMembers, elementsOf } from '../encoding/json-text.js'
 import { CELL, type Cell, type Field, ORIGIN } from '../fields.js'
 import { latestValue, numberIn, showArray } from '../show.js'
 import { isCount, sumOf } from '../totals.js'
@@ -26,7 +26,7 @@ export interface ArrayChanges {
 /** `from` has the members that were read. */
 export function arrayChanges(from: readonly string[], field: Field, seen: Seen | undefined): ArrayChanges {
   const elements = elementsOf(showArray(field))
-  const members = elements.map(asMember)
+  const members = asMembers(elements)
   if (from.length > 0 && !seen?.isAhead && arrayEdit(from, members) === 'append')
     return { appended: elements.slice(from.length), removed: new Set() }
   const read = new Set(from)
@@ -46,7 +46,7 @@ export function isPartlyRewritten(from: readonly string[], field: Field, seen: S
   const array = latestValue(field)
   if (array === undefined || seen?.has(array) || arrayChanges(from, field, seen).removed !== undefined)
     return false
-  const [read, members] = [new Set(from), new Set(elementsOf(showArray(field)).map(asMember))]
+  const [read, members] = [new Set(from), new Set(asMembers(elementsOf(showArray(field))))]
   const kept = [...read].filter((member) => members.has(member)).length
   return kept > 0 && kept < Math.min(read.size, members.size)
 }

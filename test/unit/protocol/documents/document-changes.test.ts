@@ -3,6 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { clockOf, decodeClock, decodeObject } from '../../../../src/kernel/index.js'
 import { type Change, checkChange, type JsonObject } from '../../../../src/protocol/documents/change.js'
+import { parseExact } from '../../../../src/protocol/documents/encoding/exact-numbers.js'
 import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DOCUMENT_TYPE } from '../../../../src/protocol/documents/origins.js'
 import { showDocuments, showsConflict, visibleVersions } from '../../../../src/protocol/documents/versions.js'
@@ -517,4 +518,12 @@ test('changes are checked against their shape and the limits', (t) => {
     t.is(codeOf(members(changeFields - 1 + beyond)), code)
     t.is(codeOf(text(changeBytes + beyond)), code)
   }
+  const escaped = '\0'.repeat(changeBytes / 6)
+  for (const json of [
+    { set: { a: escaped } },
+    { set: { [escaped]: 1 } },
+    { update: { from: {}, to: {}, context: escaped } },
+    parseExact(`{"set":{"a":0.${'1'.repeat(changeBytes)}}}`),
+  ])
+    t.is(codeOf(json), 'TOO_LARGE')
 })

@@ -3,11 +3,13 @@ import assert from 'node:assert/strict'
 import test from 'ava'
 import fc from 'fast-check'
 import { updateText } from '../../../../src/client/documents/document-update.js'
+import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import {
   type Change,
   checkChange,
   type Json,
   type JsonObject,
+  removesAnything,
 } from '../../../../src/protocol/documents/change.js'
 import { parseExact, stringifyExact } from '../../../../src/protocol/documents/encoding/exact-numbers.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
@@ -66,6 +68,66 @@ test('the brief text of an update gives what its client wrote', (t) => {
   }
   const examples: [JsonObject, JsonObject][] = [[{ a: 'x' }, { a: '' }]]
   t.notThrows(() => fc.assert(fc.property(json, json, holds), { ...RUNS, examples }))
+})
+
+test('beside a digest, the brief text of an update stores the same bytes as the full one', (t) => {
+  const element = fc.constantFrom<Json>(
+    1,
+    2,
+    'é',
+    { x: 1, y: 2 },
+    { y: 2, x: 1 },
+    { x: 2, y: 1 },
+    [1, 2],
+    [2, 1],
+  )
+  const list = fc.array(element, { maxLength: 5 })
+  const holds = (first: Json[], added: Json[], drops: boolean[], tail: Json[]) => {
+    const [brief, full] = [true, false].map((isBrief) => {
+      const { a } = pair({ replaceAll: { list: first }, add: { list: added } })
+      const before = Buffer.from(a.texts[0]!)
+      const list = [...JSON.parse(a.texts[0]!).list.filter((_: Json, at: number) => !drops[at]), ...tail]
+      const read = { seen: a.read.seen, digest: md5Hex(before) }
+      const change = JSON.parse(updateText(before, Buffer.from(JSON.stringify({ list })), read, isBrief)!)
+      assert.equal(a.change(change), undefined)
+      assert.deepEqual(a.json, { list })
+      return { value: a.versions[0]!.value, removes: removesAnything(change) }
+    })
+    assert.deepEqual(brief!.value, full!.value)
+    assert.ok(brief!.removes || !full!.removes)
+  }
+  const [drops, tail] = [fc.array(fc.boolean(), { maxLength: 4 }), fc.array(element, { maxLength: 2 })]
+  t.notThrows(() => fc.assert(fc.property(list, list, drops, tail, holds), RUNS))
+})
+
+test('the brief text of an update has no long array twice, and none for an append or a removal', (t) => {
+  const list = Array.from({ length: 100 }, (_, id) => ({ id }))
+  const sent = (made: Json[]) => {
+    const [before, after] = [list, made].map((one) => Buffer.from(JSON.stringify({ list: one })))
+    const { from, to } = JSON.parse(updateText(before, after!, { digest: 'd' }, true)!).update
+    return [from.list.length, to.list.length]
+  }
+  t.deepEqual(sent([...list, { id: 100 }]), [1, 2])
+  t.deepEqual(sent(list.toSpliced(50, 1)), [2, 1])
+  t.deepEqual(sent([...list.slice(1), { id: 100 }]), [0, 100])
+})
+
+test('an added member is not shown again if the array that was put has it in another spelling', (t) => {
+  for (const [element, member] of [
+    ['{"b":"x","a":1.0}', { a: 1, b: 'x' }],
+    ['{"a":"old","a":"new"}', { a: 'new' }],
+    ['"\\u00e9"', 'é'],
+    ['"say \\u0022x\\u0022"', 'say "x"'],
+    ['[-0,1e2]', [0, 100]],
+    ['1234567890123456789', 1234567890123456789n],
+  ] as const) {
+    const replica = new DocumentReplica('a')
+    replica.put(`{"list":[${element},7]}`)
+    replica.change({ add: { list: [member] } })
+    t.deepEqual(replica.texts, [`{"list":[${element},7]}`])
+    replica.change({ add: { list: ['new'] } })
+    t.deepEqual(replica.texts, [`{"list":[${element},7,"new"]}`])
+  }
 })
 
 test('an update that gives a counter another type writes that value, also after unread increments', (t) => {
