@@ -20,7 +20,7 @@ const installed = path.join(folder, 'node_modules', 'rotunda-client')
 const TSC = path.join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
 
 const EXPECTED =
-  /^(package\.json|LICENSE|[A-Z]+\.md|docs\/[\w./-]+\.(md|svg|png)|examples\/recipes\/[\w-]+\.(md|mjs)|dist\/src\/(client|common|adapters|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
+  /^(package\.json|LICENSE|[A-Z]+\.md|docs\/[\w./-]+\.(md|svg|png)|examples\/recipes\/[\w-]+\.(md|mjs)|dist\/src\/(client|common|adapters|bundle|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
 /** What ioredis takes on a disk, with its dependencies. Files count in blocks of 4 KiB. */
 const MAX_BYTES = 1_700_000
 
@@ -153,7 +153,8 @@ async function uses() {
   try {
     // Node 20 has none.
     globalThis.WebSocket ??= WebSocket
-    const { connect } = await import(pathToFileURL(path.join(installed, 'dist/src/client/browser.js')).href)
+    const browser = path.join(installed, 'dist/src/bundle/client-browser.js')
+    const { connect } = await import(pathToFileURL(browser).href)
     const db = await connect(url)
     await db.bucket('b').set('k', ['a value'])
     const { value } = await db.bucket('b').get('k')

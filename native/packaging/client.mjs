@@ -10,6 +10,7 @@ import { stagePages } from './pages.mjs'
 
 /** Entry points and peers of `rotunda` that belong to the database. */
 const OF_DATABASE = ['.', './testing', 'testing', 'lmdb', 'mysql2']
+const FOR_JEST = ['dist/src/commonjs/sandbox.cjs', 'dist/src/bundle/node-platform.js']
 
 export function stageClient(folder) {
   const manifest = manifestOf(JSON.parse(read('package.json')))
@@ -18,16 +19,16 @@ export function stageClient(folder) {
     writeFileSync(path.join(folder, file), text)
   }
   const entries = filesIn(manifest.exports).filter((file) => file.startsWith('dist/'))
-  for (const file of reachedFrom([...entries, 'dist/src/commonjs/sandbox.cjs'])) write(file, forUsers(file))
+  for (const file of reachedFrom([...entries, ...FOR_JEST])) write(file, forUsers(file))
   stagePages(folder, 'native/packaging/client-readme.md', (file) => !file.startsWith('docs/internals/'))
   write('package.json', `${JSON.stringify(manifest, null, 2)}\n`)
 }
 
-/** Editors show the documentation from the declarations, so the code goes without. ws.js keeps its notice. */
+/** Editors show the documentation from the declarations, so the code goes without. The copy of `ws` keeps its notice. */
 function forUsers(file) {
   const text = read(file).replace(/^\/\/# sourceMappingURL=.*$/m, '')
   if (!file.endsWith('.js')) return text
-  return transformSync(text, { minify: file.endsWith('/ws.js'), charset: 'utf8' }).code
+  return transformSync(text, { charset: 'utf8' }).code
 }
 
 function manifestOf({ version, license, repository, exports, typesVersions, ...rest }) {
@@ -67,7 +68,7 @@ function filesIn(conditions) {
 function reachedFrom(entries) {
   const reached = new Set(entries)
   for (const file of reached)
-    for (const [, specifier] of read(file).matchAll(/\b(?:from\s*|import\()["'](\.[^"']+)["']/g)) {
+    for (const [, specifier] of read(file).matchAll(/\b(?:from\s*|import[ (])["'](\.[^"']+)["']/g)) {
       const target = path.posix.join(path.posix.dirname(file), specifier)
       reached.add(/\.d\.c?ts$/.test(file) ? target.replace(/\.js$/, '.d.ts') : target)
     }

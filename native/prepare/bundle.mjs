@@ -1,9 +1,10 @@
 /**
- * Makes dist/src/bundle: the code of the command and of embedded nodes in few files. Without it, a node spends half of
- * its start on finding and reading 400 modules. The single modules stay where they are, for tests and benchmarks.
+ * Makes dist/src/bundle: the command and the package's exports in few files. Without it, a node or a client spends half
+ * of its start on finding and reading modules. The single modules stay where they are, for tests and benchmarks.
  *
- * Packages stay outside, so that users get their fixes. So do client/ and common/: an application and its embedded node
- * must share their classes and the real timers.
+ * Each module is in the bundle once, so all exports share their classes. What the client needs in any runtime is one
+ * file, CORE: split by who imports what, it would be dozens. Packages stay outside, so that users get their fixes. So
+ * does the rest of common/, with the real timers and the places of the package's files.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
@@ -13,52 +14,115 @@ import { Impossible, ROOT } from './run.mjs'
 
 const COMPILED = path.join(ROOT, 'dist', 'src')
 const FOLDER = path.join(COMPILED, 'bundle')
-const OUTSIDE = /^\.\.\/(client|common)\//
+const CORE = 'client-core'
 
-/** The exports that load a node, and the `import()` with which each does. The build points it at the bundle. */
+/** The single modules that load a node, and the `import()` with which each does. The build points it at the bundle. */
 const LOADERS = { 'index.js': './embedded/start-node.js', 'testing/index.js': './nodes.js' }
+
+/** The entries beside the exports: the command, and what Jest loads outside of its sandbox (commonjs.mjs). */
+const ENTRIES = {
+  main: 'main.js',
+  'start-node': 'embedded/start-node.js',
+  nodes: 'testing/nodes.js',
+  'node-platform': 'client/node-platform.js',
+}
+
+const OPTIONS = {
+  outdir: FOLDER,
+  absWorkingDir: ROOT,
+  format: 'esm',
+  platform: 'node',
+  write: false,
+  logLevel: 'warning',
+}
+const BUNDLING = {
+  ...OPTIONS,
+  bundle: true,
+  packages: 'external',
+  sourcemap: 'external',
+  sourcesContent: false,
+}
 
 const relative = (from, to) => path.relative(from, to).split(path.sep).join('/')
 
-const keepOutside = {
-  name: 'keep-outside',
-  setup(bundle) {
-    bundle.onResolve({ filter: /^#/ }, () => ({ external: true }))
-    bundle.onResolve({ filter: /^\..*\/(client|common)\// }, ({ path: name, resolveDir }) => {
-      const specifier = relative(FOLDER, path.join(resolveDir, name))
-      return OUTSIDE.test(specifier) ? { path: specifier, external: true, sideEffects: false } : undefined
-    })
-  },
+/** The single module that an export of package.json is made from. */
+export const moduleOf = ({ types }) => types.default.replace(/\.d\.ts$/, '.js')
+
+function entryPoints() {
+  const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
+  const exported = Object.values(exports)
+    .flatMap((conditions) => [conditions, conditions.browser])
+    .filter((conditions) => conditions?.default !== undefined)
+  return Object.fromEntries([
+    ...exported.map((conditions) => [path.basename(conditions.default, '.js'), moduleOf(conditions)]),
+    ...Object.entries(ENTRIES).map(([name, file]) => [name, path.join(COMPILED, file)]),
+  ])
 }
 
-export async function bundleCommand() {
-  const loaders = Object.entries(LOADERS).map(([file, specifier]) => [path.join(COMPILED, file), specifier])
-  const loaded = loaders.map(([file, specifier]) => path.join(file, '..', specifier))
-  const { outputFiles } = await build({
-    entryPoints: [path.join(COMPILED, 'main.js'), ...loaded],
-    entryNames: '[name]',
-    outdir: FOLDER,
-    absWorkingDir: ROOT,
-    bundle: true,
-    splitting: true,
-    format: 'esm',
-    platform: 'node',
-    packages: 'external',
-    sourcemap: 'external',
-    sourcesContent: false,
-    write: false,
-    plugins: [keepOutside],
-    logLevel: 'warning',
-  })
+/** By module of CORE: each of its exports, with the name that it has there. */
+async function coreModules() {
+  const entryPoints = [path.join(COMPILED, 'client', 'browser.js')]
+  const graph = await build({ ...OPTIONS, entryPoints, bundle: true, metafile: true })
+  const files = Object.keys(graph.metafile.inputs).filter((file) => !/\/browser[\w-]*\.js$/.test(file))
+  const { metafile } = await build({ ...OPTIONS, entryPoints: files, metafile: true })
+  return new Map(
+    Object.values(metafile.outputs).map(({ entryPoint, exports }, at) => [
+      path.join(ROOT, entryPoint),
+      exports.map((name) => [name, `${name}$${at}`]),
+    ]),
+  )
+}
+
+const reExport = (pairs, from) =>
+  `export { ${pairs.map((pair) => pair.join(' as '))} } from ${JSON.stringify(from)}\n`
+
+function linkTo(core) {
+  const setup = (bundle) => {
+    bundle.onResolve({ filter: /^#/ }, () => ({ external: true }))
+    bundle.onResolve({ filter: /^\./ }, ({ path: name, resolveDir, namespace, importer }) => {
+      if (namespace === CORE) return { path: name, external: true, sideEffects: false }
+      const file = path.join(resolveDir, name)
+      // Each importer gets a stub of its own. A shared one would become a file.
+      const stub = { path: relative(ROOT, file), suffix: `?${relative(ROOT, importer)}`, sideEffects: false }
+      if (core.has(file)) return { ...stub, namespace: CORE }
+      const specifier = relative(FOLDER, file)
+      if (specifier.startsWith('../common/')) return { path: specifier, external: true, sideEffects: false }
+      // An earlier build has pointed this loader at the bundle.
+      const entry = path.dirname(file) === FOLDER && ENTRIES[path.basename(file, '.js')]
+      return entry ? { path: path.join(COMPILED, entry) } : undefined
+    })
+    bundle.onLoad({ filter: /./, namespace: CORE }, ({ path: file }) => {
+      const pairs = core.get(path.join(ROOT, file)).map((pair) => pair.toReversed())
+      return { contents: reExport(pairs, `./${CORE}.js`) }
+    })
+  }
+  return { name: 'link-to-core', setup }
+}
+
+/** esbuild calls a class that refers to itself `_Name`, which stack traces and logs would show. */
+function withClassNames(text) {
+  const names = Array.from(text.matchAll(/^var (\w+) = class _\1\b/gm), ([, name]) => name)
+  return names.length === 0 ? text : text.replace(new RegExp(`\\b_(${names.join('|')})\\b`, 'g'), '$1')
+}
+
+export async function bundlePackage() {
+  const core = await coreModules()
+  const contents = Array.from(core, ([file, pairs]) => reExport(pairs, `./${relative(ROOT, file)}`)).join('')
+  const outfile = path.join(FOLDER, `${CORE}.js`)
+  const results = await Promise.all([
+    build({ ...BUNDLING, stdin: { contents, resolveDir: ROOT }, outdir: undefined, outfile }),
+    build({ ...BUNDLING, entryPoints: entryPoints(), splitting: true, plugins: [linkTo(core)] }),
+  ])
   rmSync(FOLDER, { recursive: true, force: true })
   mkdirSync(FOLDER)
-  for (const { path: file, text } of outputFiles) {
+  for (const { path: file, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     const [moved] = /new URL\(.*import\.meta\.url\)/.exec(text) ?? []
     if (moved) throw new Impossible(`${moved} is wrong in the bundle: put it in src/common/package-files.ts.`)
     if (file.endsWith('.map')) writeFileSync(file.replace(/map$/, 'lines'), lineTable(JSON.parse(text)))
-    else writeFileSync(file, text)
+    else writeFileSync(file, withClassNames(text))
   }
-  for (const [file, specifier] of loaders) {
+  for (const [loader, specifier] of Object.entries(LOADERS)) {
+    const file = path.join(COMPILED, loader)
     const bundled = `./${relative(path.dirname(file), path.join(FOLDER, path.basename(specifier)))}`
     writeFileSync(file, readFileSync(file, 'utf8').replace(`import('${specifier}')`, `import('${bundled}')`))
   }

@@ -8,6 +8,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { build } from 'esbuild'
+import { moduleOf } from './bundle.mjs'
 import { ROOT } from './run.mjs'
 
 const FOLDER = path.join(ROOT, 'dist', 'src', 'commonjs')
@@ -30,11 +31,11 @@ const specifierOf = (file) => path.relative(FOLDER, path.resolve(ROOT, file)).sp
 const loadOutside = {
   name: 'load-outside',
   setup(bundle) {
-    bundle.onResolve({ filter: /^\./ }, ({ path: name, kind, resolveDir }) =>
-      kind === 'dynamic-import' || OUTSIDE.test(name)
-        ? { path: specifierOf(path.join(resolveDir, name)), namespace: 'outside' }
-        : undefined,
-    )
+    bundle.onResolve({ filter: /^\./ }, ({ path: name, kind, resolveDir }) => {
+      if (kind !== 'dynamic-import' && !OUTSIDE.test(name)) return undefined
+      const specifier = specifierOf(path.join(resolveDir, name)).replace('../client/', '../bundle/')
+      return { path: specifier, namespace: 'outside' }
+    })
     bundle.onLoad({ filter: /./, namespace: 'outside' }, ({ path: specifier }) => ({
       contents: `module.exports = requireOutside('${specifier}')`,
     }))
@@ -45,7 +46,8 @@ const loadOutside = {
 function writeEntry(subpath, conditions) {
   const file = path.join(ROOT, conditions.require)
   const esModule = specifierOf(conditions.default)
-  const hasDefault = /^export default /m.test(readFileSync(path.join(ROOT, conditions.default), 'utf8'))
+  const single = moduleOf(conditions)
+  const hasDefault = /^export default /m.test(readFileSync(path.join(ROOT, single), 'utf8'))
   writeFileSync(
     file,
     `'use strict'
@@ -57,7 +59,7 @@ ${hasDefault ? DEFAULT_ANNOTATION : ''}`,
   )
   const types = ['*', ...(hasDefault ? ['{ default }'] : [])].map(
     (names) =>
-      `// @ts-ignore With "module": "node16", TypeScript does not know that Node can require an ES module.\nexport ${names} from '${esModule}'\n`,
+      `// @ts-ignore With "module": "node16", TypeScript does not know that Node can require an ES module.\nexport ${names} from '${specifierOf(single)}'\n`,
   )
   writeFileSync(file.replace(/\.cjs$/, '.d.cts'), types.join(''))
 }
@@ -73,7 +75,7 @@ export async function makeCommonJs() {
     if (conditions.browser !== undefined) writeEntry(subpath, conditions.browser)
   }
   const loaders = entries.map(
-    ([subpath, { default: file }]) => `exports['${subpath}'] = () => require('${file}')`,
+    ([subpath, conditions]) => `exports['${subpath}'] = () => require('${moduleOf(conditions)}')`,
   )
   await build({
     stdin: { contents: loaders.join('\n'), resolveDir: ROOT },

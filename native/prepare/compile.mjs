@@ -81,7 +81,7 @@ async function bundle() {
   await buildDashboard()
   // Loaded here, where the development dependencies are known to be installed.
   await (await import('./inline-ws.mjs')).inlineWs()
-  await (await import('./bundle.mjs')).bundleCommand()
+  await (await import('./bundle.mjs')).bundlePackage()
   await (await import('./commonjs.mjs')).makeCommonJs()
 }
 

@@ -12,6 +12,9 @@ import { ROOT } from './run.mjs'
 
 const WS = path.join(ROOT, 'node_modules', 'ws')
 
+/** Loading these takes a tenth of a client's start, and a connection without TLS or compression uses none. */
+const ON_FIRST_USE = ['https', 'tls', 'zlib']
+
 const builtinsAtRunTime = {
   name: 'builtins-at-run-time',
   setup(bundle) {
@@ -19,7 +22,9 @@ const builtinsAtRunTime = {
       isBuiltin(name) ? { path: name, namespace: 'builtin' } : undefined,
     )
     bundle.onLoad({ filter: /./, namespace: 'builtin' }, ({ path: name }) => ({
-      contents: `module.exports = process.getBuiltinModule('${name}')`,
+      contents: ON_FIRST_USE.includes(name)
+        ? `module.exports = new Proxy({}, { get: (_, key) => process.getBuiltinModule('${name}')[key] })`
+        : `module.exports = process.getBuiltinModule('${name}')`,
     }))
   },
 }

@@ -52,12 +52,15 @@ async function reasonOf(refusal: HttpAnswer): Promise<string> {
 }
 
 const { connect, isIP } = process.getBuiltinModule('node:net')
-const { connect: connectSecurely, createSecureContext } = process.getBuiltinModule('node:tls')
+const { randomInt } = process.getBuiltinModule('node:crypto')
+/** Loaded on first use, which shortens the start of a client without TLS. */
+const nodeTls = () => process.getBuiltinModule('node:tls')
+type CreateSecureContext = ReturnType<typeof nodeTls>['createSecureContext']
 type Tcp = ReturnType<typeof connect>
-type SecureContextOptions = Parameters<typeof createSecureContext>[0]
+type SecureContextOptions = Parameters<CreateSecureContext>[0]
 
 interface ConnectionOptions {
-  readonly secureContext?: ReturnType<typeof createSecureContext>
+  readonly secureContext?: ReturnType<CreateSecureContext>
 }
 
 /** PEM contents, as in the options of Node's `https`. */
@@ -84,7 +87,13 @@ function secureConnection(
     // A core is selected by ALPN. SNI takes only host names, not IP addresses.
     const core = coreIn(pathname)
     const wanted = core === undefined ? {} : { ALPNProtocols: [coreProtocol(core), 'http/1.1'] }
-    return connectSecurely({ ...tls, ...wanted, socket: tcp, host, servername: isIP(host) === 0 ? host : '' })
+    return nodeTls().connect({
+      ...tls,
+      ...wanted,
+      socket: tcp,
+      host,
+      servername: isIP(host) === 0 ? host : '',
+    })
   }
 }
 
@@ -189,7 +198,7 @@ export const nodePlatform: Platform = {
   afterTurn: (work) => void setImmediate(work),
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
-  random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
+  random: () => randomInt(2 ** 32) / 2 ** 32,
   // Workers resolve names themselves.
   fetch: ISOLATES_REQUESTS ? (url, request) => fetch(url, request) : fetchByName,
   isolatesRequests: ISOLATES_REQUESTS,
@@ -234,7 +243,7 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
   const now = (): ConnectionOptions => {
     const options = typeof tls === 'function' ? tls() : tls
     checkTls(options)
-    return { secureContext: createSecureContext(options as SecureContextOptions) }
+    return { secureContext: nodeTls().createSecureContext(options as SecureContextOptions) }
   }
   // A socket serves all requests, so it does not belong to the one that has caused it.
   const forSocket = bound(nodePlatform, now)

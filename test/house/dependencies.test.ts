@@ -42,7 +42,9 @@ test('docs/internals/dependencies.md has a line for each direct dependency, and 
 test('the manual names the tested versions of each store', (t) => {
   const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
   const manual = readFileSync(path.join(ROOT, 'docs', 'integrations', 'README.md'), 'utf8')
-  const stores = Object.keys(exports).filter((subpath) => exports[subpath].default?.includes('/adapters/'))
+  const stores = Object.keys(exports).filter((subpath) =>
+    exports[subpath].types?.default.includes('/adapters/'),
+  )
   t.true(stores.length > 0)
   for (const store of stores.map((subpath) => subpath.slice(2)))
     t.regex(manual, new RegExp(`\\| (\\^[\\d.]+,? )+\\| \`rotunda-client/${store}\` \\|`), store)

@@ -2,7 +2,7 @@
  * The package in bundles, under fake timers and in other realms. These tests imitate the tools; `npm run hosts` runs
  * the real ones.
  */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { compileFunction, createContext, runInContext, runInNewContext } from 'node:vm'
@@ -35,9 +35,32 @@ for (const [format, outfile, head] of [
 
 test('a browser bundle that requires the client gets nothing of Node', async (t) => {
   const stdin = { contents: "require('rotunda/client')", resolveDir: application(t) }
-  const { metafile } = await build({ stdin, bundle: true, write: false, metafile: true })
-  t.regex(Object.keys(metafile.inputs).join(), /browser-platform/)
-  t.notRegex(Object.keys(metafile.inputs).join(), /node-platform|sandbox/)
+  const { metafile, outputFiles } = await build({ stdin, bundle: true, write: false, metafile: true })
+  t.regex(Object.keys(metafile.inputs).join(), /client-browser\.js/)
+  t.notRegex(outputFiles[0]!.text, /nodePlatform|requireOutside/)
+})
+
+test('a client starts from few files, without TLS, and its errors name its classes and methods', async (t) => {
+  const program = `import { connect, RotundaError } from 'rotunda/client'
+    const db = await connect('${cluster.urls[0]}', { timeoutMs: 60_000 })
+    const error = await db.bucket('b').touch('k', { ttlMs: 0 }).catch((thrown) => thrown)
+    const hasTls = process.moduleLoadList.includes('NativeModule tls')
+    console.log(error.constructor === RotundaError, RotundaError.name, /at PlainBucket\\.touch /.test(error.stack), hasTls)`
+  const folder = application(t, { 'app.mjs': program })
+  t.deepEqual(await runNode(folder, 'app.mjs'), { ending: 0, output: 'true RotundaError true false\n' })
+  const options = { bundle: true, platform: 'node', format: 'esm', write: false, metafile: true } as const
+  const { metafile } = await build({ ...options, absWorkingDir: folder, entryPoints: ['app.mjs'] })
+  t.true(Object.keys(metafile.inputs).length <= 12, Object.keys(metafile.inputs).join())
+})
+
+test('the exports and the command have each module of the client once', (t) => {
+  const folder = join(ROOT, 'dist', 'src', 'bundle')
+  const files = readdirSync(folder).filter((file) => file.endsWith('.js'))
+  const texts = files.map((file) => readFileSync(join(folder, file), 'utf8'))
+  const modules = texts.flatMap((text) => [...new Set(text.match(/^\/\/ (dist\/)?src\/\S+$/gm))])
+  t.true(modules.some((name) => name.includes('src/client/errors.')))
+  t.deepEqual(modules, [...new Set(modules)])
+  t.false(texts.some((text) => /["']\.\.\/(client|adapters)\//.test(text)))
 })
 
 test('calls are answered under fake timers, with the Uint8Array of another realm as in jsdom', async (t) => {
