@@ -25,6 +25,7 @@ type Client = Awaited<ReturnType<typeof connect>>
 type Orders = ReturnType<typeof ordersOf>
 
 export const range = (count: number) => Array.from({ length: count }, (_, at) => at)
+const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0)
 const record = () => ({ kind: 'item', text: randomBytes(750).toString('base64') })
 const orderKey = (user: number, order: number) => `u${user}/${10 + order}`
 const ordersOf = (db: Client, options = {}) => db.bucket('orders@grouped', options)
@@ -55,7 +56,7 @@ const reaps = () => require('node:fs').existsSync(${JSON.stringify(reaps)})
 Object.defineProperty(limits, 'gcKeys', { get: () => (reaps() ? gcKeys : 0) })`
 
 interface Row {
-  /** The reads that the job must keep in flight, on average. */
+  /** The reads that must be in flight during an average read of the job. */
   readonly inFlight?: number
   /** Runs first, on a fast disk. */
   prepare?(): Promise<unknown>
@@ -169,7 +170,10 @@ export class CliffStage {
     }, row.spared)
     await job
 
-    const reads = inFlight.reduce((sum, held) => sum + held, 0) / inFlight.length
+    const reads = sum(inFlight) / inFlight.length
+    // A job also scans, one table after the other, and how many tables there are is chance. Such steps have few of its
+    // reads, so each step weighs by its reads.
+    const duringRead = sum(inFlight.map((held) => held * held)) / sum(inFlight)
     // The second highest, since a timer of the node may cost one call a step. A job that gave none fails its row.
     const waits = KINDS.map((kind) => ({
       kind,
@@ -177,10 +181,10 @@ export class CliffStage {
       usual: Math.max(...alone[kind]),
     }))
     const shown = waits.map(({ kind, steps, usual }) => `${kind} ${steps} (alone ${usual})`)
-    const text = `${name}: ${reads.toFixed(1)} reads in flight; ${shown.join(', ')}`
+    const text = `${name}: ${reads.toFixed(1)} reads in flight (${duringRead.toFixed(1)} during a read); ${shown.join(', ')}`
     this.#t.log(text)
     const isFair = waits.every(({ steps, usual }) => steps <= TIMES_AS_LONG * usual)
-    if (!isFair || reads < (row.inFlight ?? 0)) this.cliffs.push(text)
+    if (!isFair || duringRead < (row.inFlight ?? 0)) this.cliffs.push(text)
   }
 
   /** The steps of each call, by kind. `goesOn` is awaited before each. */
