@@ -54,8 +54,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   screens: ['features/screens', 'live windows and oneOf, beside pages, writes and watches'],
   tenants: ['features/tenants', "rows read for one tenant's screens, with a grouped index and a plain one"],
   watch: ['features/watch/main', 'what watches cost, and how fast they are'],
-  documents: ['features/documents/cost', 'a change of a document, beside a put of it'],
-  rerun: ['features/documents/rerun', 'an update of a document with rerun, beside one without'],
+  uses: [
+    'features/uses/main',
+    'documents, lists, sessions, locks, bulk writes and mirrors, each beside its neighbour',
+  ],
   schema: ['features/documents/schema', 'a change through a schema, beside one without; sixteen writers'],
   bookkeeping: [
     'features/documents/size',

@@ -9,6 +9,7 @@ import { fail, launch, options } from './support/harness/run.js'
 /** The arguments of each benchmark. Pictures go beside the logs. */
 const TABLES: Readonly<Record<string, string>> = {
   requests: '--rounds 12 --settle 45',
+  uses: '--rounds 6',
   capacity: '--plot scale-out.svg',
   moving: '--only refill,nats,gentle,normal,urgent',
   'cloud-disk': '--keys 150000 --rounds 6',

@@ -15,9 +15,9 @@ export interface CpuTime {
 }
 
 /** utime + stime in ticks of one stat line. The name in parentheses may itself hold spaces and parentheses. */
-export function ticksOfStat(line: string): number {
+export function ticksOfStat(line: string, first = 11): number {
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ')
-  return Number(fields[11]) + Number(fields[12])
+  return Number(fields[first]) + Number(fields[first + 1])
 }
 
 /** The processes and all of their descendants. Those that are gone are left out. */
@@ -35,6 +35,11 @@ export function cpuTime(pids: readonly number[]): CpuTime {
     mainUs += usOf(`${pid}/task/${pid}`, [`${pid}/task/${pid}`])
   }
   return { totalUs, mainUs }
+}
+
+/** The time of this process's children that have ended (cutime and cstime). */
+export function endedChildrenUs(): number {
+  return TICK_US * ticksOfStat(procFile('self/stat')!, 13)
 }
 
 /** Both are lower bounds: ticks are rounded down, and the nanoseconds of a thread go when it ends. */
