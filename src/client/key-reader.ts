@@ -11,7 +11,7 @@ import { ValueCoder, type ValueOptions } from './value-coder.js'
 type Key = string | Uint8Array
 
 export const BESIDE_DOCUMENT =
-  'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
+  'a put, import or restore has left a value beside the document: choose one and write it with set'
 
 function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } | undefined {
   if (versions.some(({ expiresAt }) => expiresAt === undefined)) return undefined
@@ -84,7 +84,8 @@ export class KeyReader<Value> {
     if (second !== undefined) {
       const unmerged = (advice?: string) =>
         new SiblingsError(this.coder.nameOf(key), versions, context!, advice)
-      if (this.#merge === undefined) throw unmerged(this.#holdsDocuments ? BESIDE_DOCUMENT : undefined)
+      if (this.#merge === undefined)
+        throw unmerged(this.#holdsDocuments ? `${BESIDE_DOCUMENT}, or give the bucket a merge` : undefined)
       try {
         value = this.#merge(
           versions.map((version) => version.value),

@@ -82,6 +82,8 @@ export class CheckedChange {
   #mayBeRepeat: boolean
   /** The error of a read that only one node has answered in the end. */
   #doubt: unknown
+  /** The last read went by the bucket's `r`, so only a write confirms it. */
+  #isUnconfirmed = false
 
   constructor(call: CheckedCall, parts: readonly Part[]) {
     this.#call = call
@@ -103,17 +105,18 @@ export class CheckedChange {
     documents.delete(id)
     const holdMs = Math.min(known.begin(platform), deadline.leftMs * READ_SHARE)
     if (holdMs >= 1) await deadline.pause(holdMs)
-    let isUnsure = false
+    let [isUnsure, needsQuorum] = [false, false]
     let firstReadMs: number | undefined
     for (let runs = 0; ; runs++) {
       const startMs = platform.monotonicMs()
       try {
         const value = runs === 0 && known.value
         if (!value) firstReadMs ??= startMs
-        const read = value ? undefined : await this.#read(runs).catch(withScope)
+        const read = value ? undefined : await this.#read(runs, needsQuorum).catch(withScope)
         const versions = value ? [{ value }] : versionsOf(read!)
         if (runs === 0) known.read((left) => digestOf(versions) === md5Hex(left))
         const written = await this.#attempt(versions, read)
+        needsQuorum = !written
         if (!written) continue
         const endMs = platform.monotonicMs()
         documents.set(
@@ -140,13 +143,18 @@ export class CheckedChange {
     }
   }
 
-  /** Asks as many nodes as the write needs, and one if these do not answer. A quorum also repairs a node that is behind. */
-  async #read(runs: number): Promise<CallReply> {
+  /**
+   * Asks as many nodes as the write needs, and one if these do not answer. A quorum also repairs a node that is behind.
+   * Only the nodes know the bucket's quorums, which may keep a call within its site. So a first read leaves it to them.
+   */
+  async #read(runs: number, needsQuorum: boolean): Promise<CallReply> {
     const { reader, key, how, deadline } = this.#call
+    const wanted = how.w === 'local' ? how.w : 'quorum'
     this.#doubt = undefined
+    this.#isUnconfirmed = !how.w && !needsQuorum && runs % 3 < 2
     if ((how.w !== 1 && how.w !== 'one') || runs % 3 === 2)
       try {
-        return await reader.read(key, how.w === 'local' ? 'local' : 'quorum', deadline.share(READ_SHARE))
+        return await reader.read(key, this.#isUnconfirmed ? undefined : wanted, deadline.share(READ_SHARE))
       } catch (error) {
         if (!(error as RotundaError)?.isRetryable) throw error
         this.#doubt = error
@@ -204,7 +212,7 @@ export class CheckedChange {
         throw error
       }
     }
-    if (!read) return undefined
+    if (!read || this.#isUnconfirmed) return undefined
     const nothing = { ...read, versions: [{ value: encoder.encode('{}'), contentType: '' }] } as CallReply
     if (this.#mayBeRepeat || isMissing)
       try {

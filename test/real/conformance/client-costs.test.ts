@@ -89,34 +89,28 @@ const COSTS: [
   ['documents', 'set', (it) => it.set('k', VALUE), 'change 1015/0'],
   ['documents', 'setMany', (it) => it.setMany([['k', VALUE]]), 'change 1015/0'],
   ['documents', 'update', (it) => it.update('k', edit), 'get 0/1000, change 84/0'],
-  ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0', 'get r=quorum 0/1000, change 88/0'],
-  [
-    'documents',
-    'change replace',
-    change({ replace: { n: 2 } }),
-    'change 19/0',
-    'get r=quorum 0/1000, change 101/0',
-  ],
+  ['documents', 'change set', change({ set: { n: 2 } }), 'change 15/0', 'get 0/1000, change 88/0'],
+  ['documents', 'change replace', change({ replace: { n: 2 } }), 'change 19/0', 'get 0/1000, change 101/0'],
   [
     'documents',
     'change increment',
     change({ increment: { n: 2 } }),
     'change 21/0',
-    'get r=quorum 0/1000, change 103/0',
+    'get 0/1000, change 103/0',
   ],
   [
     'documents',
     'change return',
     change({ set: { n: 2 } }, { return: true }),
     'change 15/1000',
-    'get r=quorum 0/1000, change 88/1000',
+    'get 0/1000, change 88/1000',
   ],
   [
     'documents',
     'change add text',
     change({ add: { tags: ['b'] } }),
     'change 22/0',
-    'get r=quorum 0/1000, change 104/0',
+    'get 0/1000, change 104/0',
   ],
   [
     'documents',
@@ -125,14 +119,14 @@ const COSTS: [
       for (const id of [4, 2, 3]) await it.change('k', { add: { rows: [{ id }] } })
     },
     'change 27/0, change 27/0, change 27/0',
-    'get r=quorum 0/1000, change 109/0, change 109/0, change 109/0',
+    'get 0/1000, change 109/0, change 109/0, change 109/0',
   ],
   [
     'documents',
     'change remove',
     change({ remove: { tags: ['a'] } }),
     'change 25/0',
-    'get r=quorum 0/1000, change 107/0',
+    'get 0/1000, change 107/0',
   ],
   [
     'documents',
@@ -250,6 +244,20 @@ test("a change reads by the client's quorums too", async (t) => {
   t.like(
     call.mock.calls.map((one) => one.arguments[0]),
     [{ op: 'get', r: 1 }, { op: 'change' }],
+  )
+})
+
+test("a change reads by the bucket's r, and only a quorum lets it write nothing", async (t) => {
+  const client = await connect(node.url, { timeoutMs: 60_000 })
+  t.teardown(() => client.close())
+  const name = await newBucket()
+  await db.documents(name).set('k', VALUE)
+  const call = mock.method(client, 'call')
+  const refused = client.documents(name, { schema }).change('k', { set: { n: 'two' } } as Any)
+  await t.throwsAsync(refused, { code: 'CODEC' })
+  t.deepEqual(
+    call.mock.calls.map((one) => one.arguments[0].r),
+    [undefined, 'quorum'],
   )
 })
 
