@@ -130,7 +130,7 @@ export class Entries {
         old && isMeant(key, old) === undefined
           ? { ...old, hasNamespace: true, isCleared: true as const }
           : SKIP
-      return this.bucket.update(key, marked, { rerun: true })
+      return this.bucket.update(key, marked, { rerun: false })
     }
     for await (const page of pagesOf(this.bucket.keys())) {
       const keys = page.filter((key) => !key.startsWith(PARTS))

@@ -315,7 +315,8 @@ export class SessionRecords {
     if (versions.length === 0) return undefined
     const records = versions.map(({ value }) => value)
     const { merge } = this.#options
-    const { value } = merge && versions.length > 1 ? merge(records, versions) : lastSaved(versions)
+    const given = () => records.map(({ value, until }) => ({ value, until }))
+    const { value } = merge && versions.length > 1 ? merge(given(), versions) : lastSaved(versions)
     const data = inGeneration(id, value, generationOf(id, records[0]!.value))
     const user = this.#userOf(data)
     // A store without `userOf` may have extended the session beyond its entry.

@@ -9,7 +9,7 @@ import session, { type SessionData } from 'express-session'
 import { RotundaStore, type RotundaStoreOptions } from '../../../src/adapters/sessions/express-session.js'
 import { RotundaStore as FastifyStore } from '../../../src/adapters/sessions/fastify-session.js'
 import type { Client } from '../../../src/client/client.js'
-import { connect } from '../../../src/client/node.js'
+import { connect, perField } from '../../../src/client/node.js'
 import { limits } from '../../../src/common/limits.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { db, HOUR_MS, hoursLeft, newBucket, overHttp } from './expiry-world.js'
@@ -563,6 +563,18 @@ const CARTS: RotundaStoreOptions = {
     value: { cookie: all[0]!.value.cookie, cart: all.flatMap(({ value }) => value.cart!).sort() },
   }),
 }
+
+test.serial('a merge gets only value and until, so perField can name all fields', async (t) => {
+  const merge = perField<{ value: SessionData; until: number | null }>({
+    until: (all) => all[0]!,
+    value: (all) => ({ cookie: all[0]!.cookie, cart: all.flatMap(({ cart }) => cart!).sort() }),
+  })
+  const { a, b } = await opened(RotundaStore, db, { merge })
+  const [one, other] = [(await a.get('s'))!, (await b.get('s'))!]
+  await a.set('s', { ...one, cart: ['milk'] })
+  await b.set('s', { ...other, cart: ['eggs'] })
+  t.deepEqual((await a.get('s'))!.cart, ['eggs', 'milk'])
+})
 
 for (const [name, Store] of STORES) {
   test.serial(`${name}: a save under way neither undoes a regenerate nor is merged into it`, async (t) => {
