@@ -86,14 +86,17 @@ export function chooseCluster(typed: ClusterSources, known: readonly SettingKey[
   const layers = [flags, ofString, ...above, ofSaved, ...given.slice(above.length)]
   const token = usesEnvironment ? sources.token : undefined
 
-  const hasToken = token !== undefined || layers.some((layer) => layer.has('tokenFile'))
-  const withheld = environment.get('tokenFile') ?? file.get('tokenFile') ?? sources.token
-  const warnings =
-    hasToken || withheld === undefined || flags.has('secretFile')
-      ? []
-      : [
-          `${withheld.origin} was not given for this cluster, and is not used: name a token with --token-file, and a CA with --ca`,
-        ]
+  const unused = (key: SettingKey) =>
+    layers.some((layer) => layer.has(key)) ? undefined : (environment.get(key) ?? file.get(key))
+  const lacksToken =
+    token === undefined && !flags.has('secretFile') && !layers.some((one) => one.has('tokenFile'))
+  const needsCa = flags.has('url') && target.some((address) => address.startsWith('https:'))
+  const withheld = (lacksToken && (unused('tokenFile') ?? sources.token)) || (needsCa && unused('ca'))
+  const warnings = withheld
+    ? [
+        `${withheld.origin} was not given for this cluster, and is not used: name a token with --token-file, and a CA with --ca`,
+      ]
+    : []
   return { layers, token, warnings }
 }
 

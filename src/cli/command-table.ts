@@ -859,7 +859,7 @@ const TABLE: readonly Command[] = [
       'config',
     ],
     // An application may keep its string in ROTUNDA_CONNECTION_STRING.
-    flagsOnly: ['connectionString', 'replaceToken'],
+    flagsOnly: ['connectionString', 'replaceToken', 'lockOut'],
     notes: [
       'Needs an admin token in --token-file or ROTUNDA_TOKEN. For the first token, --secret-file proves that you know the secret of the cluster.',
       'The first token closes the nodes on loopback that were not given --require-auth=false. It is refused while they have callers, unless you add --lock-out.',

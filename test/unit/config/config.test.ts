@@ -298,6 +298,8 @@ test('credentials go only to the cluster that their source names', (t) => {
   t.is(sent('status', { ROTUNDA_TOKEN_FILE: 'loose.token' }, 'own'), 'own:1 own.token')
   t.regex(inShell('status --cluster staging', shell).warnings.join(), /^ROTUNDA_TOKEN_FILE was not given for/)
   t.deepEqual(inShell('status --cluster own', shell).warnings, [])
+  const added = 'cluster add lb --url https://lb:1 --token-file loose.token'
+  t.regex(inShell(added, { ROTUNDA_CONFIG: 'prod.json' }).warnings.join(), /\bca\b.* was not given for/)
 })
 
 test('a token of the environment is withheld if its URL and its file name different clusters', (t) => {

@@ -42,6 +42,10 @@ export async function join(invocation: Invocation): Promise<number> {
   if (!isSetUp) {
     if (!isOfCluster && !files.has('join.key'))
       files.refuseForeign('secret', 'ca.key', 'status.token', 'admin.token')
+    if (hasData(dataDirectory))
+      throw new UsageError(
+        `the data directory ${dataDirectory} is in use, and a new member needs an empty one: move it aside, or choose another --data`,
+      )
     files.prepare()
     // The key is on the disk before the member sees it, so this host can always ask again.
     const key = files.keep('join.key', () => randomBytes(32).toString('hex'))

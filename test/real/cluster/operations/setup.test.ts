@@ -144,6 +144,8 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
   t.is((await killed).signal, 'SIGTERM')
 
   const other = await Host.named('n3')
+  const withData = await rotunda(['join', invitation, ...other.flags, '--data', first.path('data')])
+  t.regex(withData.stderr, /data directory .* is in use/)
   t.regex((await rotunda(['join', invitation, ...other.flags])).stderr, /used by another host/)
   t.deepEqual(readdirSync(other.path('.')).sort(), ['data', 'join.key'])
   writeFileSync(second.path('secret'), first.read('secret'), { mode: 0o600 })
