@@ -14,7 +14,7 @@ const SHORT_LINES = 8
 const firstDifferences = cached((own: Version) =>
   cached((other: Version) => {
     const first: Difference[] = []
-    for (const one of differences(wholeText(own), wholeText(other)))
+    for (const one of differences(wholeText(own)!, wholeText(other)!))
       if (first.push(one) > SHOWN_DIFFERENCES) break
     return first
   }),
@@ -28,8 +28,14 @@ function isLong(version: Version): boolean {
 /** `name` is that of the other sibling. */
 export function comparison(own: Version, other: Version, name: string): Child {
   if (!isLong(own) && !isLong(other)) return undefined
+  const same = html('small', {}, `It shows the same value as ${name}.`)
+  if ([own, other].some((version) => shownValue(version).kind === 'bytes')) {
+    const longer = own.value.length < other.value.length ? other : own
+    const at = longer.value.findIndex((_, index) => own.value[index] !== other.value[index])
+    return at < 0 ? same : html('small', {}, `It differs from ${name} from byte ${at + 1} on.`)
+  }
   const found = firstDifferences(own)(other)
-  if (found.length === 0) return html('small', {}, `It shows the same value as ${name}.`)
+  if (found.length === 0) return same
   const row = ({ line, before, own, other, after }: Difference) => {
     const marked = own === '' ? html('del', {}, shown(other)) : html('mark', {}, shown(own))
     return html(

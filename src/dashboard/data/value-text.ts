@@ -44,9 +44,9 @@ interface Stored {
   readonly contentEncoding?: string
 }
 
-/** As it is shown, but not cut. */
-export function wholeText({ value, contentType, contentEncoding = '' }: Stored): string {
-  return laidOut(value, contentType, contentEncoding)?.text ?? hex(value)
+/** As it is shown, but not cut. Undefined for bytes. */
+export function wholeText({ value, contentType, contentEncoding = '' }: Stored): string | undefined {
+  return laidOut(value, contentType, contentEncoding)?.text
 }
 
 export const shownValue = cached((version: Stored) =>

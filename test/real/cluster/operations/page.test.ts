@@ -1075,6 +1075,10 @@ async function chooseAmongLongSiblings(t: ExecutionContext, page: Page, node: Te
     deviceScaleFactor: 1,
     mobile: false,
   })
+  for (const last of [1, 2])
+    await node.request('PUT', '/v1/kv/carts/photo', { body: Buffer.alloc(100_000).fill(last, 70_000) })
+  await visit(page, '#/data/carts/photo')
+  await untilText(page, '#versions', /differs from B from byte 70001 on/)
   await visit(page, '#/data/carts/bob')
   await untilText(
     page,
