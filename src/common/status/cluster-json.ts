@@ -609,7 +609,6 @@ const GC_HISTORY = object({
     'Changes when the member starts or reopens its storage. The history covers the whole run.',
   ),
 })
-export type GcHistoryJson = ValueOf<typeof GC_HISTORY>
 
 const REFUSED = object({
   id: TEXT,
