@@ -49,8 +49,6 @@ export function wholeUpdateText(
 
 /** Throws a CodecError if `text` has an integer of `stored` as JavaScript has rounded it. */
 export function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
-  // JavaScript prints such an integer with 16 digits or more, or with an exponent.
-  if (!/\d{16}|e\+/.test(text)) return text
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))
