@@ -34,10 +34,10 @@ export function resolve(command: Command, args: readonly string[], from = proces
   const { flags, operands } = readArguments(command, args)
   const environment = fromEnvironment(settingKeys, from.env)
   const warnings = unknownVariables(from.env)
-  const read = (file: Given | undefined, warn: (sentence: string) => void): Map<SettingKey, Given> =>
-    file === undefined ? new Map() : configurationFile(pathOf(file), file.origin, from.readBytes, warn)
+  const read = (file: Given | undefined): Map<SettingKey, Given> =>
+    file === undefined ? new Map() : configurationFile(pathOf(file), file.origin, from.readBytes)
   const named = command.settings.includes('config') ? environment.get('config') : undefined
-  const file = read(flags.get('config') ?? named, (sentence) => warnings.push(sentence))
+  const file = read(flags.get('config') ?? named)
   // Every root shell of a host names its file, which has the directory and the database of the real node.
   if (command.name === 'dev' && file.has('joinOnly')) file.clear()
   const sources = { flags, env: from.env, shared: new Map([...file, ...environment]) }
@@ -49,7 +49,7 @@ export function resolve(command: Command, args: readonly string[], from = proces
   const tokenText = from.env[TOKEN_VARIABLE]
   const clusterSources: ClusterSources = {
     ...{ flags, environment, file },
-    fileOfEnvironment: () => (flags.has('config') ? read(named, () => {}) : file),
+    fileOfEnvironment: () => (flags.has('config') ? read(named) : file),
     token: tokenText ? { origin: TOKEN_VARIABLE, texts: [tokenText] } : undefined,
     saved: () => load(clustersPath(from.env), from.readBytes),
     readBytes: from.readBytes,
@@ -240,28 +240,20 @@ const MAX_FILE_BYTES = 1024 * 1024
 /** Every setting except the file itself. */
 const fileKeys = settingKeys.filter((key) => key !== 'config')
 
-/** Reads the file: one JSON object keyed by setting, which several commands may share. `warn` gets likely mistakes. */
+/** Reads the file: one JSON object keyed by setting, which several commands may share. */
 export function configurationFile(
   path: string,
   origin: string,
   readBytes: (path: string) => Uint8Array,
-  warn: (sentence: string) => void,
 ): Map<SettingKey, Given> {
   const text = readConfigText(path, origin, readBytes)
-  const last = new Map<string, JsonMember>()
-  const twice = new Set<string>()
-  for (const member of parseConfigText(path, text)) {
-    if (last.has(member.name)) twice.add(member.name)
-    last.set(member.name, member)
-  }
   const found = new Map<SettingKey, Given>()
-  for (const { name, value, at } of last.values()) {
+  for (const { name, value, at } of parseConfigText(path, text)) {
     const place = `${path} (${placeText(text.slice(0, at))})`
     const key = keyNamed(place, name, fileKeys)
-    if (found.has(key)) throw new UsageError(`${place} gives ${key} twice, in two spellings`)
+    if (found.has(key)) throw new UsageError(`${place} gives ${key} twice: remove one`)
     const where = `${key} in ${place}`
     found.set(key, { origin: where, texts: givenValue(where, key, value) })
-    if (twice.has(name)) warn(`${path} gives ${name} more than once; ${placeText(text.slice(0, at))} counts`)
   }
   return found
 }

@@ -285,21 +285,26 @@ function refuseSeveralMeanings(text: string, alternatives: string): never {
   throw new UsageError(`${JSON.stringify(text)} has several meanings: give ${alternatives}`)
 }
 
-/** Intl takes each for a zone that few people mean by it, such as Bangladesh for BST and Cairo for ART. */
+/** Intl takes each for one of its meanings, such as Bangladesh for BST, and for EST a zone without summer time. */
 const MISREAD_ZONES: Readonly<Record<string, string>> = {
   ACT: 'America/Rio_Branco, Australia/Sydney or Australia/Darwin',
   ART: 'America/Buenos_Aires or Africa/Cairo',
   AST: 'America/Halifax, America/Puerto_Rico or Asia/Riyadh',
   BST: 'Europe/London or Asia/Dhaka',
+  CST: 'America/Chicago, Asia/Shanghai, America/Havana or -06:00',
   ECT: 'America/Guayaquil or Europe/Paris',
+  EST: 'America/New_York or -05:00',
+  IST: 'Asia/Kolkata, Europe/Dublin or Asia/Jerusalem',
+  MST: 'America/Denver or -07:00',
   NST: 'America/St_Johns or Pacific/Auckland',
+  PST: 'America/Los_Angeles, Asia/Manila or -08:00',
   SST: 'Pacific/Pago_Pago, Asia/Singapore or Pacific/Guadalcanal',
 }
 
 /** A name of the tz database, or an offset as `+01:00`. */
 export function timeZone(text: string): string {
   const [, prefix, sign, hours, minutes = '00'] =
-    /^(GMT|UTC)?([-+])(1[0-4]|0?\d)(?::?([0-5]\d))?$/i.exec(text) ?? []
+    /^((?:Etc\/)?GMT|UTC)?([-+])(1[0-4]|0?\d)(?::?([0-5]\d))?$/i.exec(text) ?? []
   if (hours !== undefined) {
     const offset = `${hours.padStart(2, '0')}:${minutes}`
     if (prefix === undefined || offset === '00:00') return `${sign}${offset}`

@@ -12,15 +12,14 @@ const zone = (name: string) => `--types t:time --time-zone=${name}`
 const CASES: [flags: string, file: string | Buffer, wanted: RegExp][] = [
   [zone('BST'), SUMMER, /several meanings: give Europe\/London or Asia\/Dhaka$/],
   [zone('SST'), SUMMER, /several meanings.*Asia\/Singapore/],
-  [zone('ist'), SUMMER, /^--time-zone ist is read as \+05:30.*T06:30:00.000Z"}$/],
-  [zone('CST'), SUMMER, /read as -06:00 in January and -05:00 in July.*T17:00:00.000Z"}$/],
-  [zone('EST'), SUMMER, /-05:00 in July.*America\/New_York.*T17:00:00.000Z"}$/],
-  [zone('Etc/GMT+1'), SUMMER, /read as -01:00.*T13:00:00.000Z"}$/],
+  [zone('ist'), SUMMER, /several meanings: give Asia\/Kolkata, Europe\/Dublin/],
+  [zone('CST'), SUMMER, /several meanings: give America\/Chicago, Asia\/Shanghai/],
+  [zone('EST'), SUMMER, /several meanings: give America\/New_York or -05:00$/],
   [zone('JST'), SUMMER, /^1 .*T03:00:00.000Z"}$/],
   [zone('CET'), SUMMER, /^1 .*T10:00:00.000Z"}$/],
   [zone('HST'), SUMMER, /^1 .*T22:00:00.000Z"}$/],
   [zone('CEST'), SUMMER, /wants a time zone.*offset/],
-  ...['UTC+1', 'GMT-01:00'].map((name): (typeof CASES)[0] => [
+  ...['UTC+1', 'GMT-01:00', 'Etc/GMT+1'].map((name): (typeof CASES)[0] => [
     zone(name),
     SUMMER,
     /several meanings: give \+01:00 for east.*-01:00 for west$/,

@@ -382,10 +382,10 @@ test('a file as Windows saves it', (t) => {
   }
 })
 
-test('a key that is in the file twice: the last one counts, with a warning', (t) => {
-  const { settings, warnings } = resolved('start --config c', {}, { c: '{"zone": "a",\n "zone": "b"}' })
-  t.is(settings.zone, 'b')
-  t.deepEqual(warnings, ['c gives zone more than once; line 2, column 2 counts'])
+test('a key that is in the file twice is refused', (t) => {
+  t.throws(() => resolved('start --config c', {}, { c: '{"zone": "a",\n "zone": "b"}' }), {
+    message: 'c (line 2, column 2) gives zone twice: remove one',
+  })
 })
 
 // Windows allows no double quote in a name.
@@ -517,7 +517,7 @@ test(
   'a key twice',
   refused,
   'start --config c',
-  /gives peerListen twice, in two spellings/,
+  /gives peerListen twice: remove one/,
   {},
   { c: { peerListen: 'h:1', 'peer-listen': 'h:2' } },
 )

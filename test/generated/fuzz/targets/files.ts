@@ -115,16 +115,7 @@ const configurations: Target = {
   // A name that is not known is held against all that are.
   memoryBytes: 4 * 1024 * 1024,
   run(bytes) {
-    decoded(
-      () =>
-        configurationFile(
-          'f.json',
-          '--config',
-          () => bytes,
-          () => {},
-        ),
-      UsageError,
-    )
+    decoded(() => configurationFile('f.json', '--config', () => bytes), UsageError)
     const text = decoded(() => decodeText(bytes), TextFileError)
     if (text === undefined) return
     const members = decoded(() => parseJsonObject(text), JsonSyntaxError)

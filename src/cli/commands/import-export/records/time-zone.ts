@@ -14,17 +14,12 @@ export class TimeZone {
   /** Formats a moment with its offset. */
   readonly #format: Pick<Intl.DateTimeFormat, 'format'>
   readonly #offsets = new Map<number, number>()
-  /** How a name is read that people also use for other offsets. */
-  readonly doubt: string | undefined
 
   /** A name, or an offset such as `+01:00`, which Intl takes only from Node 22 on. */
   constructor(timeZone: string) {
     this.#format = /^[-+]/.test(timeZone)
       ? { format: () => timeZone }
       : new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
-    const [january, july] = [0, 6].map((month) => this.#format.format(Date.UTC(2025, month)).slice(-6))
-    if (/^([CEIMP]ST$|Etc\/GMT[-+][1-9])/i.test(timeZone))
-      this.doubt = `is read as ${january} in January and ${july} in July; if you mean another zone, name its place, such as America/New_York`
   }
 
   /** `clockMs` is the time as if it were UTC. There is no moment if the clocks skip it, and two if they repeat it. */

@@ -167,7 +167,6 @@ function toTime(
       throw new Fault(
         `${quoted(text)} in ${quoted(name)} has no time zone: give --time-zone UTC, or another such as Europe/Berlin`,
       )
-    if (zone.doubt) notes.once('zone', () => `--time-zone ${timeZone} ${zone.doubt}`)
     const [first, second] = zone.momentsOf(clockMs)
     if (second !== undefined && repeatedHour === undefined)
       refuse(
