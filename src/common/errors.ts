@@ -315,13 +315,22 @@ export function messageOfRead(code: ErrorCode, message: string = ERRORS[code].se
     : message
 }
 
-/** The fields `message` and `written` of the answer to a failed write, by any transport. */
-export function failedWrite(failure: Refusal): { readonly message: string; readonly written: WrittenState } {
+/** Puts the numbers of a missed quorum after the first clause of a message that has none. */
+function withNumbers(message: string, { needed, got, n }: ErrorNumbers = {}): string {
+  if (n === undefined || needed === undefined || got === undefined || /\d/.test(message)) return message
+  return message.replace(/[;.]|$/, ` (${needed} of ${n} needed, ${got} available)$&`)
+}
+
+/** What a client is told of a failure, by any transport. That of a write says whether it may have happened. */
+export function toldOf(
+  failure: Refusal & { readonly numbers?: ErrorNumbers | undefined },
+  isWrite: boolean,
+): { readonly message: string; readonly written?: WrittenState } {
   const { code, message = ERRORS[code].sentence } = failure
+  const numbers = code === 'QUORUM_UNMET' ? failure.numbers : undefined
+  if (!isWrite) return { message: withNumbers(messageOfRead(code, message), numbers) }
   const written = writtenOf(failure)
   // Clients tell a missing key from a wrong path by the exact sentence.
-  return {
-    message: code === 'NOT_FOUND' && written === 'no' ? message : sayingWritten(message, written),
-    written,
-  }
+  if (code === 'NOT_FOUND' && written === 'no') return { message, written }
+  return { message: withNumbers(sayingWritten(message, written), numbers), written }
 }

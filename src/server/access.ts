@@ -327,7 +327,7 @@ export class Access {
       }
     }
     const shown = caller.hash === undefined ? 'certificate' : 'token'
-    const where = bucket === undefined ? 'all buckets' : 'this bucket'
+    const where = bucket === undefined ? 'all buckets' : bucketText(bucket)
     throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
   }
 
@@ -358,7 +358,7 @@ export class Access {
     const advice = isOtherKind ? ` ${ENTRY_NEEDED[kind]}` : ''
     throw new RotundaError(
       'FORBIDDEN',
-      `The narrow token may not ${needs} ${what}; nothing was done.${advice}`,
+      `The narrow token may not ${needs} ${what} in ${bucketText(bucket)}; nothing was done.${advice}`,
     )
   }
 
@@ -708,4 +708,8 @@ export function originRefusal(origin: string): string {
   if (origin === 'null')
     return 'A page without an origin (opened from a file, or in a sandbox) may not connect. Serve it by HTTP.'
   return `Pages of ${quoted(origin)} may not connect to this node. If they should, start it with --allow-origin and their origin.`
+}
+
+function bucketText(bucket: Uint8Array): string {
+  return `the bucket ${quoted(Buffer.from(bucket).toString())}`
 }

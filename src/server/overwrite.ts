@@ -248,7 +248,11 @@ class KeyOverwrite {
       const out = Buffer.allocUnsafe(applyWriteBound(row, context, write))
       const length = applyWrite(row, actor, context, write, NO_SIBLING_LIMITS, out)
       if (length <= 0)
-        return { status: 'error', code: 'INTERNAL', message: `The core refused a sibling (${length}).` }
+        return {
+          status: 'error',
+          code: 'INTERNAL',
+          message: `A value of the backup could not be added to its key (code ${length}). Report this as a bug.`,
+        }
       row = out.subarray(0, length)
       // Each write copies the row.
       await nextTurn()

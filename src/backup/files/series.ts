@@ -67,7 +67,9 @@ export async function pointsIn(directory: string): Promise<Point[]> {
 export async function loadPoint(directory: string, { name }: Point): Promise<manifests.Manifest> {
   const manifest = await manifests.load(join(directory, POINTS), `${name}.json`)
   if (manifest?.series === undefined)
-    throw new Fault(`the point ${name} in ${directory} is gone, or is no point`)
+    throw new Fault(
+      `the point ${name} in ${directory} has been dropped, or never existed: "rotunda backups" lists the points`,
+    )
   return manifest
 }
 

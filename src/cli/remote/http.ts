@@ -196,6 +196,7 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
   NOT_FOUND: 'list the members with "rotunda status"',
   QUORUM_UNMET: 'see which nodes are up with "rotunda status"',
   NOT_READY: 'check the cluster with "rotunda status"',
+  STORAGE_FULL: 'see which disks are full with "rotunda doctor"',
   OVERLOADED: 'try again in a moment',
   BAD_CONTEXT: 'read the key again and use the context of that answer',
   TOO_MANY_SIBLINGS: 'see them with "rotunda get --versions"',
@@ -234,8 +235,8 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   // It has its numbers and its advice, and ends with a command to copy.
   if (error.reason === 'needs-force' || error.reason === 'last-copy') return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
-  const facts =
-    numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
+  const isSaid = numbers.length === 0 || (code === 'QUORUM_UNMET' && /\d of \d/.test(message))
+  const facts = isSaid ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
   const next = adviceFor(error)
   const told = `${message.replace(/\.$/, '')}${facts}`
   const line = `${code}: ${told}${next === undefined ? '.' : `; ${next}`}`

@@ -108,7 +108,7 @@ export class MsgpackReader {
 
   /** The next value. Maps become objects where all keys are texts, and Maps otherwise; whole numbers beyond 2⁵³ are bigints. */
   read(): unknown {
-    if (--this.#valuesLeft < 0) throw new MsgpackError('more values than may be')
+    if (--this.#valuesLeft < 0) throw new MsgpackError('it has too many values')
     const type = this.#bytes[this.#take(1)]!
     if (type < 0x80) return type
     if (type < 0x90) return this.#map(type & 0x0f)
@@ -211,14 +211,14 @@ export class MsgpackReader {
     const type = this.#view.getInt8(this.#take(1))
     const bytes = this.#binary(length)
     const known = this.#extensions.find((one) => one.type === type)
-    if (known === undefined) throw new MsgpackError(`an extension type (${type}) that is not known here`)
+    if (known === undefined) throw new MsgpackError(`it has the unknown extension type ${type}`)
     return known.read(bytes)
   }
 
   /** Every entry takes at least a byte, so an impossible count is refused before allocating. */
   #descend(entries: number): void {
     if (entries > this.#bytes.length - this.#at) throw new MsgpackError('it ends in the middle of a value')
-    if (++this.#depth > DEEPEST) throw new MsgpackError(`values within values, more than ${DEEPEST} deep`)
+    if (++this.#depth > DEEPEST) throw new MsgpackError(`it is nested more than ${DEEPEST} levels deep`)
   }
 
   #array(length: number): unknown[] {
@@ -342,7 +342,7 @@ export class MsgpackWriter {
       this.#binary(value)
       return
     }
-    if (++this.#depth > DEEPEST) throw new MsgpackError(`values within values, more than ${DEEPEST} deep`)
+    if (++this.#depth > DEEPEST) throw new MsgpackError(`it is nested more than ${DEEPEST} levels deep`)
     if (Array.isArray(value)) {
       this.#head(value.length, 0x90, 15, 0, 0xdc)
       for (const one of value) this.write(one)

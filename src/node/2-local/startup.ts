@@ -7,6 +7,7 @@ import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import { unlessMalformed } from '../../formats/records.js'
 import { rangeText, type SupportedVersions } from '../../formats/version-ranges.js'
+import type { EngineErrorKind } from '../../ports/engine.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { decideResume, decideStart } from '../../protocol/life-cycle.js'
 import { removalMessage } from '../../protocol/membership/replacement.js'
@@ -122,9 +123,7 @@ export class Startup {
     this.#guard.open((failure, report) => {
       if (report === undefined) {
         const message = failure?.message ?? 'The storage could not be opened.'
-        return this.#fail(
-          failure?.kind === 'corrupt' ? `${message} Keep the directory, and ${START_EMPTY}` : message,
-        )
+        return this.#fail(`${message}${AFTER_OPENING[failure?.kind ?? 'unknown'] ?? ''}`)
       }
       this.#hasRows = report.hasRows
       this.#readRecords(() => this.#decide(report))
@@ -433,6 +432,12 @@ const UNREADABLE =
   'The data directory holds data, but no record of its node: the identity or membership record in its database'
 const START_EMPTY =
   'start the node under the same --name with --join and an empty directory: the other members refill it, and a single node needs a restore of a backup.'
+/** What to do if the storage does not open. The other failures say it themselves. */
+const AFTER_OPENING: Partial<Record<EngineErrorKind, string>> = {
+  corrupt: ` Keep the directory, and ${START_EMPTY}`,
+  full: ' Free some space, and start the node again.',
+  io: " Check the disk and the system's log, and start the node again.",
+}
 const WHAT_TO_DO = `It is left untouched. Set it aside, do not delete it, and ${START_EMPTY} "rotunda backup --data DIR OUT" reads what the old one holds.`
 const LOST =
   'The database in this directory is empty, although it was used before. Start with --join to be refilled by the other members, or on a new directory.'

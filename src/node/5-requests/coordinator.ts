@@ -53,13 +53,13 @@ const NOTHING = new Uint8Array(0)
 const JOIN_TIMEOUT: Failure = {
   status: 'error',
   code: 'TIMEOUT',
-  message: 'A node was joining; nothing was written.',
+  message: 'Writes were paused while a node joined the cluster: try again; nothing was written.',
   begun: false,
 }
 const NO_CLUSTER: Failure = {
   status: 'error',
   code: 'NOT_READY',
-  message: 'The node has no cluster any more; nothing was written.',
+  message: 'This node is no longer in the cluster: ask another; nothing was written.',
 }
 
 export class Coordinator {

@@ -51,7 +51,7 @@ export interface RoutingFacts {
 const PASSED_OVER: Failure = {
   status: 'error',
   code: 'NOT_READY',
-  message: 'The owner is too slow to order writes; nothing was written.',
+  message: 'The node that coordinates the writes of this key is too slow: try again; nothing was written.',
   begun: false,
 }
 

@@ -23,9 +23,10 @@ import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { checkObject, liveCount } from '../../kernel/index.js'
 import { type KeyPage, type KeyState, type Message, ReplicaStatus } from '../../wire/messages.js'
+import { atomicBucketName, isAtomicBucket } from '../atomic/key-space.js'
 import { showsConflict } from '../documents/versions.js'
 import type { Effect, Input } from '../effects.js'
-import type { Placer } from '../indexes/query.js'
+import type { IndexQuery, Placer } from '../indexes/query.js'
 import { keyAt } from '../indexes/terms.js'
 import { type Shortfall, shortfallOf } from '../membership/majorities.js'
 import { isHalf, type QuorumChoice, quorumOf } from './quorum.js'
@@ -122,12 +123,17 @@ export function agreedState(held: Held, needed: number): KeyState | undefined {
   return held.every(agrees) ? first : undefined
 }
 
-export const NO_INDEX: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  reason: 'no-index',
-  message:
-    'This bucket has no index on this field. Create it first. A grouped index and a plain one are not the same.',
+const NO_INDEX: Failure = { status: 'error', code: 'BAD_PARAM', reason: 'no-index' }
+
+/** The failure of a query without its index, with the names that a round does not know. */
+export function noIndex(bucket: Uint8Array, { field, group }: IndexQuery): Failure {
+  const isAtomic = isAtomicBucket(bucket)
+  const [name, path] = [Buffer.from(isAtomic ? atomicBucketName(bucket) : bucket).toString(), field].map(
+    (text) => JSON.stringify(text),
+  )
+  const kind = group === undefined ? 'index' : 'grouped index'
+  const message = `The ${isAtomic ? 'atomic ' : ''}bucket ${name} has no ${kind} on the field ${path}. Create it first. A grouped index and a plain one are not the same.`
+  return { ...NO_INDEX, message }
 }
 
 const INDEX_BUILDING: Failure = {

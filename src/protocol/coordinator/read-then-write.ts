@@ -174,7 +174,7 @@ export function nothingWritten(self: string): Written {
 
 export function noOwnerRead(n: number): Failure {
   const message =
-    'No owner of the key can tell what it holds, and other nodes know nothing of it; nothing was written.'
+    'The value of the key is unknown, since its owners are down or being refilled: try again later; nothing was written.'
   return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed: 1, got: 0, n }, begun: false }
 }
 

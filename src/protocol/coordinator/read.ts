@@ -461,7 +461,8 @@ export const TOO_FEW_TO_READ = 'Fewer nodes than the read needs could be reached
 const NO_LOCAL_OWNER = {
   status: 'error',
   code: 'QUORUM_UNMET',
-  message: 'No owner of the key in this zone can tell what it holds. Ask with r=quorum, or in another zone.',
+  message:
+    'The owners of the key in this zone are down or being refilled. Ask with r=quorum, or in another zone.',
 } as const
 
 function unmetRead(tally: QuorumTally, n: number): Failure {

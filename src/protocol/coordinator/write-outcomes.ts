@@ -106,7 +106,11 @@ export function notApplied(code: number, object: Uint8Array, task: WriteTask): F
     case CODES.BAD_CONTEXT:
       return { status: 'error', code: 'BAD_CONTEXT' }
     default:
-      return { status: 'error', code: 'INTERNAL', message: `The write could not be applied (code ${code}).` }
+      return {
+        status: 'error',
+        code: 'INTERNAL',
+        message: `The write could not be applied to the stored value (code ${code}). Unless "rotunda doctor" finds damage, report this as a bug.`,
+      }
   }
 }
 

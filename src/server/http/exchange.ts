@@ -10,9 +10,9 @@ import {
   type ErrorCode,
   type ErrorNumbers,
   type Failure,
-  failedWrite,
   messageOfRead,
   RotundaError,
+  toldOf,
 } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
@@ -59,16 +59,9 @@ const ONE_WRITE_BYTES = 8 * 1024
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
-  const { message, help, reason, numbers, fields } = details
-  const error = {
-    code,
-    message: messageOfRead(code, message),
-    help,
-    reason,
-    ...numbers,
-    ...fields,
-    ...(isWrite && failedWrite({ ...(details as Failure), code })),
-  }
+  const { help, reason, numbers, fields } = details
+  const { message, written } = toldOf({ ...(details as Failure), code }, isWrite)
+  const error = { code, message, help, reason, ...numbers, ...fields, ...(isWrite && { written }) }
   return JSON.stringify({ error, ...details.beside })
 }
 

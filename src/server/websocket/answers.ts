@@ -1,7 +1,7 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../common/encoding/bytes.js'
-import { type Failure, failedWrite, messageOfRead, RotundaError } from '../../common/errors.js'
+import { type Failure, RotundaError, toldOf } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import { decodeObject, onlyValue, type Sibling } from '../../kernel/index.js'
 import { isDocument } from '../../protocol/documents/origins.js'
@@ -17,15 +17,9 @@ export type Answer = { readonly status: string } & Readonly<Record<string, unkno
 
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
-  const { code, message, reason, numbers } = failure
-  return {
-    status: 'error',
-    code,
-    message: messageOfRead(code, message),
-    ...(reason && { reason }),
-    ...numbers,
-    ...(operationNamed(op)?.writes && failedWrite(failure)),
-  }
+  const { code, reason, numbers } = failure
+  const told = toldOf(failure, Boolean(operationNamed(op)?.writes))
+  return { status: 'error', code, ...told, ...(reason && { reason }), ...numbers }
 }
 
 /** The answer for an exception. One that is no RotundaError is a bug, and is logged. */

@@ -250,7 +250,10 @@ test('failures of the database become answers with their numbers', async (t) => 
   }
   const put = await failing.put('/v1/kv/b/k', 'x')
   t.is(put.status, 503)
-  const told = { message: 'One of two; the write may or may not have happened.', written: 'maybe' }
+  const told = {
+    message: 'One of two (2 of 3 needed, 1 available); the write may or may not have happened.',
+    written: 'maybe',
+  }
   t.deepEqual(put.json, { error: { code: 'QUORUM_UNMET', ...told, needed: 2, got: 1, n: 3 } })
   t.is(put.headers['content-type'], 'application/json')
   t.is(put.headers['retry-after'], undefined)

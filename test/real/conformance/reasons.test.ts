@@ -30,6 +30,16 @@ test('the reason of a failure arrives over HTTP, over WebSocket, in the process 
   }
 })
 
+test('the message of a missed quorum has its numbers, over HTTP and WebSocket', async (t) => {
+  const server = await TestServer.during(t)
+  const socket = await SocketClient.open(server.port)
+  const failure = { status: 'error', code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } } as const
+  server.database.failing = { ...failure, message: 'Too few answered; nothing was written.', begun: false }
+  const message = 'Too few answered (2 of 3 needed, 1 available); nothing was written.'
+  t.like((await server.send('DELETE', '/v1/kv/b/k')).json.error, { message })
+  t.like(await socket.ask({ op: 'get', bucket: 'b', key: 'k' }), { message })
+})
+
 test('a wrong path has the reason no-route, and a missing key has none', async (t) => {
   const server = await TestServer.during(t)
   const errorAt = async (path: string) => (await server.send('GET', path)).json.error

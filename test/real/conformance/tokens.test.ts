@@ -373,7 +373,10 @@ test('a WebSocket goes by its latest token, and ends with it', async (t) => {
   t.is((await client.ask({ op: 'auth', token: tokenOf('read') })).status, 'ok')
   t.is(await get(), undefined)
   t.like(await client.ask({ op: 'auth', token: tokenOf('write') }), { status: 'ok', scopes: ['write'] })
-  t.is(await get(), 'FORBIDDEN')
+  t.like(await client.ask({ op: 'get', bucket: 'b', key: 'k' }), {
+    code: 'FORBIDDEN',
+    message: 'The token has no scope read for the bucket "b"; nothing was done.',
+  })
   t.is((await client.ask({ op: 'put', bucket: 'b', key: 'k', value: 'dg==' })).status, 'written')
   // Returning the body would be a read.
   t.is(

@@ -145,6 +145,9 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
       const byStatus = orders.index('status')
       await orders.set('alice/1', { status: 'paid', total: 5 })
       t.like(await t.throwsAsync(byStatus.page()), { code: 'BAD_PARAM', reason: 'no-index' })
+      await t.throwsAsync(client.bucket(`orders-${name}`).index('größe').page(), {
+        message: /bucket "orders-.*" has no index on the field "größe"/,
+      })
       await byStatus.create()
       await byStatus.create()
       for (const key of ['alice/2', 'alice/3', 'bob/1']) await orders.set(key, { status: 'paid', total: 7 })

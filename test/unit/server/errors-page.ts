@@ -8,7 +8,7 @@ const HEAD = `# Errors
 Errors over HTTP are \`application/json\`:
 
 \`\`\`json
-{"error":{"code":"QUORUM_UNMET","message":"Fewer nodes than required could be reached. …","needed":2,"got":1,"n":3}}
+{"error":{"code":"QUORUM_UNMET","message":"Fewer nodes than required could be reached (2 of 3 needed, 1 available). …","needed":2,"got":1,"n":3}}
 \`\`\`
 
 Programs should check \`code\`. The \`message\` is for people, and may change. A 404 or 405 also has the field \`help\`, which names the next step and may change too. Some errors have further fields, such as \`needed\`, \`got\` and \`n\`, or \`limitBytes\` and \`gotBytes\`. After \`INTERNAL\`, search the node's log for the value of the answer's header \`Rotunda-Request-Id\`. The JavaScript client has [a few more codes](../develop/errors.md#errors) of its own.

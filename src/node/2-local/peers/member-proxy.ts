@@ -244,7 +244,7 @@ export class MemberProxy implements Service {
   }
 
   #busy(member: string): Failure {
-    const message = `${this.#nameOf(member)} takes nothing from this node now; nothing was done.`
+    const message = `The connection to ${this.#nameOf(member)} is down or congested: try again, or ask that member itself; nothing was done.`
     return { status: 'error', code: 'NOT_READY', message }
   }
 

@@ -259,12 +259,12 @@ export class IdentityService implements Service {
   }
 
   #cloneText({ name, peerAddress }: Hello): string {
-    return `A second process of ${name} was started at ${peerAddress}, from a copy of its data directory, and was refused`
+    return `A second process of ${name} was started at ${peerAddress}, from a copy of its data directory or on a host that was replaced, and was refused`
   }
 
   #unverifiedText({ name, peerAddress }: Hello): string {
     const own = hostName(this.#deps.membership.own.name)
-    return `A process of ${name} at ${peerAddress} knows a start of ${own} that ${own} has no record of, and was refused as a copy. If ${name} has moved there, restart ${own} with --join ${peerAddress}`
+    return `A process of ${name} at ${peerAddress} was refused: it remembers a run of ${own} that never took place here, so it may belong to a copy of this cluster. If ${name} has moved there, restart ${own} with --join ${peerAddress}`
   }
 
   #splitText({ name, peerAddress, summary }: Hello, cause: 'removal' | 'copy'): string {
@@ -308,7 +308,7 @@ export class IdentityService implements Service {
   }
 
   #outdated(boot: number, objector: Hello | undefined): void {
-    const message = `Other members have seen start ${boot} of this node, which did not happen in this directory: it is an old copy.`
+    const message = `This node has since run on another data directory (its start number ${boot}): this one is an old copy, or its host was replaced.`
     this.#deps.fatal(oldCopyFailure(this.#deps, message, objector))
   }
 }
@@ -340,7 +340,7 @@ export function oldCopyFailure(copy: OldCopy, message: string, objector: Hello |
 function cloneMessage(name: string, wasEstablished: boolean): string {
   if (wasEstablished)
     return `Another process runs as ${name}, and the members have admitted it in the place of this one. Keep this data directory, which may hold writes that the cluster lacks: "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them.`
-  return `Another process runs as ${name}, so this data directory is a copy and serves nothing: for a staging cluster, run "rotunda backup --data DIR OUT", and "rotunda restore OUT" into new nodes with empty directories and a secret of their own.`
+  return `Another process runs as ${name}, so this node serves nothing. Its data directory is a copy, or its host was replaced. To add this host again, start it under another --name with an empty directory. For a staging cluster, run "rotunda backup --data DIR OUT", and "rotunda restore OUT" into new nodes with empty directories and a secret of their own.`
 }
 
 function summaryText({ members, keys }: ClusterSummary): string {

@@ -92,7 +92,8 @@ interface Voting {
 const NOT_SAVED: Failure = {
   status: 'error',
   code: 'TIMEOUT',
-  message: 'The change was not written here in time; it may still be.',
+  message:
+    'This node did not save the change to its disk in time. It may still take effect: check "rotunda status".',
 }
 
 export class MembershipChanges {

@@ -376,7 +376,7 @@ export class TokenService implements Service {
       if (!(error instanceof WireError)) throw error
       this.#wasDamaged = true
       this.#deps.log.warn('tokens-unreadable', {
-        reason: `${error.message}; other members will send them again`,
+        reason: `the stored tokens are damaged (${error.message}); other members will send them again`,
       })
     }
     this.#record.loaded()

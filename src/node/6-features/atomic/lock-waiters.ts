@@ -88,12 +88,12 @@ const TOO_MANY: Failure = {
 const REPEATED: Failure = {
   status: 'error',
   code: 'NOT_READY',
-  message: 'A repeat of this request waits in its place.',
+  message: 'A retry of this request now waits for the lock in its place.',
 }
 const RELEASED: Failure = {
   status: 'error',
   code: 'LOCK_LOST',
-  message: 'The wait was ended by a release of its lease.',
+  message: 'The wait for the lock was cancelled: its caller has released the lease.',
 }
 const INTERRUPTED: Failure = {
   status: 'error',

@@ -28,7 +28,7 @@ const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
 const UNREADABLE: Failure = {
   status: 'error',
   code: 'NOT_READY',
-  message: 'The rows of this range cannot be read here now.',
+  message: 'This node cannot read this part of the data now: try again, or ask another member.',
 }
 
 export interface BackupReaderDeps {

@@ -264,7 +264,11 @@ function read<Outcome>(
     return decode(outcome.body)
   } catch (error) {
     if (!(error instanceof WireError)) throw error
-    return { status: 'error', code: 'INTERNAL', message: `A member's answer is malformed: ${error.message}.` }
+    return {
+      status: 'error',
+      code: 'INTERNAL',
+      message: `A member's answer could not be decoded (${error.message}). Try again, and report this as a bug if it stays.`,
+    }
   }
 }
 

@@ -13,6 +13,7 @@ import {
   type ListedPart,
   ListMachine,
   type ListTask,
+  noIndex,
 } from '../../../protocol/coordinator/list.js'
 import { resolveQuorum } from '../../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../../protocol/documents/versions.js'
@@ -423,7 +424,8 @@ export class Listing implements Service {
     else if (lacksOwners(outcome) && page.r === 'local' && !page.borrows) {
       page.borrows = true
       this.#beginRound(page)
-    } else page.done(outcome)
+    } else if (outcome.reason === 'no-index') page.done(noIndex(page.request.bucket, page.request.query!))
+    else page.done(outcome)
   }
 
   #add(page: Page, { entries, next }: ListedPart): void {

@@ -38,13 +38,13 @@ const SWEPT_WATCHERS = 2_048
 const TOO_MANY: Failure = {
   status: 'error',
   code: 'OVERLOADED',
-  message: `This node serves ${limits.watches} watches already.`,
+  message: `This node serves ${limits.watches} watches already: close some, or use another node.`,
 }
 
 const tooLarge = (): Failure => ({
   status: 'error',
   code: 'OVERLOADED',
-  message: `The watches of this node take ${limits.watchBytes / 2 ** 20} MiB of memory already.`,
+  message: `The watches of this node take ${limits.watchBytes / 2 ** 20} MiB of memory already: close some, or use another node.`,
 })
 
 const STOPPING: Failure = { status: 'error', code: 'NOT_READY', message: 'The node is stopping.' }

@@ -1,6 +1,6 @@
 /** The live windows that this node serves, and their bounds. Each (live-window.ts) is fed by the source of its prefix. */
 import { limits } from '../../../common/limits.js'
-import { NO_INDEX } from '../../../protocol/coordinator/list.js'
+import { noIndex } from '../../../protocol/coordinator/list.js'
 import { type IndexDefinition, indexName } from '../../../protocol/indexes/definitions.js'
 import { nameOfRange } from '../../../protocol/watch/ranges.js'
 import type { KeyRange } from '../../../wire/messages.js'
@@ -105,7 +105,7 @@ export class Windows implements Service, SourceHost {
     for (const window of this.#windows.keys()) {
       const { bucket, query } = window.listing
       if (query && dropped.has(indexName({ bucket, field: query.field, grouped: !!query.group })))
-        window.end(NO_INDEX)
+        window.end(noIndex(bucket, query))
     }
   }
 

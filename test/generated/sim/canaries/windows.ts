@@ -74,7 +74,13 @@ export const WINDOW_CANARIES: readonly Canary[] = [
     description: 'A window goes on after its index was dropped.',
     breaks: ['windows'],
     focus: VIEWERS,
-    patches: [{ file: 'src/node/6-features/watch/windows.js', find: 'window.end(NO_INDEX);', replace: ';' }],
+    patches: [
+      {
+        file: 'src/node/6-features/watch/windows.js',
+        find: 'window.end(noIndex(bucket, query));',
+        replace: ';',
+      },
+    ],
   },
   {
     name: 'window-outlives-its-token',

@@ -54,7 +54,10 @@ onPosix('snapshots that are started beside their originals end, stay ended, and 
   for (const copy of copies) copy.launch('--join', copies.map(addressOf).join())
   for (const copy of copies) {
     t.is((await copy.ended()).code, 1)
-    t.regex(copy.lines.join('\n'), /^rotunda: Another process runs as n\d, so this data directory is a copy/m)
+    t.regex(
+      copy.lines.join('\n'),
+      /^rotunda: Another process runs as n\d, so this node serves nothing.* a copy/m,
+    )
   }
   for (const node of cluster.nodes) {
     t.is(await get(node, 'after'), 'after')

@@ -249,6 +249,27 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: '`import` reports a time that the clocks of `--time-zone` show twice',
     },
     ...[
+      'the output of COPY … (HEADER) gives the table, or names the flag for it',
+      'the output of COPY gives the table, or names the flag for it',
+      'a dump may have CRLF and an end marker',
+      '--numbers leaves a NULL out',
+      'a stray quote in TSV joins no rows',
+    ].map((title) => ({
+      file: 'unit/cli/import-dumps',
+      title,
+      announced: '`import` refuses a table that can be read in two ways',
+    })),
+    {
+      file: 'real/conformance/http-around-values',
+      title: 'failures of the database become answers with their numbers',
+      announced: 'and that of `QUORUM_UNMET` its numbers',
+    },
+    ...['ist', 'CST', 'EST', 'Etc/GMT+1'].map((zone, at) => ({
+      file: 'unit/cli/import-flags',
+      title: `import --types t:time --time-zone=${zone} is taken in one way, or refused (${at + 3})`,
+      announced: '`--time-zone` refuses `CST`, `EST`, `IST`, `MST`, `PST` and `Etc/GMT+1`',
+    })),
+    ...[
       'a table with Windows-1252 gives the clean records',
       'mixed encodings name the line',
       'a duplicate key and the first byte of Windows-1252 are found beyond the sample',

@@ -470,7 +470,7 @@ test('many watches subscribe in slices, and those of long keys are refused by th
   t.true(watches.size > 30_000 && watches.size < limits.watches)
   t.like(begin(-1), {
     code: 'OVERLOADED',
-    message: 'The watches of this node take 512 MiB of memory already.',
+    message: 'The watches of this node take 512 MiB of memory already: close some, or use another node.',
   })
   const slice = asked.subscriptions
   timers.shift()!()
