@@ -11,7 +11,7 @@ import { afterPrefix, successor } from '../node/1-base/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
 import { badParameter } from './parameter.js'
-import type { Purpose } from './sealed-token.js'
+import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 import { openToken } from './values.js'
 
@@ -143,7 +143,7 @@ async function readableNames(
     return { from, to: grant.exact ? successor(from) : (afterPrefix(from) ?? END) }
   })
   const end = afterPrefix(prefix) ?? END
-  const after = afterCursor(server, { bucket: NO_BYTES, prefix }, cursor)
+  const after = openCursor(server, { bucket: NO_BYTES, prefix }, cursor)?.payload
   let start = after === undefined ? prefix : successor(after)
   const names: Uint8Array[] = []
   const live = new Set<Uint8Array>()
@@ -204,17 +204,17 @@ function backBindingOf(bounds: Bounds): [Purpose, Uint8Array] {
   return ['previous', Buffer.concat([Buffer.from(`${purpose} `), bound])]
 }
 
-/** The key after which the next page begins; undefined for an empty cursor. Throws BAD_PARAM. */
-export function afterCursor(
+/** Its payload is the key after which the next page begins. Undefined for an empty cursor. Throws BAD_PARAM. */
+export function openCursor(
   server: ServerState,
   bounds: Bounds,
   cursor: string | undefined,
   binding = bindingOf,
-): Uint8Array | undefined {
+): TokenContent | undefined {
   if (!cursor) return undefined
   const [purpose, bound] = binding(bounds)
   const opened = openToken(server, purpose, bounds.bucket, bound, cursor)
-  if (opened !== undefined) return opened.payload
+  if (opened !== undefined) return opened
   throw badParameter(
     'The cursor is damaged, or belongs to another bucket or prefix, range, query or direction; start again without one',
   )
@@ -240,10 +240,10 @@ export type PageStart = Pick<ListRequest, 'after' | 'goesBack'>
 /** Throws BAD_PARAM. */
 export function pageStartOf(server: ServerState, bounds: Bounds, cursor: string | undefined): PageStart {
   if (cursor === FIRST) return { after: undefined }
-  if (!cursor?.startsWith(BACK)) return { after: afterCursor(server, bounds, cursor) }
+  if (!cursor?.startsWith(BACK)) return { after: openCursor(server, bounds, cursor)?.payload }
   // The client gives this for a page that came without `previous`.
   if (cursor === BACK) throw badParameter('A node of 0.10.0 made this page, and it knows no previous pages')
-  const after = afterCursor(server, bounds, cursor.slice(1), backBindingOf)
+  const after = openCursor(server, bounds, cursor.slice(1), backBindingOf)?.payload
   return { after: after?.length ? after : undefined, goesBack: true }
 }
 

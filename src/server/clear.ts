@@ -13,9 +13,9 @@ import { writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { digestOf } from '../kernel/index.js'
 import type { Failure, Listed, QuorumChoice, Written } from '../node/1-base/api/requests.js'
-import { afterCursor, call, inBatches } from './buckets.js'
+import { call, inBatches, openCursor } from './buckets.js'
 import type { ServerState } from './state.js'
-import { openToken, writeRequest } from './values.js'
+import { writeRequest } from './values.js'
 
 interface Range {
   readonly bucket: Uint8Array
@@ -122,8 +122,7 @@ type Position = Pick<ClearStep, 'after' | 'bound'>
 
 /** A cursor of a listing, whose hint has the bound. Releases before 0.11.0 write none, and ignore it. Throws BAD_PARAM. */
 export function clearPosition(server: ServerState, range: Range, cursor: string | undefined): Position {
-  const after = afterCursor(server, range, cursor)
-  const hint = cursor && openToken(server, 'cursor', range.bucket, range.prefix, cursor)?.hint
+  const { payload: after, hint } = openCursor(server, range, cursor) ?? {}
   const [time, lastSeen] = hint ? hint.split(' ') : []
   return {
     after: after?.length ? after : undefined,
