@@ -204,6 +204,8 @@ export interface Listed {
   readonly positions?: readonly Uint8Array[]
   /** With `values`: the object of each key, as in `Found`. */
   readonly objects?: readonly Uint8Array[]
+  /** Those of the expiring objects whose rows may have further versions, which reads hide. */
+  readonly partial?: WeakSet<Uint8Array>
   /** False when there may be more after the last key looked at, which is `next`. */
   readonly done: boolean
   /**

@@ -5,6 +5,7 @@
  */
 
 import { limits } from '../../../common/limits.js'
+import { earliestExpiryMs } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { isAtomicBucket } from '../../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../../protocol/atomic/register.js'
@@ -62,6 +63,7 @@ interface Page {
   /** In a query, their positions. */
   readonly keys: Uint8Array[]
   readonly objects: Uint8Array[]
+  partial?: WeakSet<Uint8Array>
   bytes: number
   /** At `local`: the zone has too few owners, so all members are asked. */
   borrows: boolean
@@ -285,7 +287,11 @@ export class Listing implements Service {
       conflicts,
       query: query && { place: placerOf(query, reverse), after: startOf(page), isOneTerm: isOneTerm(query) },
       visible: needsValues(page.request)
-        ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
+        ? (stored) => {
+            const visible = visibleVersions(stored, clock.wallMs(), newest)
+            if (visible !== stored) notePartial(page, visible)
+            return visible
+          }
         : undefined,
       deadlineMs,
       partitionOf: (key) =>
@@ -457,7 +463,10 @@ export class Listing implements Service {
       const isUnmet = outcome.status === 'error' && outcome.code === 'QUORUM_UNMET'
       if (isUnmet && r === 'local' && page.request.r === undefined)
         return this.#readKey(id, page, key, 'quorum')
-      if (values && outcome.status === 'ok') this.#hold(id, outcome.object?.length ?? 0)
+      if (values && outcome.status === 'ok' && outcome.object !== undefined) {
+        this.#hold(id, outcome.object.length)
+        notePartial(page, outcome.object)
+      }
       this.#run(id, (machine, out) => machine.keyRead(key, outcome, out))
     }
     if (!values || !isAtomicBucket(bucket))
@@ -496,7 +505,13 @@ function wantedBy({ request, keys }: Page): number {
   return request.conflicts ? request.limit : request.limit + 1 - (startsOver(request) ? 0 : keys.length)
 }
 
-function answer({ request, keys, objects, done }: Page, next: Uint8Array | undefined): void {
+/** Only the expiry timers of live windows ask. */
+function notePartial(page: Page, object: Uint8Array): void {
+  if (earliestExpiryMs(object) > 0) page.partial = (page.partial ?? new WeakSet()).add(object)
+}
+
+function answer({ request, keys, objects, partial, done }: Page, next: Uint8Array | undefined): void {
   const listed = request.query ? { keys: keys.map(keyAt), positions: keys } : { keys }
-  done({ status: 'ok', ...listed, ...(request.values && { objects }), done: next === undefined, next })
+  const values = request.values && { objects, ...(partial && { partial }) }
+  done({ status: 'ok', ...listed, ...values, done: next === undefined, next })
 }

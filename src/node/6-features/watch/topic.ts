@@ -196,11 +196,11 @@ export class Topic {
     this.#keys.showAgain()
   }
 
-  /** Sets the timer that a value needs which was read by a listing. */
-  expectExpiry(key: Uint8Array, object: Uint8Array): void {
+  /** Sets the timer that a value needs which was read by a listing. `isPartial`: an earlier end may be hidden in it. */
+  expectExpiry(key: Uint8Array, object: Uint8Array, isPartial: boolean): void {
     if (earliestExpiryMs(object) === 0) return
     const rowKey = rowKeyIn(this.#deps.membership, this.range.bucket, key)
-    this.#changeOf(nameOfRow(rowKey), rowKey, object, false)
+    this.#changeOf(nameOfRow(rowKey), rowKey, object, false, isPartial)
   }
 
   /** True if some key waits for a tick. */
@@ -446,13 +446,23 @@ export class Topic {
    * Hides what reads hide, and sets a timer where no replica's notice may come at the next end: replicas go by their
    * own clocks, and may miss the ends after a row's first. `isDue`: one has told it already.
    */
-  #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
+  #changeOf(
+    name: string,
+    rowKey: Uint8Array,
+    stored: Uint8Array | undefined,
+    isDue: boolean,
+    isPartial = false,
+  ): Change {
     const wallMs = this.#deps.clock.wallMs()
     const object = this.#isAtomic ? stored : stored && visibleVersions(stored, wallMs, this.#rules.newest)
     const expiryMs = object === undefined ? 0 : earliestExpiryMs(object)
     const needsTimer =
       expiryMs > 0 &&
-      (isDue || this.range.exact || expiryMs < wallMs + NEAR_MS || earliestExpiryMs(stored!) < expiryMs)
+      (isDue ||
+        isPartial ||
+        this.range.exact ||
+        expiryMs < wallMs + NEAR_MS ||
+        earliestExpiryMs(stored!) < expiryMs)
     if (needsTimer && this.#timers.size < limits.watchExpiries) {
       const atMs = Math.max(expiryMs, wallMs)
       const dueMs = Math.min(isDue ? atMs : atMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)

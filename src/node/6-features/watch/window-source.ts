@@ -160,10 +160,10 @@ export class WindowSource implements WindowHost {
   }
 
   #pageOf(listed: Listed, overtaken: ReadonlyMap<string, Change>, query: IndexQuery | undefined): WindowPage {
-    const { keys, positions = keys, objects, next } = listed
+    const { keys, positions = keys, objects, partial, next } = listed
     const items = keys.map((key, at) => {
       const object = objects![at]!
-      this.#watch.topic.expectExpiry(key, object)
+      this.#watch.topic.expectExpiry(key, object, partial?.has(object) === true)
       return placed({ name: latin1(key), key, object }, latin1(positions[at]!))
     })
     return {
