@@ -13,4 +13,5 @@ export const FEATURES: readonly string[] = [
   'groups',
   'if-unchanged',
   'exact-retries',
+  'brief-watches',
 ]

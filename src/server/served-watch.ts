@@ -1,6 +1,7 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
 import { keptCopy } from '../common/encoding/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
+import { earliestExpiryMs } from '../kernel/index.js'
 import type { Watch, WatchEvent, WindowRequest } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { atomicValueOf } from '../protocol/atomic/register.js'
@@ -9,15 +10,26 @@ import type { KeyRange } from '../wire/messages.js'
 import type { Caller } from './access.js'
 import { valueFields } from './atomic.js'
 import { type Holder, idsOf, type Share } from './fair-shares.js'
+import { digestText } from './http/representation.js'
 import type { Keys } from './narrow-token.js'
 import type { ServerState } from './state.js'
+import { expiresAt } from './values.js'
 import type { Permit, PermitHolder } from './watch-access.js'
-import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './websocket/answers.js'
+import {
+  type Answer,
+  briefEntry,
+  errorAnswer,
+  textOrBytes,
+  thrown,
+  versionsAnswer,
+} from './websocket/answers.js'
 import { takeWindowShare } from './windows.js'
 
 export interface WatchQuery extends KeyRange {
   readonly initial: boolean
   readonly cursor: string | undefined
+  /** The change of a plain key with one version has no context, meta and time of writing. */
+  readonly brief?: boolean
   /** Makes it a live window, which ignores the cursor. */
   readonly live?: WindowRequest['window'] | undefined
 }
@@ -31,7 +43,7 @@ const START_AGAIN = '0'
 const NO_CURSOR = new Uint8Array(0)
 
 /** Answers to changes that other watches have still to show. */
-const shared = new WeakMap<WatchEvent, Answer>()
+const SHARED = { whole: new WeakMap<WatchEvent, Answer>(), brief: new WeakMap<WatchEvent, Answer>() }
 
 export class ServedWatch implements PermitHolder {
   readonly keys: Keys
@@ -42,6 +54,7 @@ export class ServedWatch implements PermitHolder {
   readonly #watch: Watch
   readonly #wake: () => void
   readonly #isWindow: boolean
+  readonly #isBrief: boolean
   #share: Share | undefined
   #windowShare: Share | undefined
   #failure: Omit<Failure, 'status'> | undefined
@@ -80,6 +93,7 @@ export class ServedWatch implements PermitHolder {
     this.#holder = holder
     this.#range = range
     this.#isWindow = live !== undefined
+    this.#isBrief = query.brief === true
     this.#watch = watch
     this.#wake = wake
     this.#permit = server.watchAccess.add(this, caller, name, kind)
@@ -138,6 +152,7 @@ export class ServedWatch implements PermitHolder {
   }
 
   #change(event: WatchEvent & { type: 'change' }): Answer {
+    const shared = this.#isBrief ? SHARED.brief : SHARED.whole
     const known = shared.get(event)
     if (known !== undefined) return known
     const { key, object, holders, position } = event
@@ -157,6 +172,11 @@ export class ServedWatch implements PermitHolder {
     if (isAtomicBucket(bucket)) {
       const current = atomicValueOf(object)
       return { found: current !== undefined, ...(current && valueFields(current)) }
+    }
+    const only = this.#isBrief && object !== undefined && briefEntry(object)
+    if (only) {
+      const version = { expiresAt: expiresAt(earliestExpiryMs(object) || undefined), ...only }
+      return { found: true, etag: digestText(object), versions: [version] }
     }
     const { context, etag, versions } = versionsAnswer(this.#server, bucket, key, object, '', true)
     return { found: versions !== undefined, context, etag, versions }

@@ -224,7 +224,8 @@ export class Connection implements Target {
     const id = this.#ids++
     if (this.#watches.size === 0) this.#pingLater(-1)
     this.#watches.set(id, send)
-    this.#post({ id, fields })
+    const isKnown = this.hello!.features?.includes('brief-watches')
+    this.#post({ id, fields: isKnown ? fields : { ...fields, brief: undefined } })
     return {
       credit: (bytes) => this.#post({ id, fields: { op: 'credit', bytes } }),
       close: () => {

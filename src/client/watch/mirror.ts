@@ -70,6 +70,7 @@ export async function openMirror<Value>(
     // A key that is undefined by mistake must not widen the copy to the whole bucket.
     ...(prefix === undefined && 'key' in options ? { key } : { prefix }),
     initial: true,
+    brief: true,
     // A node of 0.10.0 refuses `reverse`, so it never takes a window for a whole prefix.
     ...(isWindow && {
       start: start ?? undefined,

@@ -270,7 +270,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       (reply) => {
         // Cursors use up no credit, so they must not pile up.
         if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
-        queue.push(withOwnValues(reply as StreamReply))
+        // A mirror takes each answer at once.
+        queue.push(this.#fields.brief ? (reply as StreamReply) : withOwnValues(reply as StreamReply))
         this.#wake()
       },
     )

@@ -96,7 +96,7 @@ const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   clear: ['bucket'],
   buckets: [],
   narrow: ['subject', 'ttlSeconds', 'allow'],
-  watch: ['bucket', 'key', 'window', 'atomic'],
+  watch: ['bucket', 'key', 'window', 'atomic', 'brief'],
   'index.create': ['bucket', 'index'],
   'index.drop': ['bucket', 'index'],
   'index.list': ['bucket'],
@@ -458,6 +458,7 @@ function watch({ caller, fields, link, answer }: OpContext): void {
     exact,
     initial: READ.watch.initial(fields),
     cursor: READ.watch.cursor(fields),
+    brief: flagField(fields, 'brief', false),
   }
   const live = windowOf((name) => READ.watch[name](fields), {
     ...query,

@@ -126,7 +126,7 @@ test('the server greets with what it takes; without a subprotocol it speaks JSON
 test('the hello, the topology and the status list the same features', async (t) => {
   const { server, client } = await opened(t)
   const names =
-    'expiry documents watch atomic document-replace sites narrow document-conditions document-rerun indexes groups if-unchanged exact-retries'
+    'expiry documents watch atomic document-replace sites narrow document-conditions document-rerun indexes groups if-unchanged exact-retries brief-watches'
   const answers = [
     client.received[0]!,
     await client.ask({ op: 'topology' }),

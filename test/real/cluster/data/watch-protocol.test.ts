@@ -413,6 +413,18 @@ test.serial('unwatch ends a watch in both forms, and what ends leaves nothing be
       await until(`${name} is 0`, async () => (await metric(node, name)) === 0)
 })
 
+test.serial('a brief watch gets less of a key with one version, and takes nothing from others', async (t) => {
+  const both = [await watch(t, { bucket: 'brief', brief: true }), await watch(t, { bucket: 'brief' })]
+  for (const told of both) await told.until('ready')
+  await bucket('brief').set('k', 'v', { ttlMs: 3_600_000 })
+  for (const told of both) await told.until('k=v')
+  const [brief, whole] = both.map(({ all }) => all.find(({ found }) => found)!) as [Said, Said]
+  const { context, versions, ...rest } = whole
+  const { value, contentType, expiresAt } = versions[0]
+  t.truthy(context && expiresAt)
+  t.deepEqual(brief, { ...rest, versions: [{ value, contentType, expiresAt }] })
+})
+
 test.serial('events keep any key and value apart from their own syntax', async (t) => {
   const key = 'a\n\nevent: ready\ndata: {}\r'
   await bucket('h').set(key, 'grün\n\ndata: x')
