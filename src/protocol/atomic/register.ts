@@ -77,6 +77,14 @@ export function objectOfRead(current: AtomicValue | undefined, asOf: number): Ui
   return encodeAccepted(current.version, { ...current, wallMs: 0, names: NO_NAMES, horizon: 0 })
 }
 
+/** `objectOfRead` for a row that a majority holds. Undefined without a state, or if a round has to judge its expiry. */
+export function objectOfChosen(object: Uint8Array, wallMs: number): Uint8Array | undefined {
+  const state = ballotsIn(object) && decodeRegister(object).state
+  if (state === undefined) return undefined
+  const isInForce = state.expiryMs === 0 || (state.wallMs <= wallMs && wallMs < state.expiryMs)
+  return isInForce ? objectOfRead(valueIn(state), state.version) : undefined
+}
+
 /** True if both objects have a state, and a get would show the same of each. */
 export function showAlike(one: Uint8Array | undefined, other: Uint8Array): boolean {
   try {

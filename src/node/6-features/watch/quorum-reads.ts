@@ -7,29 +7,28 @@
 import { Fifo } from '../../../common/fifo.js'
 import { limits } from '../../../common/limits.js'
 import type { LogPosition } from '../../../formats/record-fields.js'
-import { checkObject, splitRowKey } from '../../../kernel/index.js'
+import { checkObject } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { Scheduler } from '../../../ports/scheduler.js'
 import { type Answers, AskAll, type Asking } from '../../../protocol/ask-all.js'
 import { isAtomicBucket, isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
-import { objectOfRead } from '../../../protocol/atomic/register.js'
+import { objectOfChosen, objectOfRead } from '../../../protocol/atomic/register.js'
 import { ExplainMachine } from '../../../protocol/coordinator/explain.js'
-import type { QuorumChoice } from '../../../protocol/coordinator/quorum.js'
+import { type QuorumChoice, quorum } from '../../../protocol/coordinator/quorum.js'
 import { type Effect, holdersOf } from '../../../protocol/effects.js'
 import { rowKeyIn } from '../../../protocol/groups/layout.js'
 import { countedOwners, digestToAsk } from '../../../protocol/membership/cutovers.js'
 import { shortfallOf } from '../../../protocol/membership/majorities.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
-import { scanQuorumOf, scopeOf } from '../../../protocol/membership/scope.js'
+import { isMoving, scanQuorumOf, scopeOf } from '../../../protocol/membership/scope.js'
 import { joined } from '../../../protocol/watch/changed-keys.js'
-import { nameOfRow } from '../../../protocol/watch/ranges.js'
+import { nameOfRange, nameOfRow } from '../../../protocol/watch/ranges.js'
 import {
   type KeyRange,
   type Message,
   ReplicaStatus,
   type WatchGapAnswer,
   type WatchReplayed,
-  type WatchRows,
 } from '../../../wire/messages.js'
 import type { Failure, Listed, ListRequest } from '../../1-base/api/requests.js'
 import type { Service } from '../../1-base/service.js'
@@ -38,6 +37,7 @@ import type { Peers } from '../../2-local/peers/peers.js'
 import type { Coordinator } from '../../5-requests/coordinator.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Listing } from '../listing/listing.js'
+import type { SpareMembers } from '../listing/spare-members.js'
 
 export interface QuorumReadsDeps {
   readonly clock: Clock
@@ -46,6 +46,7 @@ export interface QuorumReadsDeps {
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly listing: Pick<Listing, 'begin'>
+  readonly spareMembers: Pick<SpareMembers, 'leaveOut'>
   readonly conversations: Conversations
   readonly watchPageBytes: number
   /** True for this node too. */
@@ -65,6 +66,12 @@ export interface KeyRead {
 export interface Row {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array | undefined
+}
+
+interface MergedRow extends Row {
+  readonly object: Uint8Array
+  /** Members that have sent just these bytes. */
+  readonly holders: string[]
 }
 
 /** `failed`: too few members have answered. */
@@ -90,7 +97,7 @@ export interface Replay {
     | undefined
 }
 
-const FAILED: Page = { status: 'failed' }
+const FAILED: Page<never> = { status: 'failed' }
 /** Keys that a replay reads at a time. The first step is smaller, because their size is unknown. */
 const FIRST_KEYS = 4
 const STEP_KEYS = 64
@@ -101,6 +108,8 @@ export class QuorumReads implements Service {
   readonly #deps: QuorumReadsDeps
   readonly #keyJobs: Jobs
   readonly #pageJobs: Jobs
+  /** Until then scans spare no member. */
+  #asksAllUntilMs = 0
 
   constructor(deps: QuorumReadsDeps) {
     this.#deps = deps
@@ -210,27 +219,44 @@ export class QuorumReads implements Service {
     })
   }
 
-  /** Rows of atomic keys only name the keys to read: a state in them may never be chosen. */
-  #readEach(page: Page, done: (page: Page) => void): void {
-    if (page.status === 'failed' || page.items.length === 0) return done(page)
+  /** A state of an atomic key may never be chosen. So the key is read, unless most of its owners hold the same row. */
+  #readAtomicKeys(page: Page<MergedRow>, voters: readonly string[], done: (page: Page) => void): void {
+    if (page.status === 'failed') return done(page)
+    const { clock, membership } = this.#deps
     const items: Row[] = []
-    let [left, hasFailed] = [page.items.length, false]
-    page.items.forEach(({ rowKey }, index) => {
+    let [left, hasFailed] = [1, false]
+    const countDown = () => --left === 0 && done(hasFailed ? FAILED : { ...page, items })
+    page.items.forEach(({ rowKey, object, holders }, index) => {
+      const owners = membership.ring.ownersOf(rowKey)
+      const votes = holders.filter((member) => owners.includes(member) && voters.includes(member))
+      const chosen = votes.length >= quorum(owners.length) && objectOfChosen(object, clock.wallMs())
+      items[index] = { rowKey, object: chosen || undefined }
+      if (chosen) return
+      left++
       this.key(rowKey, always, ({ object, isQuorum }) => {
         hasFailed ||= !isQuorum
         items[index] = { rowKey, object }
-        if (--left === 0) done(hasFailed ? FAILED : { ...page, items })
+        countDown()
       })
     })
+    countDown()
   }
 
-  /** Merges the rows of the scope's members, up to where the shortest unfinished answer ends. */
+  /**
+   * Merges the rows of the scope's members, up to where the shortest unfinished answer ends. After the first page it asks
+   * only a majority, as a listing does, until that fails or is slow.
+   */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
-    const { clock, membership, peers } = this.#deps
+    const { clock, membership, peers, spareMembers } = this.#deps
     const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
-    const { ring, members } = scope
+    const { ring } = scope
+    const nowMs = clock.monotonicMs()
+    const maySpare = after.length > 0 && r === 'quorum' && nowMs >= this.#asksAllUntilMs
+    const all = { scope, members: scope.members, voters: scope.owners }
+    const members = maySpare ? spareMembers.leaveOut(all, nowMs) : scope.members
+    const spares = members.length < scope.members.length
     const digest = digestToAsk(ring)
-    const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
+    const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / scope.members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
     const hasQuorum = (answers: Answers<'watchRows'>) => {
@@ -247,15 +273,28 @@ export class QuorumReads implements Service {
           this.#deps.perform({ kind: 'learn', conversation: 0, from, state })
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
-      const page = hasQuorum(answers) ? mergePages([...pages.values()]) : FAILED
-      if (isAtomicBucket(range.bucket)) this.#readEach(page, done)
-      else done(page)
+      const page = hasQuorum(answers) ? mergePages(range, pages) : FAILED
+      if (page === FAILED && spares) {
+        this.#asksAllUntilMs = this.#deadlineMs
+        return this.#scan(range, after, done)
+      }
+      if (!isAtomicBucket(range.bucket)) return done(page)
+      // While a partition moves, one vote may be in two copies.
+      const isAtRest = membership.ring === ring && !isMoving(scope)
+      const voters = [...pages].filter(
+        ([, { incomplete, state }]) => isAtRest && !incomplete && !state.length,
+      )
+      this.#readAtomicKeys(
+        page,
+        voters.map(([member]) => member),
+        done,
+      )
     }
     // With a quorum it waits for the others only for a while, and not for sick or suspected ones.
-    const patientUntilMs = clock.monotonicMs() + limits.stragglerMs
+    const patientUntilMs = nowMs + limits.stragglerMs
     const mayAnswer = (id: string) => !peers.health.isSick(id) && (id === membership.self || peers.isUp(id))
-    const isEnough: Asking<'watchRows'>['isEnough'] = (answers, awaited, nowMs) =>
-      (nowMs >= patientUntilMs || !awaited.some(mayAnswer)) && hasQuorum(answers)
+    const isEnough: Asking<'watchRows'>['isEnough'] = (answers, awaited, atMs) =>
+      (atMs >= patientUntilMs || !awaited.some(mayAnswer)) && (spares || hasQuorum(answers))
     this.#ask({ members, question, answerTypes: ['watchRows'], isEnough, patientUntilMs }, answered)
   }
 
@@ -318,17 +357,24 @@ function isValid(object: Uint8Array | undefined): boolean {
   return object !== undefined && checkObject(object) === 0
 }
 
-function mergePages(pages: readonly WatchRows[]): Page {
-  const [end] = pages.flatMap(({ last }) => (last.length > 0 ? [last] : [])).sort(Buffer.compare)
-  const rows = new Map<string, Row>()
-  for (const { rowKey, object } of pages.flatMap((page) => page.rows)) {
-    if (end !== undefined && Buffer.compare(splitRowKey(rowKey).key, end) > 0) continue
-    const name = nameOfRow(rowKey)
-    const known = rows.get(name)
-    if (known !== undefined) rows.set(name, { rowKey: known.rowKey, object: joined(known.object, object) })
-    // Copies: a view would keep a whole frame alive.
-    else if (isValid(object)) rows.set(name, { rowKey: Buffer.from(rowKey), object: Buffer.from(object) })
-  }
+function mergePages(range: KeyRange, pages: Answers<'watchRows'>): Page<MergedRow> {
+  const [end] = [...pages.values()]
+    .flatMap(({ last }) => (last.length > 0 ? [last] : []))
+    .sort(Buffer.compare)
+  const lastName = end && nameOfRange({ ...range, prefix: end })
+  const rows = new Map<string, MergedRow>()
+  for (const [member, page] of pages)
+    for (const { rowKey, object } of page.rows) {
+      const name = nameOfRow(rowKey)
+      if (lastName !== undefined && name > lastName) continue
+      const known = rows.get(name)
+      if (known === undefined) {
+        // Copies: a view would keep a whole frame alive.
+        if (isValid(object))
+          rows.set(name, { rowKey: Buffer.from(rowKey), object: Buffer.from(object), holders: [member] })
+      } else if (Buffer.compare(known.object, object) === 0) known.holders.push(member)
+      else rows.set(name, { rowKey: known.rowKey, object: joined(known.object, object)!, holders: [] })
+    }
   return {
     status: 'ok',
     items: [...rows.keys()].sort().map((name) => rows.get(name)!),

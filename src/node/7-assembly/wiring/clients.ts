@@ -107,7 +107,9 @@ export function wireListing(
   const { conversations, coordinator, replica, perform, reply } = base.requests
   const { steadyMs = limits.steadyMs } = base.options
   const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
+  const spareMembers = new SpareMembers({ membership, peers, steadyMs, holdsHintsFor })
   return {
+    spareMembers,
     bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations }),
     keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
     listing: new Listing({
@@ -116,7 +118,7 @@ export function wireListing(
       peers,
       versions,
       coordinator,
-      spareMembers: new SpareMembers({ membership, peers, steadyMs, holdsHintsFor }),
+      spareMembers,
       atomicKeys,
       conversations,
       perform,

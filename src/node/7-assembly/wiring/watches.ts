@@ -3,6 +3,7 @@
 import { limits } from '../../../common/limits.js'
 import type { ClusterIndexes } from '../../6-features/indexes/cluster-indexes.js'
 import type { Listing } from '../../6-features/listing/listing.js'
+import type { SpareMembers } from '../../6-features/listing/spare-members.js'
 import { Publisher } from '../../6-features/watch/publisher.js'
 import { QuorumReads } from '../../6-features/watch/quorum-reads.js'
 import { Watches } from '../../6-features/watch/watches.js'
@@ -13,6 +14,7 @@ import type { Repair } from './repair.js'
 
 interface Queries {
   readonly listing: Listing
+  readonly spareMembers: SpareMembers
   readonly indexes: ClusterIndexes
 }
 
@@ -20,7 +22,7 @@ export function wireWatches(
   base: Base,
   { atomicKeys }: Atomic,
   { antiEntropy }: Repair,
-  { listing, indexes }: Queries,
+  { listing, spareMembers, indexes }: Queries,
 ) {
   const { guard, started, membership, peers } = base
   const { clock, scheduler } = base.ports
@@ -55,6 +57,7 @@ export function wireWatches(
   const reads: QuorumReads = new QuorumReads({
     ...deps,
     listing,
+    spareMembers,
     watchPageBytes,
     hasRoom: () => watches.hasRoom,
   })
