@@ -13,6 +13,8 @@ import type { ChangeOf, Watch, WatchMark } from './watch/watch.js'
 export interface Caller {
   readonly platform: Platform
   readonly maxPending: number
+  /** True while its calls are few, and their values small. */
+  readonly isLight: boolean
   readonly unsettled: UnsettledChanges
   readonly known: KnownDocuments
   readonly closing: Closing

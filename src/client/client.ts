@@ -98,6 +98,9 @@ const DEFAULT_CAPACITY = 1_024
 /** The memory budget for one client's calls, and the estimated size of a call without its value. */
 const PENDING_MIB = 256
 const CALL_BYTES = 4_096
+/** A light client takes so little of each connection that no node refuses requests because of it. */
+const LIGHT_SHARE = 1 / 6
+const LIGHT_MIB = 4
 
 export class Client implements Caller {
   readonly #timeoutMs: number
@@ -279,6 +282,11 @@ export class Client implements Caller {
 
   get maxPending(): number {
     return this.#options.maxPending ?? Number.POSITIVE_INFINITY
+  }
+
+  get isLight(): boolean {
+    const room = Math.min(this.maxPending, this.#transport.capacity ?? DEFAULT_CAPACITY)
+    return this.#pending < room * LIGHT_SHARE && this.#pendingBytes < LIGHT_MIB * 2 ** 20
   }
 
   release(deadline: Deadline): void {

@@ -43,12 +43,17 @@ const FIRST_BATCH = 8
 /** Batches double while they take less than this share of the time limit, and else halve: large values must not time each other out. */
 const QUICK_SHARE = 0.1
 
-/** The results of each batch. An item begins when it is yielded. After a failure no further batch begins, and no call is under way when it rejects. */
+/**
+ * The results of each batch. An item begins when it is yielded. After a failure no further batch begins, and no call is
+ * under way when it rejects. Once a batch of `AT_ONCE` was quick, they grow while `hasRoom`: the calls of a batch share
+ * frames and syncs.
+ */
 export async function* inBatches<Item, Result>(
   caller: Caller,
   options: CallOptions,
   items: Many<Item>,
   work: (item: Item) => Promise<Result>,
+  hasRoom = () => false,
 ): AsyncGenerator<Result[]> {
   const batch: Promise<Result>[] = []
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
@@ -58,14 +63,15 @@ export async function* inBatches<Item, Result>(
     const calls = batch.splice(0)
     await Promise.allSettled(calls)
     const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
-    size = wasQuick ? Math.min(2 * size, maxSize) : Math.ceil(size / 2)
+    const { length } = calls
+    size = wasQuick ? Math.min(2 * length, length < AT_ONCE ? maxSize : Infinity) : Math.ceil(length / 2)
     return Promise.all(calls)
   }
   const begin = (item: Item): boolean => {
     const call = work(item)
     // It may fail before its batch is awaited.
     call.catch(() => {})
-    return batch.push(call) === size
+    return batch.push(call) === size || (batch.length >= AT_ONCE && !hasRoom())
   }
   try {
     for await (const item of items) if (begin(item)) yield run()
@@ -109,7 +115,7 @@ async function forEach<Item>(
       },
     )
   try {
-    for await (const _ of inBatches(caller, options, items, noted)) {
+    for await (const _ of inBatches(caller, options, items, noted, () => caller.isLight)) {
       // Results are not kept, so the items may be any number.
     }
   } catch (error) {

@@ -102,6 +102,31 @@ test('batches grow while they are quick, and stay small where many calls would t
   }
 })
 
+test('the batches of setMany grow with the number of nodes, unless values are large or room is short', async (t) => {
+  for (const [capacity, bytes, maxPending, most] of [
+    [1_024, 10, undefined, 171],
+    [3_072, 10, undefined, 512],
+    [3_072, 50_000, undefined, 100],
+    [3_072, 10, 300, 100],
+  ] as const) {
+    let [underWay, peak] = [0, 0]
+    const targets = new LocalTargets((_, answer) => {
+      peak = Math.max(peak, ++underWay)
+      setImmediate(() => {
+        underWay--
+        answer({ status: 'written', context: '' })
+      })
+    })
+    const db = new Client(nodePlatform, Object.assign(targets, { capacity }), {
+      timeoutMs: 600_000,
+      maxPending,
+    })
+    const value = new Uint8Array(bytes)
+    await db.bucket('b', { codec: 'bytes' }).setMany(pairs(3 * most).map(([key]) => [key, value] as const))
+    t.is(peak, most)
+  }
+})
+
 test('mistaken arguments and foreign pages delete nothing', async (t) => {
   const server = await TestServer.during(t)
   const bucket = await filled(server, 1)
