@@ -130,6 +130,8 @@ export interface Engine {
   readonly mayGoBack?: boolean
   /** How many calls of `getMany` and `scan` can wait for the disk at once. Default: 1. */
   readonly readThreads?: number
+  /** True if it can tell from memory that it lacks a key, nearly always. */
+  readonly filtersKeys?: boolean
   /** True if a batch asks each `mayReplace` within its transaction, and fails with `WENT_BACK` if one says no. */
   readonly comparesInBatch?: boolean
   /**

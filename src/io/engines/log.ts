@@ -33,6 +33,7 @@ const NOTHING = new Uint8Array(0)
 export class LogEngine implements Engine {
   readonly name = 'log'
   readonly readThreads = readThreads()
+  readonly filtersKeys = true
   readonly #directory: string
   readonly #minFreeBytes: number
   readonly #gate = new Gate()

@@ -134,7 +134,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   submit(
     rowKey: Uint8Array,
     operation: KeyOperation,
-    cached: (rowKey: Uint8Array) => Uint8Array | undefined,
+    cached: (rowKey: Uint8Array) => Uint8Array | 'absent' | undefined,
     out: KeyEffect[],
   ): void {
     let queue = this.queues.get(rowKey)
@@ -143,7 +143,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
       this.queues.add(queue)
       const row = cached(rowKey)
       if (row === undefined) out.push({ kind: 'read-row', rowKey, queue })
-      else this.#open(queue, row)
+      else this.#open(queue, row === 'absent' ? undefined : row)
     }
     this.enqueue(queue, operation, out)
   }

@@ -36,6 +36,7 @@ const MAX_UNDER_WAY = 10_000
 export class SimEngine implements Engine {
   readonly name = 'sim'
   readonly readThreads = 4
+  readonly filtersKeys = true
   readonly #process: SimProcess
   readonly #disk: SimDisk
   readonly #prng: Prng

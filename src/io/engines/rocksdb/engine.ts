@@ -95,6 +95,7 @@ const STUCK_POLL_MS = 100
 export class RocksdbEngine implements Engine {
   readonly name = 'rocksdb'
   readonly readThreads = readThreads()
+  readonly filtersKeys = true
   readonly room: RocksdbRoom
   readonly #directory: string
   readonly #options: typeof DEFAULTS

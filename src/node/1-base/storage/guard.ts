@@ -314,13 +314,11 @@ export class StorageGuard {
   }
 
   /**
-   * Returns the last acknowledged row if it is in memory. Otherwise use `read`. `isLeaving` says that the row is about
-   * to be replaced.
+   * Returns the last acknowledged row if it is in memory, or `absent` if there is known to be none. Otherwise use `read`.
+   * `isLeaving` says that the row is about to be replaced.
    */
-  readCached(rowKey: Uint8Array, isLeaving = false): Uint8Array | undefined {
-    const held = this.#buffer?.get(rowKey)
-    const row =
-      held === undefined ? this.#cache.get(rowKey, isLeaving) : held === 'dropped' ? undefined : held
+  readCached(rowKey: Uint8Array, isLeaving = false): Uint8Array | 'absent' | undefined {
+    const row = this.#buffer?.get(rowKey) ?? this.#cache.get(rowKey, isLeaving)
     if (row !== undefined) this.stats.cacheHits++
     return row
   }

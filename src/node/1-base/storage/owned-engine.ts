@@ -59,6 +59,10 @@ export class OwnedEngine {
     return this.#engine.readThreads ?? 1
   }
 
+  get filtersKeys(): boolean {
+    return this.#engine.filtersKeys === true
+  }
+
   get writable(): boolean {
     return this.#mode === 'writing'
   }

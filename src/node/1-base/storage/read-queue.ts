@@ -71,13 +71,15 @@ interface ReadQueueDeps {
   mayRead(): boolean
 }
 
-/** The weight of a new sample in the average row size. */
+/** The weight of a new sample in the averages. */
 const WEIGHT = 1 / 8
 /** The initial estimate is high, so the first lookups are small. */
 const FIRST_ROW_BYTES = 512 * 1024
 /** A lookup of a page holds its thread for about this many reads of the disk at most. */
 const BULK_READS = 8
 const BLOCK_BYTES = 4096
+/** Bounds a lookup whose keys, against expectation, all have rows on the disk. */
+const LEAST_DISK_SHARE = 1 / 12
 /** The share of the threads that jobs may take. */
 const JOB_SHARE = 1 / 2
 
@@ -85,6 +87,8 @@ export class ReadQueue {
   readonly #deps: ReadQueueDeps
   /** Moving average of the row size. */
   #rowBytes = FIRST_ROW_BYTES
+  /** Moving average of the share of keys that have a row. */
+  #foundShare = 1
   readonly #lookups: Lookup[] = []
   readonly #lanes: Readonly<Record<ReadLane, Lane<Miss>>>
 
@@ -103,14 +107,9 @@ export class ReadQueue {
     const lane = this.#lanes[kind]
     const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted, lane }
     for (let slot = 0; slot < rowKeys.length; slot++) {
-      const held = this.#deps.buffer?.get(rowKeys[slot]!)
-      if (held === 'dropped') {
-        // Callers use `map` and `every`, which would skip a hole.
-        rows[slot] = undefined
-        continue
-      }
-      const cached = held ?? this.#deps.cache.get(rowKeys[slot]!)
-      asked.rows[slot] = cached
+      const cached = this.#deps.buffer?.get(rowKeys[slot]!) ?? this.#deps.cache.get(rowKeys[slot]!)
+      // Also where there is none: callers use `map` and `every`, which would skip a hole.
+      rows[slot] = cached === 'absent' ? undefined : cached
       if (cached === undefined) this.#miss({ asked, slot, alone: false })
       else this.#deps.stats.cacheHits++
     }
@@ -160,7 +159,7 @@ export class ReadQueue {
     const { buffer, cache } = this.#deps
     const rowKey = miss.asked.rowKeys[miss.slot]!
     const row = buffer?.get(rowKey) ?? cache.get(rowKey)
-    if (row !== undefined) this.#answer(miss, row === 'dropped' ? undefined : row)
+    if (row !== undefined) this.#answer(miss, row === 'absent' ? undefined : row)
     return row !== undefined
   }
 
@@ -179,7 +178,12 @@ export class ReadQueue {
       free -= load
       if (misses[0]!.asked.lane === lane) open += misses.length
     }
-    const evenRows = Math.max(limits.storageLookupLeastRows, open / engine.readThreads)
+    // New keys, as in an import, cost the disk nothing, so it takes more of them to be worth a thread.
+    const diskShare = engine.filtersKeys ? Math.max(LEAST_DISK_SHARE, this.#foundShare) : 1
+    const evenRows = Math.max(
+      Math.round(limits.storageLookupLeastRows / diskShare),
+      open / engine.readThreads,
+    )
     // A job has only its share of the threads, and an engine with one thread pays for each lookup, not for each key.
     const isShort = lane === this.#lanes.page && engine.readThreads > 1
     const rows = isShort ? Math.min(evenRows, BULK_READS) : evenRows
@@ -228,6 +232,7 @@ export class ReadQueue {
   #found(lookup: Lookup, values: readonly (Uint8Array | undefined)[]): void {
     for (const value of values) {
       this.#rowBytes += WEIGHT * ((value?.length ?? 0) - this.#rowBytes)
+      this.#foundShare += WEIGHT * (Number(value !== undefined) - this.#foundShare)
       this.#deps.bounds.saw(value?.length ?? 0)
     }
     for (let index = 0; index < lookup.misses.length; index++) {
@@ -249,7 +254,9 @@ export class ReadQueue {
 
   #check(lookup: Lookup, miss: Miss, row: Uint8Array | undefined): void {
     const rowKey = miss.asked.rowKeys[miss.slot]!
+    const isCurrent = lookup.invalidated?.has(latin1(rowKey)) !== true
     if (row === undefined) {
+      if (isCurrent && miss.asked.lane === this.#lanes.get) this.#deps.cache.setAbsent(rowKey)
       this.#answer(miss, undefined)
     } else if (checkRow(rowKey, row) !== 0) {
       miss.asked.isDamaged = true
@@ -258,7 +265,7 @@ export class ReadQueue {
     } else if (rowCommit(row) > this.#deps.commits.lastCommit) {
       this.#uncommitted(miss)
     } else {
-      if (lookup.invalidated?.has(latin1(rowKey)) !== true) this.#deps.cache.set(rowKey, row)
+      if (isCurrent) this.#deps.cache.set(rowKey, row)
       this.#answer(miss, row)
     }
   }
@@ -268,7 +275,7 @@ export class ReadQueue {
     const { commits, buffer } = this.#deps
     const held = buffer?.get(miss.asked.rowKeys[miss.slot]!)
     if (held !== undefined) {
-      this.#answer(miss, held === 'dropped' ? undefined : held)
+      this.#answer(miss, held === 'absent' ? undefined : held)
       return
     }
     if (!commits.inFlight) {

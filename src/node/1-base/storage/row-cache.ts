@@ -18,12 +18,16 @@
  * New rows are built in place: `take` allocates in the current segment, `fit` returns the excess, and `set` indexes
  * the durable row without a copy. An allocation that is never set is wasted until its segment is freed.
  *
+ * A key that the engine does not have is cached as an empty row. So the write of a new key, which follows its read,
+ * need not look it up again.
+ *
  * Rows too large for segments go to `LargeRows`, which has an eighth of the budget.
  */
 
 import { latin1 } from '../../../common/encoding/bytes.js'
 import type { RowMemory } from '../../../protocol/replica/row-memory.js'
 
+const NO_ROW = new Uint8Array(0)
 const MIN_SEGMENTS = 32
 const LARGEST_SEGMENT_BYTES = 1024 * 1024
 /** A row may take at most 1/4 of a segment, or it would evict too many small ones. */
@@ -79,7 +83,7 @@ export class RowCache implements RowMemory {
    * Returns bytes shared with the cache. With `isLeaving` the row is about to be replaced, so it is not copied
    * forward.
    */
-  get(rowKey: Uint8Array, isLeaving = false): Uint8Array | undefined {
+  get(rowKey: Uint8Array, isLeaving = false): Uint8Array | 'absent' | undefined {
     const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
     const index = this.#indexOf(hash)
     const found = this.#find(index, rowKey, hash)
@@ -88,7 +92,11 @@ export class RowCache implements RowMemory {
     const segment = this.#segmentOf(place)
     const row = segment.rowAt(place % this.#segmentBytes)
     if (!isLeaving && this.#generation - segment.generation >= this.#maxSegments / 2) this.set(rowKey, row)
-    return row
+    return row.length === 0 ? 'absent' : row
+  }
+
+  setAbsent(rowKey: Uint8Array): void {
+    if (!this.#isTooLarge(rowKey.length)) this.set(rowKey, NO_ROW)
   }
 
   /** Caches the row: in place if it was built in a recent `take` for this key, else as a copy. */

@@ -75,12 +75,12 @@ export class WriteBuffer {
     return true
   }
 
-  /** Returns the newest row, `dropped` if it was removed, or undefined if the key is not buffered. */
-  get(rowKey: Uint8Array): Uint8Array | 'dropped' | undefined {
+  /** Returns the newest row, `absent` if it was removed, or undefined if the key is not buffered. */
+  get(rowKey: Uint8Array): Uint8Array | 'absent' | undefined {
     if (this.#rows.size === 0) return undefined
     const text = latin1(rowKey)
     const row = this.#rows.get(text)
-    return row === undefined && this.#rows.has(text) ? 'dropped' : row
+    return row === undefined && this.#rows.has(text) ? 'absent' : row
   }
 
   has(rowKey: Uint8Array): boolean {

@@ -84,7 +84,7 @@ export class Replica {
   readonly #trees: Trees
   #actors: ActorSource
   readonly #listener: ReplicaListener
-  readonly #cached: (rowKey: Uint8Array) => Uint8Array | undefined
+  readonly #cached: (rowKey: Uint8Array) => Uint8Array | 'absent' | undefined
   readonly #effects: KeyEffect[] = []
   /** Large rows that key queues have read, until the commit that replaces them. */
   readonly #heldRows = new HeldRows<KeyQueue>(limits.heldRowBytes.keyQueues)
@@ -180,7 +180,7 @@ export class Replica {
   /** The row without hinted data, if it is in memory. */
   readCached(rowKey: Uint8Array): LocalRow | undefined {
     const cached = this.#guard.readCached(rowKey)
-    return cached && this.#localRow(rowKey, cached)
+    return cached === undefined ? undefined : this.#localRow(rowKey, cached)
   }
 
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
@@ -256,8 +256,8 @@ export class Replica {
   }
 
   /** Every read reports an incomplete row: its mark outlasts a restart, and the queue of rows to recover does not. */
-  #localRow(rowKey: Uint8Array, row: RowRead): LocalRow {
-    if (row === undefined) return MISSING
+  #localRow(rowKey: Uint8Array, row: RowRead | 'absent'): LocalRow {
+    if (row === undefined || row === 'absent') return MISSING
     if (row === 'unreadable') return UNKNOWN
     const incomplete = (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
     if (incomplete) this.#listener.keyEffect({ kind: 'suspect', rowKey })
@@ -459,7 +459,7 @@ export function readEachNow(
     const row = deps.replica.readCached(rowKeys[read]!)
     if (row === undefined) break
     if (visitor.each(row, read++) === false) return visitor.done()
-    bytes += row.object!.length
+    bytes += row.object?.length ?? 0
   }
   if (read === rowKeys.length) return visitor.done()
   readEach(deps, rowKeys.slice(read), { ...visitor, each: (row, index) => visitor.each(row, read + index) })

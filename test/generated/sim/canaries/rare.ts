@@ -277,7 +277,11 @@ export const RARE_CANARIES: readonly Canary[] = [
     'dropped-row-leaves-a-hole',
     'A row whose drop is still in memory is not counted as read, so a listing shows a later key twice.',
     ['node/storage/guard-buffered', 'a dropped row leaves no hole among the rows of a read'],
-    { file: 'src/node/1-base/storage/read-queue.js', find: 'rows[slot] = undefined;', replace: '' },
+    {
+      file: 'src/node/1-base/storage/read-queue.js',
+      find: "rows[slot] = cached === 'absent' ? undefined : cached;",
+      replace: "if (cached !== 'absent') rows[slot] = cached;",
+    },
   ),
   canary(
     'stray-switches-back',

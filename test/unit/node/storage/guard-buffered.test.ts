@@ -119,7 +119,7 @@ test('a dropped row reads as missing while it is still on disk', (t) => {
   const drop = world.write(dropOf('a'))
   world.timeline.run()
   t.is(drop.value, undefined)
-  t.is(world.guard.readCached(rowKeyOf('a')), undefined)
+  t.is(world.guard.readCached(rowKeyOf('a')), 'absent')
   t.is(world.readNow('a'), undefined)
   t.false(world.guard.isDurable(rowKeyOf('a')))
   world.timeline.advance(limits.bufferMs)

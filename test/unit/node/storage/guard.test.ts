@@ -20,7 +20,7 @@ test('a write is acknowledged when its batch has ended, and shown to no read bef
     const read = world.read('k')
     world.timeline.run()
     t.false(write.came)
-    t.is(world.guard.readCached(rowKeyOf('k')), undefined)
+    t.is(world.guard.readCached(rowKeyOf('k')), eager ? undefined : 'absent')
     // Not shown: either missing, or waiting for the end of the batch in which it was found.
     t.is(read.came, !eager)
     if (read.came) t.is(read.value[0], undefined)
@@ -226,6 +226,50 @@ test('a look-up overtaken by a write does not put the older row into the cache',
   world.timeline.run()
   t.true(read.came)
   t.true(holds(world.guard.readCached(rowKeyOf('k')), 'new'))
+})
+
+test('a missing key is looked up once, and its first write ends that', (t) => {
+  const world = opened()
+  t.deepEqual([world.readNow('k'), world.readNow('k')], [undefined, undefined])
+  t.is(world.guard.readCached(rowKeyOf('k')), 'absent')
+  t.is(world.guard.stats.rowsRead, 1)
+  world.put('k', 'value')
+  world.timeline.run()
+  t.true(holds(world.readNow('k'), 'value'))
+})
+
+test('a look-up overtaken by the first write of its key does not hide the row', (t) => {
+  const world = opened()
+  world.engine.holdReads = true
+  const read = world.read('k')
+  world.timeline.run()
+  world.put('k', 'new')
+  world.timeline.run()
+  world.engine.releaseReads()
+  world.timeline.run()
+  t.deepEqual(read.value, [undefined])
+  t.true(holds(world.guard.readCached(rowKeyOf('k')), 'new'))
+})
+
+test('new keys share few lookups, unless the engine needs its disk to miss them', (t) => {
+  for (const [filtersKeys, wereFound, lookups] of [
+    [true, false, 2],
+    [true, true, 18],
+    [false, false, 18],
+  ] as const) {
+    const world = opened({ cacheBytes: 0 })
+    const { engine, guard, timeline } = world
+    Object.assign(engine, { readThreads: 18, filtersKeys })
+    world.put('old', 'value')
+    timeline.run()
+    for (let at = 0; at < 60; at++) world.readNow('new')
+    for (let at = 0; at < 60 && wereFound; at++) world.readNow('old')
+    let calls = 0
+    engine.getMany = () => void calls++
+    for (let at = 0; at < 72; at++) guard.read([rowKeyOf(`k${at}`)], () => {})
+    timeline.run()
+    t.is(calls, lookups)
+  }
 })
 
 test('beyond the bounds of the queue writes are refused, and nothing of them is begun', (t) => {

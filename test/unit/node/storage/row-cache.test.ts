@@ -4,17 +4,17 @@ import { hashOf, RowCache, RowIndex } from '../../../../src/node/1-base/storage/
 
 const BUDGET_BYTES = 64_000
 
-const NOTHING = new Uint8Array(0)
 const keyOf = (name: string): Buffer => Buffer.from(name)
+const textOf = (row: ReturnType<RowCache['get']>) => (typeof row === 'object' ? `[${row.join()}]` : row)
 
 type Step = {
-  readonly do: 'set' | 'make' | 'abandon' | 'get' | 'again' | 'delete'
+  readonly do: 'set' | 'make' | 'abandon' | 'get' | 'again' | 'delete' | 'absent'
   readonly key: number
   readonly bytes: number
 }
 
 const step: fc.Arbitrary<Step> = fc.record({
-  do: fc.constantFrom('set', 'set', 'make', 'make', 'abandon', 'get', 'again', 'delete'),
+  do: fc.constantFrom('set', 'set', 'make', 'make', 'abandon', 'get', 'again', 'delete', 'absent'),
   key: fc.nat(30),
   bytes: fc.nat(700),
 })
@@ -23,16 +23,19 @@ test('the cache always holds the last row of a key or nothing, and stays within 
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const cache = new RowCache(BUDGET_BYTES)
-      const last = new Map<string, Uint8Array>()
+      const last = new Map<string, Uint8Array | 'absent'>()
       for (const [index, { do: action, key, bytes }] of steps.entries()) {
         const name = `key${key}`
         const rowKey = keyOf(name)
         if (action === 'get') {
           const row = cache.get(rowKey)
-          if (row !== undefined && Buffer.compare(row, last.get(name) ?? NOTHING) !== 0) return false
+          if (row !== undefined && textOf(row) !== textOf(last.get(name))) return false
         } else if (action === 'again') {
           const row = cache.get(rowKey)
-          if (row !== undefined) cache.set(rowKey, row)
+          if (typeof row === 'object') cache.set(rowKey, row)
+        } else if (action === 'absent') {
+          cache.setAbsent(rowKey)
+          last.set(name, 'absent')
         } else if (action === 'set') {
           const row = new Uint8Array(1 + bytes).fill(index % 256)
           cache.set(rowKey, row)
@@ -68,6 +71,16 @@ test('rows that are used stay in the cache, and unused ones are evicted', (t) =>
   t.is(cache.get(keyOf('unused')), undefined)
 })
 
+test('absent keys count against the budget, also one that is too small for them', (t) => {
+  for (const budgetBytes of [0, 1_000, BUDGET_BYTES]) {
+    const cache = new RowCache(budgetBytes)
+    const keys = Array.from({ length: 5_000 }, (_, i) => keyOf(`key${i}`))
+    for (const key of keys) cache.setAbsent(key)
+    t.true(keys.filter((key) => cache.get(key) === 'absent').length <= budgetBytes / 50)
+    t.is(cache.get(keys.at(-1)!), budgetBytes === BUDGET_BYTES ? 'absent' : undefined)
+  }
+})
+
 test('keys that are written again and again need little memory', (t) => {
   const cache = new RowCache(100_000_000)
   const [keys, rowBytes] = [1_000, 1_000]
@@ -87,7 +100,7 @@ test('rows that fit stay, however often some of them are written anew', (t) => {
   for (let i = 0; i < keys; i++) {
     cache.set(keyOf(`key${i}`), new Uint8Array(rowBytes).fill(i))
     // As when it is read while it is on its way to the disk.
-    cache.set(keyOf(`key${i}`), cache.get(keyOf(`key${i}`))!)
+    cache.set(keyOf(`key${i}`), cache.get(keyOf(`key${i}`)) as Uint8Array)
   }
   for (let i = 0; i < 50_000; i++) {
     const key = keyOf(`key${(i * 7_919) % (keys / 2)}`)
@@ -150,7 +163,7 @@ test('a row allocated in the memory of the cache is not copied, however late it 
   })
   for (const { name, row } of made) cache.set(name, row)
   for (const [i, { name, row }] of made.entries()) {
-    const kept = cache.get(name)!
+    const kept = cache.get(name) as Uint8Array
     t.deepEqual(Buffer.from(kept), Buffer.alloc(1_000 + i, i))
     t.is(kept.byteOffset, row.byteOffset)
   }
@@ -181,7 +194,7 @@ test('a row made for one key is not taken for that of another', (t) => {
   const cache = new RowCache(100_000)
   const row = cache.fit(keyOf('a'), cache.take(keyOf('a'), 10), 10).fill(1)
   cache.set(keyOf('b'), row)
-  t.not(cache.get(keyOf('b'))!.byteOffset, row.byteOffset)
+  t.not((cache.get(keyOf('b')) as Uint8Array).byteOffset, row.byteOffset)
   t.is(cache.get(keyOf('a')), undefined)
 })
 
