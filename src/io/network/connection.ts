@@ -62,7 +62,7 @@ export class Connection {
     this.#options = options
     this.#frameBytes = options.channel === 'data' ? limits.peerDataFrameBytes : limits.peerControlFrameBytes
     const partials = { partialFrames: limits.peerPartialFrames, partialBytes: limits.peerPartialBytes }
-    this.#queue = new SendQueue(partials, options.checksum)
+    this.#queue = new SendQueue(partials, options.checksum, options.slabs)
     this.#reassembly = new Reassembly(
       { ...partials, frameBytes: this.#frameBytes },
       options.checksum,
@@ -139,7 +139,7 @@ export class Connection {
     while (raw.writableLength < limits.peerSocketBytes) {
       const piece = this.#queue.next()
       if (piece === undefined) break
-      this.#write(piece, undefined)
+      this.#write(piece.bytes, piece.slab)
     }
     raw.uncork()
   }
@@ -173,16 +173,23 @@ export class Connection {
 /** What a waiting frame costs beside its content; counted, so that a window full of tiny frames is bounded too. */
 const FRAME_OVERHEAD_BYTES = 128
 
+/** A piece with room for its header. One of a large frame is cut from a slab, and must be reported as `written`. */
+export interface Piece {
+  readonly bytes: Buffer
+  readonly slab: Slab | undefined
+}
+
 interface Waiting {
-  readonly content: Buffer
+  /** Those not yet written, the next one last. */
+  readonly pieces: Piece[]
+  readonly frameBytes: number
   readonly inOrder: boolean
 }
 
 /** A large frame under way. */
-interface Stream {
-  readonly content: Buffer
+interface Stream extends Omit<Waiting, 'inOrder'> {
   readonly number: number
-  sentBytes: number
+  isBegun: boolean
 }
 
 export interface SendQueueLimits {
@@ -208,6 +215,7 @@ export interface SendQueueLimits {
 export class SendQueue {
   readonly #limits: SendQueueLimits
   readonly #checksum: Checksum
+  readonly #slabs: PieceSlabs
   readonly #waiting = new Fifo<Waiting>()
   /** Large frames that were reached, in order, and have no stream yet. */
   readonly #large = new Fifo<Waiting>()
@@ -219,8 +227,9 @@ export class SendQueue {
   /** Bytes of small frames written since the last piece of a large one. */
   #smallBytes = 0
 
-  constructor(limits: SendQueueLimits, checksum: Checksum) {
+  constructor(limits: SendQueueLimits, checksum: Checksum, slabs: PieceSlabs) {
     this.#limits = limits
+    this.#slabs = slabs
     this.#checksum = checksum
     this.#freeNumbers = Array.from({ length: limits.partialFrames }, (_, number) => number)
   }
@@ -230,16 +239,23 @@ export class SendQueue {
     return this.#bytes
   }
 
-  /** Keeps a copy of the parts. */
+  /** Copies the parts into pieces. A small frame gets no slab, which it would keep alive while it waits. */
   push(parts: readonly Uint8Array[], frameBytes: number, inOrder: boolean): void {
-    const content = Buffer.allocUnsafeSlow(frameBytes)
-    join(parts, content, 0)
-    this.#waiting.push({ content, inOrder })
+    const pieces: Piece[] = []
+    for (let from = 0; from < frameBytes; from += PIECE_CONTENT_BYTES) {
+      const length = PIECE_HEADER_BYTES + Math.min(PIECE_CONTENT_BYTES, frameBytes - from)
+      const piece = isSmall(frameBytes)
+        ? { bytes: Buffer.allocUnsafeSlow(length), slab: undefined }
+        : { bytes: this.#slabs.cut(length), slab: this.#slabs.lastCut }
+      fill(piece.bytes, parts, from)
+      pieces.push(piece)
+    }
+    this.#waiting.push({ pieces: pieces.reverse(), frameBytes, inOrder })
     this.#bytes += frameBytes + FRAME_OVERHEAD_BYTES
   }
 
   /** The next piece to write, or `undefined` when nothing waits. */
-  next(): Uint8Array | undefined {
+  next(): Piece | undefined {
     this.#moveLarge()
     const small = this.#smallCanGo()
     if (this.#streams.length > 0 && (!small || this.#smallBytes >= PIECE_CONTENT_BYTES)) {
@@ -247,13 +263,11 @@ export class SendQueue {
       return this.#nextOfStream(this.#streams.shift()!)
     }
     if (!small) return undefined
-    const frame = this.#waiting.shift()!
-    const { content } = frame
-    this.#bytes -= content.length + FRAME_OVERHEAD_BYTES
-    this.#smallBytes += content.length
-    const piece = Buffer.allocUnsafeSlow(PIECE_HEADER_BYTES + content.length)
-    piece.set(content, PIECE_HEADER_BYTES)
-    sealPiece(piece, WHOLE_FRAME, 0, content.length, this.#checksum)
+    const { pieces, frameBytes } = this.#waiting.shift()!
+    const piece = pieces[0]!
+    this.#bytes -= frameBytes + FRAME_OVERHEAD_BYTES
+    this.#smallBytes += frameBytes
+    sealPiece(piece.bytes, WHOLE_FRAME, 0, frameBytes, this.#checksum)
     return piece
   }
 
@@ -261,43 +275,38 @@ export class SendQueue {
   #moveLarge(): void {
     for (;;) {
       const head = this.#waiting.peek()
-      if (head === undefined || head.content.length <= PIECE_CONTENT_BYTES || this.#mustWait(head)) break
+      if (head === undefined || isSmall(head.frameBytes) || this.#mustWait(head)) break
       this.#large.push(this.#waiting.shift()!)
     }
     for (;;) {
       const first = this.#large.peek()
       if (first === undefined || this.#freeNumbers.length === 0) return
-      if (this.#streamsBytes > 0 && this.#streamsBytes + first.content.length > this.#limits.partialBytes)
-        return
+      if (this.#streamsBytes > 0 && this.#streamsBytes + first.frameBytes > this.#limits.partialBytes) return
       this.#begin(this.#large.shift()!)
     }
   }
 
   #smallCanGo(): boolean {
     const head = this.#waiting.peek()
-    return head !== undefined && head.content.length <= PIECE_CONTENT_BYTES && !this.#mustWait(head)
+    return head !== undefined && isSmall(head.frameBytes) && !this.#mustWait(head)
   }
 
   #mustWait(frame: Waiting): boolean {
     return frame.inOrder && (this.#streams.length > 0 || this.#large.length > 0)
   }
 
-  #begin({ content }: Waiting): void {
-    const number = this.#freeNumbers.pop()!
-    this.#streams.push({ content, number, sentBytes: 0 })
-    this.#streamsBytes += content.length
+  #begin({ pieces, frameBytes }: Waiting): void {
+    this.#streams.push({ pieces, frameBytes, number: this.#freeNumbers.pop()!, isBegun: false })
+    this.#streamsBytes += frameBytes
   }
 
-  #nextOfStream(stream: Stream): Uint8Array {
-    const { content } = stream
-    const frameBytes = content.length
-    const contentBytes = Math.min(PIECE_CONTENT_BYTES, frameBytes - stream.sentBytes)
-    const piece = Buffer.allocUnsafeSlow(PIECE_HEADER_BYTES + contentBytes)
-    piece.set(content.subarray(stream.sentBytes, stream.sentBytes + contentBytes), PIECE_HEADER_BYTES)
-    let flags = stream.sentBytes === 0 ? FIRST_PIECE : 0
-    stream.sentBytes += contentBytes
-    this.#bytes -= contentBytes
-    if (stream.sentBytes === frameBytes) {
+  #nextOfStream(stream: Stream): Piece {
+    const { pieces, frameBytes } = stream
+    const piece = pieces.pop()!
+    let flags = stream.isBegun ? 0 : FIRST_PIECE
+    stream.isBegun = true
+    this.#bytes -= piece.bytes.length - PIECE_HEADER_BYTES
+    if (pieces.length === 0) {
       flags |= LAST_PIECE
       this.#bytes -= FRAME_OVERHEAD_BYTES
       this.#streamsBytes -= frameBytes
@@ -305,22 +314,33 @@ export class SendQueue {
     } else {
       this.#streams.push(stream)
     }
-    sealPiece(piece, flags, stream.number, frameBytes, this.#checksum)
+    sealPiece(piece.bytes, flags, stream.number, frameBytes, this.#checksum)
     return piece
   }
 }
 
+function isSmall(frameBytes: number): boolean {
+  return frameBytes <= PIECE_CONTENT_BYTES
+}
+
 /** Joins and seals a one-piece frame in `piece`, which is exactly as long as header and content. */
 export function sealWhole(piece: Buffer, parts: readonly Uint8Array[], checksum: Checksum): void {
-  join(parts, piece, PIECE_HEADER_BYTES)
+  fill(piece, parts, 0)
   sealPiece(piece, WHOLE_FRAME, 0, piece.length - PIECE_HEADER_BYTES, checksum)
 }
 
-function join(parts: readonly Uint8Array[], into: Buffer, offset: number): void {
-  let at = offset
+/** Fills a piece behind its header with the joined parts, from their byte `from` on. */
+function fill(piece: Buffer, parts: readonly Uint8Array[], from: number): void {
+  let at = PIECE_HEADER_BYTES
+  let skipped = from
   for (let i = 0; i < parts.length; i++) {
-    into.set(parts[i]!, at)
-    at += parts[i]!.length
+    const part = parts[i]!
+    const length = Math.min(part.length - skipped, piece.length - at)
+    if (length > 0) {
+      piece.set(length === part.length ? part : part.subarray(skipped, skipped + length), at)
+      at += length
+    }
+    skipped = Math.max(0, skipped - part.length)
   }
 }
 
@@ -332,8 +352,10 @@ export interface Slab {
 }
 
 const SLAB_BYTES = 4 * PIECE_BYTES
-/** The most empty slabs to keep for reuse. */
-const SPARE_SLABS = 4
+/** The most empty slabs to keep for reuse: what two congested connections hold, and a few frames more. */
+const SPARE_SLABS = 48
+/** So many stay for ever. */
+const LEAST_SPARE_SLABS = 4
 
 /**
  * A slab allocator for outgoing pieces, shared by all connections. A slab is reused once all its pieces are written. A
@@ -370,6 +392,11 @@ export class PieceSlabs {
     if (slab.pieces > 0 || slab === this.#filling) return
     slab.used = 0
     if (this.#spare.length < SPARE_SLABS) this.#spare.push(slab)
+  }
+
+  /** Lets go of one spare slab. Call it once a tick. */
+  shrink(): void {
+    if (this.#spare.length > LEAST_SPARE_SLABS) this.#spare.pop()
   }
 }
 

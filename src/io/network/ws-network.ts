@@ -358,6 +358,7 @@ export class WsNetwork implements Network {
 
   #tick(): void {
     for (const link of this.#links.all()) link.tick()
+    this.#slabs.shrink()
   }
 }
 

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { SendQueue } from '../../../src/io/network/connection.js'
+import { PieceSlabs, SendQueue } from '../../../src/io/network/connection.js'
 import {
   FrameError,
   PIECE_BYTES,
@@ -51,15 +51,17 @@ function split(frame: Buffer, cuts: readonly number[]): Buffer[] {
 
 /** Passes frames through a SendQueue and a Reassembly, and returns them in order of arrival. */
 function carry(frames: readonly Sent[]): { arrived: Buffer[]; queue: SendQueue; largestPiece: number } {
-  const queue = new SendQueue(LIMITS, crc32c)
+  const slabs = new PieceSlabs()
+  const queue = new SendQueue(LIMITS, crc32c, slabs)
   const reassembly = new Reassembly(LIMITS, crc32c)
   const arrived: Buffer[] = []
   let largestPiece = 0
   const write = (): boolean => {
     const piece = queue.next()
     if (piece === undefined) return false
-    largestPiece = Math.max(largestPiece, piece.length)
-    const frame = reassembly.take(piece)
+    largestPiece = Math.max(largestPiece, piece.bytes.length)
+    const frame = reassembly.take(Buffer.from(piece.bytes))
+    if (piece.slab !== undefined) slabs.written(piece.slab)
     if (frame !== undefined) arrived.push(Buffer.from(frame))
     return true
   }
@@ -97,13 +99,13 @@ test('a small frame waits for a bounded number of pieces, however much of large 
   const property = fc.property(
     fc.array(fc.integer({ min: 2, max: 7 }), { minLength: 1, maxLength: 12 }),
     (sizes) => {
-      const queue = new SendQueue(LIMITS, crc32c)
+      const queue = new SendQueue(LIMITS, crc32c, new PieceSlabs())
       for (const [i, pieces] of sizes.entries())
         queue.push([content(i, pieces * PIECE_BYTES)], pieces * PIECE_BYTES, false)
       queue.next()
       queue.push([Buffer.from('small')], 5, false)
       const next = [queue.next()!, queue.next()!]
-      return next.some((piece) => piece.length < 100)
+      return next.some((piece) => piece.bytes.length < 100)
     },
   )
   t.notThrows(() => fc.assert(property))

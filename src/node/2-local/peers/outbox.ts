@@ -50,6 +50,8 @@ export interface OutboxDeps {
 
 /** A bundle's buffer shrinks to this size after sending. */
 const KEPT_BYTES = 64 * 1024
+/** The same for the one buffer of large messages. */
+const KEPT_LARGE_BYTES = 4 * 1024 * 1024
 
 /** Leaves space for headers and the rest of the bundle. */
 const LARGEST_BYTES = limits.peerDataFrameBytes - limits.bundleBytes - 4096
@@ -72,6 +74,8 @@ export class Outbox {
   /** Unsent messages, reported at the end of the turn. */
   readonly #refused: { readonly conversation: number; readonly peer: string }[] = []
   readonly #bundles: Readonly<Record<Channel, Map<string, Bundle>>> = { data: new Map(), control: new Map() }
+  /** A large message is encoded here and leaves at once, so that no bundle must grow for it. */
+  readonly #large = new ByteWriter(0)
   /** Bundles to send at the end of the turn. */
   #waiting: Bundle[] = []
   /** Bundles that may have held messages. */
@@ -113,7 +117,7 @@ export class Outbox {
       channel === 'control' ||
       !this.#enqueue(peer, message, conversation, bytes)
     )
-      this.#bundle(peer, channel, message, conversation)
+      this.#bundle(peer, channel, message, conversation, bytes)
   }
 
   /** The parts are a copy, so they count as answers, and are all sent even if the conversation ends. */
@@ -253,7 +257,7 @@ export class Outbox {
       }
       if (typeof next === 'function') next(() => this.#made(peer, queue))
       else if (next.conversation === 0 || this.#deps.isOpen(next.conversation))
-        this.#bundle(peer, 'data', next.message, next.conversation)
+        this.#bundle(peer, 'data', next.message, next.conversation, next.bytes)
     }
     this.#advancing = undefined
     this.#deps.wake()
@@ -264,10 +268,10 @@ export class Outbox {
     if (this.#advancing !== queue && this.#queues.get(peer) === queue) this.#advance(peer, queue)
   }
 
-  #bundle(peer: string, channel: Channel, message: Message, conversation: number): void {
+  #bundle(peer: string, channel: Channel, message: Message, conversation: number, bytes = 0): void {
     const bundle = this.#bundles[channel].get(peer) ?? this.#newBundle(peer, channel)
     this.#schedule(bundle)
-    this.#append(bundle, message, conversation)
+    this.#append(bundle, message, conversation, bytes > KEPT_BYTES)
   }
 
   #schedule(bundle: Bundle): void {
@@ -276,11 +280,23 @@ export class Outbox {
     this.#waiting.push(bundle)
   }
 
-  #append(bundle: Bundle, message: Message, conversation: number): void {
-    encodeMessage(bundle.writer, message)
+  #append(bundle: Bundle, message: Message, conversation: number, isLarge = false): void {
+    const large = isLarge ? this.#encodedLarge(message) : undefined
+    if (large === undefined) encodeMessage(bundle.writer, message)
     if (isFlush(message) || message.type === 'messagePart') bundle.inOrder = true
     if (conversation !== 0) bundle.conversations.push(conversation)
-    if (bundle.writer.length >= limits.bundleBytes) this.#send(bundle)
+    if (isLarge || bundle.writer.length >= limits.bundleBytes) this.#send(bundle, large)
+  }
+
+  /** Valid until the next call. */
+  #encodedLarge(message: Message): Uint8Array {
+    const writer = this.#large
+    try {
+      encodeMessage(writer, message)
+      return writer.written()
+    } finally {
+      writer.clear(KEPT_LARGE_BYTES)
+    }
   }
 
   #newBundle(peer: string, channel: Channel): Bundle {
@@ -299,10 +315,11 @@ export class Outbox {
     return bundle
   }
 
-  #send(bundle: Bundle): void {
+  #send(bundle: Bundle, large?: Uint8Array): void {
     const { peer, channel, writer, conversations, inOrder } = bundle
     const { network } = this.#deps
-    const result = network.send(peer, channel, [writer.written()], inOrder)
+    const parts = large === undefined ? [writer.written()] : [writer.written(), large]
+    const result = network.send(peer, channel, parts, inOrder)
     writer.clear(KEPT_BYTES)
     bundle.waiting = false
     bundle.inOrder = false

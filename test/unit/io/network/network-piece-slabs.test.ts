@@ -1,6 +1,6 @@
 /** Memory of pieces is used anew, and never while a piece cut from it may still be written. */
 import test from 'ava'
-import { PieceSlabs, type Slab } from '../../../../src/io/network/connection.js'
+import { PieceSlabs, SendQueue, type Slab } from '../../../../src/io/network/connection.js'
 import { PIECE_BYTES } from '../../../../src/wire/frame.js'
 
 interface Cut {
@@ -51,4 +51,24 @@ test('memory of a piece that was never written is not used again', (t) => {
     slabs.written(next.slab)
   }
   t.true(lost.piece.every((byte) => byte === 7))
+})
+
+test('large frames reuse their memory, and it is given up when they have stopped', (t) => {
+  const slabs = new PieceSlabs()
+  const queue = new SendQueue({ partialFrames: 8, partialBytes: 2 ** 25 }, () => 0, slabs)
+  const value = Buffer.alloc(1_000_000)
+  const known = new Set<ArrayBufferLike>()
+  const newSlabs = (): number => {
+    const before = known.size
+    for (let frames = 0; frames < 8; frames++) queue.push([value], value.length, false)
+    for (let piece = queue.next(); piece !== undefined; piece = queue.next()) {
+      known.add(piece.bytes.buffer)
+      slabs.written(piece.slab!)
+    }
+    return known.size - before
+  }
+  t.true(newSlabs() >= 31)
+  t.true(newSlabs() + newSlabs() + newSlabs() <= 1)
+  for (let ticks = 0; ticks < 60; ticks++) slabs.shrink()
+  t.true(newSlabs() >= 26)
 })

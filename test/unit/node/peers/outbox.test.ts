@@ -1,7 +1,7 @@
 /** Backpressure: messages for a peer that reads too slowly. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { Outbox } from '../../../../src/node/2-local/peers/outbox.js'
+import { Outbox, valueBytesOf } from '../../../../src/node/2-local/peers/outbox.js'
 import type { Network, SendResult } from '../../../../src/ports/network.js'
 import { decodeBatch, type Message, ReplicaStatus } from '../../../../src/wire/messages.js'
 import { KEY } from '../../protocol/state-machines.js'
@@ -400,4 +400,16 @@ test('a page that does not fit is refused, and never passes for an empty one', (
     overflowing(types.map((type) => ({ ...page, type }) as unknown as Message)),
     types.map((type) => ({ type, status: ReplicaStatus.overloaded, incomplete: true })),
   )
+})
+
+test('a large message leaves at once, behind the small ones of its turn', (t) => {
+  const { world, post, left } = scene()
+  const messages = [written(1), write(2, 100 * KiB), write(3, 70 * KiB)]
+  for (const message of messages) post(message)
+  post(written(4))
+  t.deepEqual(
+    world.frames.splice(0).map((frame) => frame.messages.map((one) => [one.id, valueBytesOf(one)].join())),
+    [['1,0', `2,${100 * KiB}`], [`3,${70 * KiB}`]],
+  )
+  t.deepEqual(left(), ['replicaWritten:4'])
 })
