@@ -102,7 +102,9 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
   const { runNode } = await import('../startup/run-node.js')
   const { collector, releaseMemoryWhenIdle } = await import('../startup/idle-memory.js')
   const { releaseMemoryWhenTight } = await import('../startup/memory-pressure.js')
+  const { freeDeadBuffers } = await import('../startup/dead-buffers.js')
   const collect = collector()
+  freeDeadBuffers(collect)
   releaseMemoryWhenIdle(collect)
   releaseMemoryWhenTight(processes, collect)
   try {

@@ -1,6 +1,7 @@
 /** An idle process releases memory once after each busy period. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
+import { DeadBuffers } from '../../../src/cli/startup/dead-buffers.js'
 import { collector, IdleMemory } from '../../../src/cli/startup/idle-memory.js'
 import { MemoryPressure } from '../../../src/cli/startup/memory-pressure.js'
 
@@ -94,4 +95,39 @@ test('MemoryPressure releases first, then collects, and leaves memory in use alo
   t.is(after({ live: 0.7 }), 'release,collect,release')
   t.is(after({ garbage: 0.02 }), '')
   t.is(after({ garbage: 0.06 }), 'release,collect,release')
+})
+
+/** Plays ten seconds in which buffers are made at this rate. A collection frees the dead ones by the next poll. */
+function withBuffers(mibPerSecond: number, areKept = false) {
+  const seen = { polls: 0, collections: 0, mostDeadMib: 0 }
+  let [mib, freedMib] = [0, 0]
+  const buffers = new DeadBuffers({
+    bufferBytes: () => mib * 2 ** 20,
+    collectYoung: () => {
+      seen.collections++
+      freedMib = areKept ? 0 : mib
+    },
+  })
+  for (let nowMs = 0; nowMs < 10_000; seen.polls++) {
+    const waitMs = buffers.look()
+    mib += (mibPerSecond * waitMs) / 1_000 - freedMib
+    freedMib = 0
+    nowMs += waitMs
+    // The first poll of a load comes late.
+    if (nowMs > 2_000) seen.mostDeadMib = Math.max(seen.mostDeadMib, mib)
+  }
+  return seen
+}
+
+test('dead buffers are collected before V8 would collect fully, and an idle node polls seldom', (t) => {
+  t.like(withBuffers(0), { polls: 10, collections: 0 })
+  for (const rate of [20, 100, 500]) {
+    const { collections, mostDeadMib } = withBuffers(rate)
+    t.true(mostDeadMib < 48, `${mostDeadMib} MiB at ${rate} MiB/s`)
+    t.true(collections <= (10 * rate) / 24, `${collections} collections at ${rate} MiB/s`)
+  }
+})
+
+test('buffers that stay in use, as those of the cache, cause no series of collections', (t) => {
+  t.is(withBuffers(6, true).collections, 2)
 })
