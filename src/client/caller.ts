@@ -13,8 +13,6 @@ import type { ChangeOf, Watch, WatchMark } from './watch/watch.js'
 export interface Caller {
   readonly platform: Platform
   readonly maxPending: number
-  /** True while its calls are few, and their values small. */
-  readonly isLight: boolean
   readonly unsettled: UnsettledChanges
   readonly known: KnownDocuments
   readonly closing: Closing
@@ -26,6 +24,8 @@ export interface Caller {
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
   /** Watches with the fields of the op `watch`. */
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
+  /** True while its calls are few, and their values small. At least `calls` count as under way. */
+  isLight(calls: number): boolean
   /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
   admit(deadline: Deadline, bytes?: number, requests?: number): void
   /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */

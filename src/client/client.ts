@@ -284,9 +284,10 @@ export class Client implements Caller {
     return this.#options.maxPending ?? Number.POSITIVE_INFINITY
   }
 
-  get isLight(): boolean {
+  isLight(calls: number): boolean {
     const room = Math.min(this.maxPending, this.#transport.capacity ?? DEFAULT_CAPACITY)
-    return this.#pending < room * LIGHT_SHARE && this.#pendingBytes < LIGHT_MIB * 2 ** 20
+    const bytes = Math.max(this.#pendingBytes, calls * CALL_BYTES)
+    return Math.max(this.#pending, calls) < room * LIGHT_SHARE && bytes < LIGHT_MIB * 2 ** 20
   }
 
   release(deadline: Deadline): void {

@@ -45,15 +45,15 @@ const QUICK_SHARE = 0.1
 
 /**
  * The results of each batch. An item begins when it is yielded. After a failure no further batch begins, and no call is
- * under way when it rejects. Once a batch of `AT_ONCE` was quick, they grow while `hasRoom`: the calls of a batch share
- * frames and syncs.
+ * under way when it rejects. Once a batch of `AT_ONCE` was quick, those that `mayGrow` do so while the client is light:
+ * the calls of a batch share frames and syncs.
  */
 export async function* inBatches<Item, Result>(
   caller: Caller,
   options: CallOptions,
   items: Many<Item>,
   work: (item: Item) => Promise<Result>,
-  hasRoom = () => false,
+  mayGrow = false,
 ): AsyncGenerator<Result[]> {
   const batch: Promise<Result>[] = []
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
@@ -71,7 +71,8 @@ export async function* inBatches<Item, Result>(
     const call = work(item)
     // It may fail before its batch is awaited.
     call.catch(() => {})
-    return batch.push(call) === size || (batch.length >= AT_ONCE && !hasRoom())
+    const length = batch.push(call)
+    return length === size || (length >= AT_ONCE && !(mayGrow && caller.isLight(length)))
   }
   try {
     for await (const item of items) if (begin(item)) yield run()
@@ -115,7 +116,7 @@ async function forEach<Item>(
       },
     )
   try {
-    for await (const _ of inBatches(caller, options, items, noted, () => caller.isLight)) {
+    for await (const _ of inBatches(caller, options, items, noted, true)) {
       // Results are not kept, so the items may be any number.
     }
   } catch (error) {

@@ -1,6 +1,7 @@
 /** Calls for many keys, over the database in memory: clear, entries, setMany and deleteMany. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
@@ -125,6 +126,21 @@ test('the batches of setMany grow with the number of nodes, unless values are la
     await db.bucket('b', { codec: 'bytes' }).setMany(pairs(3 * most).map(([key]) => [key, value] as const))
     t.is(peak, most)
   }
+})
+
+test('setMany of a slow source stops soon after a failure, however long it has run', async (t) => {
+  let sent = 0
+  const node = new LocalTargets((_, answer) => {
+    sent++
+    answer({ status: 'written', context: '' })
+  })
+  async function* source() {
+    for (const [key, value] of pairs(3_000))
+      yield [key, value === 1_700 ? 1n : await nextTurn(value)] as const
+  }
+  const bucket = new Client(nodePlatform, node, { timeoutMs: 600_000 }).bucket('b')
+  t.is((await rejection(bucket.setMany(source()))).code, 'CODEC')
+  t.true(sent < 1_700 + 171, `${sent} writes`)
 })
 
 test('mistaken arguments and foreign pages delete nothing', async (t) => {
