@@ -2,9 +2,9 @@
  * Makes dist/src/bundle: the command and the package's exports in few files. Without it, a node or a client spends half
  * of its start on finding and reading modules. The single modules stay where they are, for tests and benchmarks.
  *
- * Each module is in the bundle once, so all exports share their classes. What the client needs in any runtime is one
- * file, CORE: split by who imports what, it would be dozens. Packages stay outside, so that users get their fixes. So
- * does the rest of common/, with the real timers and the places of the package's files.
+ * Each module is in the bundle once, so all exports share their classes. The *core* is what the client needs in any
+ * runtime. Split by who imports what, it would be dozens of files. It is two, since commands need only its part of common/.
+ * Packages stay outside, so that users get their fixes. So does the rest of common/, with the real timers.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
@@ -14,7 +14,7 @@ import { Impossible, ROOT } from './run.mjs'
 
 const COMPILED = path.join(ROOT, 'dist', 'src')
 const FOLDER = path.join(COMPILED, 'bundle')
-const CORE = 'client-core'
+const STUB = 'core'
 
 /** The single modules that load a node, and the `import()` with which each does. The build points it at the bundle. */
 const LOADERS = { 'index.js': './embedded/start-node.js', 'testing/index.js': './nodes.js' }
@@ -45,6 +45,8 @@ const BUNDLING = {
 
 const relative = (from, to) => path.relative(from, to).split(path.sep).join('/')
 
+const coreFileOf = (file) => `${relative(COMPILED, file).split('/')[0]}-core.js`
+
 /** The single module that an export of package.json is made from. */
 export const moduleOf = ({ types }) => types.default.replace(/\.d\.ts$/, '.js')
 
@@ -59,7 +61,7 @@ function entryPoints() {
   ])
 }
 
-/** By module of CORE: each of its exports, with the name that it has there. */
+/** By module of the core: each of its exports, with the name that it has there. */
 async function coreModules() {
   const entryPoints = [path.join(COMPILED, 'client', 'browser.js')]
   const graph = await build({ ...OPTIONS, entryPoints, bundle: true, metafile: true })
@@ -80,20 +82,20 @@ function linkTo(core) {
   const setup = (bundle) => {
     bundle.onResolve({ filter: /^#/ }, () => ({ external: true }))
     bundle.onResolve({ filter: /^\./ }, ({ path: name, resolveDir, namespace, importer }) => {
-      if (namespace === CORE) return { path: name, external: true, sideEffects: false }
+      if (namespace === STUB) return { path: name, external: true, sideEffects: false }
       const file = path.join(resolveDir, name)
       // Each importer gets a stub of its own. A shared one would become a file.
       const stub = { path: relative(ROOT, file), suffix: `?${relative(ROOT, importer)}`, sideEffects: false }
-      if (core.has(file)) return { ...stub, namespace: CORE }
+      if (core.has(file)) return { ...stub, namespace: STUB }
       const specifier = relative(FOLDER, file)
       if (specifier.startsWith('../common/')) return { path: specifier, external: true, sideEffects: false }
       // An earlier build has pointed this loader at the bundle.
       const entry = path.dirname(file) === FOLDER && ENTRIES[path.basename(file, '.js')]
       return entry ? { path: path.join(COMPILED, entry) } : undefined
     })
-    bundle.onLoad({ filter: /./, namespace: CORE }, ({ path: file }) => {
+    bundle.onLoad({ filter: /./, namespace: STUB }, ({ path: file }) => {
       const pairs = core.get(path.join(ROOT, file)).map((pair) => pair.toReversed())
-      return { contents: reExport(pairs, `./${CORE}.js`) }
+      return { contents: reExport(pairs, `./${coreFileOf(path.join(ROOT, file))}`) }
     })
   }
   return { name: 'link-to-core', setup }
@@ -105,12 +107,22 @@ function withClassNames(text) {
   return names.length === 0 ? text : text.replace(new RegExp(`\\b_(${names.join('|')})\\b`, 'g'), '$1')
 }
 
+function buildCore(modules, plugins) {
+  const contents = Array.from(modules, ([file, pairs]) => reExport(pairs, `./${relative(ROOT, file)}`)).join(
+    '',
+  )
+  const outfile = path.join(FOLDER, coreFileOf([...modules.keys()][0]))
+  return build({ ...BUNDLING, stdin: { contents, resolveDir: ROOT }, outdir: undefined, outfile, plugins })
+}
+
 export async function bundlePackage() {
   const core = await coreModules()
-  const contents = Array.from(core, ([file, pairs]) => reExport(pairs, `./${relative(ROOT, file)}`)).join('')
-  const outfile = path.join(FOLDER, `${CORE}.js`)
+  const [common, client] = ['common', 'client'].map(
+    (folder) => new Map([...core].filter(([file]) => coreFileOf(file) === `${folder}-core.js`)),
+  )
   const results = await Promise.all([
-    build({ ...BUNDLING, stdin: { contents, resolveDir: ROOT }, outdir: undefined, outfile }),
+    buildCore(common, []),
+    buildCore(client, [linkTo(common)]),
     build({ ...BUNDLING, entryPoints: entryPoints(), splitting: true, plugins: [linkTo(core)] }),
   ])
   rmSync(FOLDER, { recursive: true, force: true })

@@ -8,7 +8,7 @@ import { UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import { plainJson } from '../../io/plain-json.js'
-import { ask, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
+import { ask, type HttpRequest, type HttpResponse, httpModuleOf, json } from '../remote/http.js'
 import { base64, bucketPath, checked64, rangeText } from '../remote/keys.js'
 import { warnOfOtherKind } from '../remote/other-kind.js'
 import { queryOf } from '../remote/query.js'
@@ -130,7 +130,7 @@ async function* pages<Item>(
   { url, limit, timeout }: Settings,
 ): AsyncGenerator<readonly Item[]> {
   const { member, path, pageSize } = listing
-  const { Agent } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  const { Agent } = httpModuleOf(url)
   const agent = new Agent({ keepAlive: true })
   let left = limit ?? Number.POSITIVE_INFINITY
   let cursor: string | undefined

@@ -45,8 +45,15 @@ const NETWORK_MARGIN_MS = 5_000
 /** The largest row, in a page of a backup or in base64. */
 const LONGEST_ANSWER_BYTES = 1.5 * limits.restoredBytes
 
+/** An `import` of these modules also loads Node's `fetch` and `WebSocket`, which is a fifth of a command's start. */
+export function httpModuleOf({ protocol }: URL) {
+  return protocol === 'https:'
+    ? process.getBuiltinModule('node:https')
+    : process.getBuiltinModule('node:http')
+}
+
 export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
-  const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  const { request } = httpModuleOf(url)
   const allowedMs =
     httpRequest.withinMs ?? (httpRequest.timeoutMs ?? limits.defaultTimeoutMs) + NETWORK_MARGIN_MS
   const signal = AbortSignal.timeout(allowedMs)
