@@ -12,6 +12,8 @@ export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]
 
 /** Equal values get the same text: object members are sorted by name. */
 export function canonicalText(value: unknown): string {
+  // A text's own punctuation is marked, or `['a,string b']` would equal `['a', 'b']`.
+  if (typeof value === 'string') return `string ${value.replace(/[,\]}]/g, '$&\\')}`
   if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`
   if (!isPlainObject(value)) return instanceText(value)

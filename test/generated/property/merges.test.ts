@@ -102,3 +102,8 @@ test('newest: the same one in whatever order the versions come', (t) => {
     }),
   )
 })
+
+test('union keeps members that differ only in where their texts end', (t) => {
+  const members = [['a', 'b'], ['a,string b'], [['a]', 'b']], [['a'], 'b]']]
+  t.is(union([members, []]).length, members.length)
+})
