@@ -14,7 +14,7 @@ type Fields = Record<string, unknown>
 
 /**
  * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would
- * write or remove an integer that JavaScript has read as its neighbour. `isBrief` leaves out what the node can do without.
+ * send an integer that JavaScript has read as its neighbour. `isBrief` leaves out what the node can do without.
  */
 export function updateText(
   fromBytes: Uint8Array | undefined,
@@ -27,7 +27,7 @@ export function updateText(
   if (!isObject(from) || !isObject(to)) return undefined
   const [first = ''] = Object.keys(from)
   dropEqualFields(from, to)
-  if (isBrief) shorten(from, to, read.digest !== undefined)
+  if (isBrief) shorten(from, to, read.digest as string | undefined)
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
   if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
@@ -99,19 +99,25 @@ function dropEqualFields(from: Fields, to: Fields): boolean {
 
 /**
  * Drops old texts, and the elements that an append or a removal does not touch. The update does the same without them.
- * A rewrite needs the old array only to find what others have done to it, so not if the document `isAsRead`.
+ * A rewrite needs the old array to find what others have done to it, which a `digest` rules out, and to show that it removes
+ * something, which a fallback must refuse. The removal of a field that no document has shows that too.
  */
-function shorten(from: Fields, to: Fields, isAsRead: boolean): void {
+function shorten(from: Fields, to: Fields, digest: string | undefined): void {
   for (const [name, old] of Object.entries(from)) {
     const now = to[name]
     if (typeof old === 'string' && now !== '') from[name] = ''
-    else if (isObject(old) && isObject(now)) shorten(old, now, isAsRead)
+    else if (isObject(old) && isObject(now)) shorten(old, now, digest)
     else if (Array.isArray(old) && Array.isArray(now)) {
       const sides = touchedElements(old, now)
       if (sides) [from[name], to[name]] = sides
-      else if (isAsRead) from[name] = ''
+      else if (digest && dropsFirstMoved(old, now)) from[name] = from[digest] = ''
     }
   }
+}
+
+function dropsFirstMoved(old: unknown[], now: unknown[]): boolean {
+  const moved = old.find((element, at) => !isSame(element, now[at]))
+  return !now.some((element) => isSame(element, moved))
 }
 
 /** Both arrays without most of the elements that stay. Undefined for a rewrite. */

@@ -78,8 +78,7 @@ function lacksPartOf(read: Json, made: Json): boolean {
     return Object.keys(read).some(
       (name) => !Object.hasOwn(made, name) || lacksPartOf(read[name]!, made[name]!),
     )
-  // Beside a digest, clients send an empty text for an array that they have rewritten.
-  if (!Array.isArray(read) || !Array.isArray(made)) return read === '' && Array.isArray(made)
+  if (!Array.isArray(read) || !Array.isArray(made)) return false
   const kept = new Set(made.map(stringifyExact))
   return read.some((element) => !kept.has(stringifyExact(element)))
 }

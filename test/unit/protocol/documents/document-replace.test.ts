@@ -94,7 +94,7 @@ test('beside a digest, the brief text of an update stores the same bytes as the 
       return { value: a.versions[0]!.value, removes: removesAnything(change) }
     })
     assert.deepEqual(brief!.value, full!.value)
-    assert.ok(brief!.removes || !full!.removes)
+    assert.equal(brief!.removes, full!.removes)
   }
   const [drops, tail] = [fc.array(fc.boolean(), { maxLength: 4 }), fc.array(element, { maxLength: 2 })]
   t.notThrows(() => fc.assert(fc.property(list, list, drops, tail, holds), RUNS))
