@@ -137,7 +137,7 @@ test('a change that the disk does not take by its deadline is answered once, as 
   t.is(said(), '')
   pass(1)
   save()
-  t.regex(said(), /^TIMEOUT: .* it may still be\.$/)
+  t.regex(said(), /^TIMEOUT: .* It may still take effect: /)
 })
 
 test('a node that has heard no member yet records no change', (t) => {
