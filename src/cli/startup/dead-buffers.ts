@@ -1,9 +1,9 @@
 /**
  * Frees the buffers of large values by minor collections.
  *
- * They lie outside V8's heap, so they do not fill its young generation. After 64 MiB of them V8 collects fully, which
- * took almost half of a node's CPU time for values of 100 kB and more. Most are dead within a request, and a minor
- * collection frees those at a fiftieth of the cost.
+ * They lie outside V8's heap, so they do not fill its young generation. After 64 MiB of them Node 24 collects fully,
+ * which takes almost half of a node's CPU time for values of 100 kB and more. Most are dead within a request, and a
+ * minor collection frees those for much less.
  */
 import { getHeapStatistics } from 'node:v8'
 
@@ -49,6 +49,8 @@ export class DeadBuffers {
 
 /** Only for a process that runs nothing but the node. */
 export function freeDeadBuffers(gc: (options: object) => void): void {
+  // Node 20 makes these collections by itself, and Node 22 has the same small young generation.
+  if (Number.parseInt(process.versions.v8, 10) < 13) return
   const buffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,
     collectYoung: () => gc({ type: 'minor' }),
