@@ -4,6 +4,7 @@
  */
 import type { Bucket } from '../client/bucket.js'
 import type { RotundaError } from '../client/errors.js'
+import type { Written } from '../client/transport/target.js'
 import { limits } from '../common/limits.js'
 
 /** `until`: milliseconds since 1970; null: never. */
@@ -34,15 +35,15 @@ export async function setExpiring<Entry extends Expiring<unknown>>(
   content: Omit<Entry, 'until'>,
   ttlMs: number,
   mayBeSibling = false,
-): Promise<void> {
+): Promise<Written> {
   const entry = { ...content, until: Number.isFinite(ttlMs) ? Date.now() + ttlMs : null } as Entry
   const keptMs = canExpire(ttlMs) ? ttlMs : Number.POSITIVE_INFINITY
   try {
-    if (mayBeSibling) return void (await bucket.put(key, entry, { context: null, ttlMs: keptMs }))
+    if (mayBeSibling) return await bucket.put(key, entry, { context: null, ttlMs: keptMs })
   } catch (error) {
     if ((error as RotundaError)?.code !== 'TOO_MANY_SIBLINGS') throw error
   }
-  await bucket.set(key, entry, { ttlMs: keptMs })
+  return await bucket.set(key, entry, { ttlMs: keptMs })
 }
 
 export async function* pagesOf<One>(all: AsyncIterable<One>): AsyncGenerator<One[]> {

@@ -13,8 +13,6 @@
  *
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
  * say `checkedMs`.
- *
- * The first save of a session has no context, and in a bucket with `resolve: newest` it then replaces a tombstone. So it reads the mark too: see `Beginning`.
  */
 import type { Bucket } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
@@ -68,23 +66,12 @@ export interface LiveSession extends StoredSession {
   readonly savedAt: Date
 }
 
-/**
- * A new session that may be written after a read. Under an id that the cluster does not know, it reads the mark once:
- *
- *     any-id      It may take the id of a destroyed session, and reads after its write. A mark from before its read is removed.
- *     unused-id   It is dropped under such an id, and reads before its write. Until then only its user's list can give the id away,
- *                 so only a session with a user reads again.
- */
-export type Beginning = 'any-id' | 'unused-id'
-
 export interface SessionRead {
   /** Absent if it is missing, expired or logged out. */
   readonly session: LiveSession | undefined
   readonly context: string | null
   /** The context of the logout mark, if there is one. */
   readonly logout: string | undefined
-  /** Set if the cluster does not know the id. */
-  readonly begins?: Beginning | undefined
   /** When the read began. */
   readonly atMs: number
   /** The session has a sibling of a generation that it has replaced. */
@@ -172,8 +159,8 @@ export class SessionRecords {
     this.#options = options
   }
 
-  /** With `beginning`, a logout is looked for even if there is no session. */
-  async read(id: string, beginning?: Beginning): Promise<SessionRead> {
+  /** `mayBegin`: a new session may be written next, so a logout is looked for even if there is no session. */
+  async read(id: string, mayBegin = false): Promise<SessionRead> {
     const atMs = Date.now()
     const { versions, context, tombstones } = await this.#sessions.versions(id)
     const isSettled = versions.length === 0 || (tombstones === 0 && versions.every(keepsTombstones))
@@ -181,12 +168,11 @@ export class SessionRecords {
     const hasReplaced = current.length < versions.length
     const isEnded =
       (Boolean(tombstones) && versions.some(keepsTombstones)) || (hasReplaced && current.length === 0)
-    const begins = context === null ? beginning : undefined
     // Only now: a mark is written before its tombstone, so without a mark the context covers no logout.
-    const needsMark = !isSettled || (beginning && versions.length === 0 && begins !== 'any-id')
+    const needsMark = !isSettled || (mayBegin && versions.length === 0)
     const mark = needsMark ? await this.#logouts.get(id) : undefined
     const logout = mark?.found ? mark.context : undefined
-    const read = { session: undefined, context, logout, begins, atMs }
+    const read = { session: undefined, context, logout, atMs }
     if (logout === undefined && !isEnded) {
       const session = this.#live(id, current, versions.length === 1)
       if (!(await this.#hasUserEnded(id, session))) return { ...read, session, hasReplaced }
@@ -222,28 +208,9 @@ export class SessionRecords {
     const keptMs = ttlMs + (lineage?.heldMs ?? 0)
     if (canExpire(keptMs)) await this.#sessions.put(id, expiring, { context, ttlMs: keptMs })
     else await this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY })
-    const isSecret = read.begins === 'unused-id' && user === undefined
-    if (!((session !== undefined || isSecret) && isRecent(read))) await this.#heedMark(id, read)
-  }
-
-  /** Deletes a session that has just been written, if a logout was concurrent. */
-  async #heedMark(id: string, read: SessionRead): Promise<void> {
-    const { versions: marks, context } = await this.#logouts.versions(id)
-    if (marks.length === 0) return
-    if (read.begins === 'any-id' && (await this.#areOlder(marks, id, read)))
-      await this.#logouts.delete(id, { context: context! })
-    else await this.#sessions.delete(id)
-  }
-
-  /**
-   * Whether the marks are from well before a read that found no tombstone. It was collected then, which takes three times RECENT_MS.
-   * The session's write tells the cluster's time.
-   */
-  async #areOlder(marks: readonly Version<unknown>[], id: string, { atMs }: SessionRead): Promise<boolean> {
-    const { versions, tombstones } = await this.#sessions.versions(id)
-    if (tombstones !== 0) return false
-    const readMs = Math.min(...versions.map(({ writtenAt }) => +writtenAt)) - Math.abs(Date.now() - atMs)
-    return marks.every(({ writtenAt }) => +writtenAt < readMs - RECENT_MS)
+    // The logout of a session that was not yet written may have left no tombstone.
+    const meetsTombstone = session !== undefined && isRecent(read)
+    if (!meetsTombstone && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
   }
 
   /**

@@ -86,8 +86,9 @@ export class SessionUsers {
     const untilMs = Date.now() + 2 * ttlMs
     const { entries, prefixOf } = this.#own
     const key = prefixOf(user) + id
-    await setExpiring(entries, key, { value: true }, 2 * ttlMs + HOUR_MS, isNew)
-    if (Math.abs(Date.now() - this.#failedMs) < CONFIRM_AGAIN_MS) return 0
+    const written = await setExpiring(entries, key, { value: true }, 2 * ttlMs + HOUR_MS, isNew)
+    // A read merges what fallbacks hold, which no listing sees.
+    if (written.sloppy || Math.abs(Date.now() - this.#failedMs) < CONFIRM_AGAIN_MS) return 0
     try {
       const { versions, sloppy } = await entries.versions(key, { r: 'quorum', timeoutMs: CONFIRM_MS })
       if (!sloppy) return versions.length > 0 ? untilMs : 0
@@ -128,8 +129,8 @@ export class SessionUsers {
     }
   }
 
-  endUnlisted(user: string, except: string | undefined): Promise<void> {
-    return setExpiring(this.#notes, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
+  async endUnlisted(user: string, except: string | undefined): Promise<void> {
+    await setExpiring(this.#notes, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
   }
 
   /** Whether an unlisted session has been ended. `names`: its id and generation. Both times are the cluster's. */

@@ -11,7 +11,6 @@ import { checkStoreOptions } from '../store-options.js'
 import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
-  type Beginning,
   isBaseForSave,
   type LiveSession,
   type SessionData,
@@ -33,7 +32,7 @@ export interface SessionOptions<Data> {
   /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
   readonly userOf?: (session: Data) => User | null | undefined
   /**
-   * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a listing can ask only one user's owners.
+   * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a login costs the same in a cluster of any size.
    * With `'only'`, `allOf` and `destroyAllOf` skip the ungrouped lists too: set it once no store runs without `groupUsers`. Default: false.
    */
   readonly groupUsers?: boolean | 'only' | undefined
@@ -112,22 +111,12 @@ function regenerates(id: string, { expected, data }: Change): boolean {
   return expected !== undefined && expected !== generationOf(id, data)
 }
 
-function isNew({ origin, expected }: Change): boolean {
-  return origin === undefined && expected === undefined
-}
-
-function beginningOf(changes: readonly Change[]): Beginning | undefined {
-  const first = changes.filter(isNew)
-  if (first.length === 0) return undefined
-  if (first.every(({ mayReuseId }) => mayReuseId)) return 'any-id'
-  return 'unused-id'
-}
-
 /** False for the change of a session that has since been destroyed or regenerated, or has expired. */
 function applies(id: string, { session, logout }: SessionRead, change: Change): boolean {
-  const { data, mayReuseId, expected } = change
-  if (isNew(change) && mayReuseId) return true
-  if (session === undefined) return isNew(change) && logout === undefined
+  const { data, origin, mayReuseId, expected } = change
+  const isNew = origin === undefined && expected === undefined
+  if (isNew && mayReuseId) return true
+  if (session === undefined) return isNew && logout === undefined
   return generationOf(id, session.data) === (expected ?? generationOf(id, data))
 }
 
@@ -444,7 +433,8 @@ export class Sessions<Data extends SessionData> {
       // Saves from many processes have gone on from the same load. A new read covers them.
       if ((error as RotundaError).code !== 'TOO_MANY_SIBLINGS') throw error
     }
-    return await this.#writeAfter(await this.#records.read(id, beginningOf(changes)), id, changes)
+    const mayBeNew = changes.some(({ origin, expected }) => origin === undefined && expected === undefined)
+    return await this.#writeAfter(await this.#records.read(id, mayBeNew), id, changes)
   }
 
   /** The load that all these saves began with, if it can stand for a new read: this store has not written the session since. */

@@ -308,13 +308,11 @@ test('a logout holds against the first save of a session, also by a store that l
 /** A new session as @fastify/session makes it. */
 const ofFastify = (id: string, session: SessionData) => ({ ...session, sessionId: id, save() {} })
 
-test('a login reads twice, and a login with userOf lists nothing', async (t) => {
+test('a login with userOf lists nothing', async (t) => {
   const { a } = await opened(RotundaStore, db, BY_USER)
-  t.deepEqual(a.calls(), ['versions', 'put', 'versions-logouts'])
-  await a.set('f', ofFastify('f', sessionFor(HOUR_MS)))
-  t.deepEqual(a.calls(), ['versions', 'get-logouts', 'put'])
+  a.calls()
   await a.set('u', sessionOf('al'))
-  t.deepEqual(a.calls(), ['versions', 'put-users', 'versions-users', 'put', 'versions-logouts'])
+  t.deepEqual(a.calls(), ['versions', 'get-logouts', 'put-users', 'versions-users', 'put', 'get-logouts'])
   await a.destroy('u')
   t.deepEqual(a.calls(), ['versions', 'put-logouts', 'delete', 'delete-users'])
 })
@@ -328,24 +326,18 @@ for (const resolve of ['siblings', 'newest'])
     t.deepEqual(await b.store.ids(), ['s'])
   })
 
-test('once its tombstone is collected, a destroyed id is free, but not for a request under way', async (t) => {
-  const bucket = await newBucket()
-  const marks = db.bucket(`${bucket}-logouts`)
-  for (const id of ['e', 'f']) await marks.set(id, { value: true, until: null })
-  const aged: Client['bucket'] = (name, options) => {
-    const opened = db.bucket(name, options)
-    const versions = opened.versions.bind(opened)
-    opened.versions = async (key) => {
-      const read = await versions(key)
-      if (name !== bucket) for (const { writtenAt } of read.versions) writtenAt.setTime(+writtenAt - HOUR_MS)
-      return read
-    }
-    return opened
-  }
-  const store = new RotundaStore({ bucket: aged }, { bucket })
-  await store.set('e', sessionFor(HOUR_MS))
-  await store.set('f', ofFastify('f', sessionFor(HOUR_MS)))
-  t.deepEqual([await store.ids(), await marks.count()], [['e'], 1])
+test('with resolve newest, a logout holds against the first save of a session of Fastify', async (t) => {
+  const { a, b } = await opened(RotundaStore, db, {}, { resolve: 'newest' })
+  a.hooks.beforePut = () => b.destroy('f')
+  await a.set('f', ofFastify('f', sessionFor(HOUR_MS)))
+  t.is(await b.get('f'), null)
+})
+
+test('a session is stored under an id whose first save had expired', async (t) => {
+  const { a } = await opened(RotundaStore, db)
+  await a.set('e', sessionFor(-1_000))
+  await a.set('e', sessionFor(HOUR_MS, 'milk'))
+  t.deepEqual((await a.get('e'))?.cart, ['milk'])
 })
 
 test('a user can log in under one id more often than a key has siblings', async (t) => {
