@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { hostName } from '../../common/core-names.js'
 import { bytesText } from '../../common/encoding/bytes-text.js'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/status/cluster-json.js'
+import { forecastText, lastCopyText } from '../../common/status/loss-forecast.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
@@ -53,8 +54,11 @@ export async function record(
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const force = settings.force || settings.forceFit || undefined
-  const body = { ...wanted, force, loseData: settings.loseData || undefined }
-  const post = () => postJson(url, `/v1/cluster/${kind}`, body, timeoutMs)
+  const send = (more = {}) => postJson(url, `/v1/cluster/${kind}`, { ...wanted, force, ...more }, timeoutMs)
+  const post = async () => {
+    const first = await send()
+    return settings.loseData && errorBody(first)?.reason === 'last-copy' ? send({ loseData: true }) : first
+  }
   let answer = await post()
   while (errorBody(answer)?.reason === 'still-moving') {
     if (!settings.wait)
@@ -105,13 +109,23 @@ export async function askPlan(
   return answer.status === 200 ? json<PlanJson>(answer, url, ['moves', 'members']) : refusal(answer, url)
 }
 
-/** Says what --force costs atomic keys. Without that flag, the node's refusal says it. */
-async function planRemoval({ settings, operands }: Invocation, query: object): Promise<PlanJson | undefined> {
+/**
+ * Says what the flags give up. Throws Fault for a loss without --lose-data, since a node of 0.10.0 would not refuse it.
+ * Without --force, the node's refusal says what atomic keys would lose.
+ */
+async function planRemoval(
+  { settings, operands }: Invocation,
+  query: { readonly change: string; readonly by?: string },
+): Promise<PlanJson | undefined> {
   const member = operands[0]!
   const plan = await askPlan(settings, { ...query, member })
   if (plan instanceof Error) return undefined
   if (settings.force && plan.majorityLoss?.joining === false)
     printError(`warning: ${majorityLossForecast(member, plan.majorityLoss)}`)
+  if (plan.loss === undefined) return plan
+  const command = [query.change, ...operands, ...(settings.force ? ['--force'] : [])].join(' ')
+  if (!settings.loseData) throw new Fault(lastCopyText(member, plan.loss, command))
+  printError(`warning: ${forecastText(member, plan.loss)}`)
   return plan
 }
 
