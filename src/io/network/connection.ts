@@ -173,7 +173,7 @@ export class Connection {
 /** What a waiting frame costs beside its content; counted, so that a window full of tiny frames is bounded too. */
 const FRAME_OVERHEAD_BYTES = 128
 
-/** A piece with room for its header. One of a large frame is cut from a slab, and must be reported as `written`. */
+/** A piece with room for its header. One that is cut from a slab must be reported as `written`. */
 export interface Piece {
   readonly bytes: Buffer
   readonly slab: Slab | undefined
@@ -239,14 +239,15 @@ export class SendQueue {
     return this.#bytes
   }
 
-  /** Copies the parts into pieces. A small frame gets no slab, which it would keep alive while it waits. */
+  /** Copies the parts into pieces. A waiting piece keeps its whole slab alive, so a long queue gives slabs only to frames that fill them. */
   push(parts: readonly Uint8Array[], frameBytes: number, inOrder: boolean): void {
     const pieces: Piece[] = []
+    const getsSlabs = !isSmall(frameBytes) && (this.#bytes < 4 * SLAB_BYTES || frameBytes >= 2 * SLAB_BYTES)
     for (let from = 0; from < frameBytes; from += PIECE_CONTENT_BYTES) {
       const length = PIECE_HEADER_BYTES + Math.min(PIECE_CONTENT_BYTES, frameBytes - from)
-      const piece = isSmall(frameBytes)
-        ? { bytes: Buffer.allocUnsafeSlow(length), slab: undefined }
-        : { bytes: this.#slabs.cut(length), slab: this.#slabs.lastCut }
+      const piece = getsSlabs
+        ? { bytes: this.#slabs.cut(length), slab: this.#slabs.lastCut }
+        : { bytes: Buffer.allocUnsafeSlow(length), slab: undefined }
       fill(piece.bytes, parts, from)
       pieces.push(piece)
     }

@@ -72,3 +72,19 @@ test('large frames reuse their memory, and it is given up when they have stopped
   for (let ticks = 0; ticks < 60; ticks++) slabs.shrink()
   t.true(newSlabs() >= 26)
 })
+
+test('a long queue keeps little more memory alive than it counts, beside the traffic of other peers', (t) => {
+  const slabs = new PieceSlabs()
+  const queue = new SendQueue({ partialFrames: 8, partialBytes: 2 ** 25 }, () => 0, slabs)
+  const frame = new Uint8Array(70_000)
+  while (queue.bytes < 2 ** 23) {
+    queue.push([frame], frame.length, false)
+    for (let other = 0; other < 3; other++) {
+      slabs.cut(60_000)
+      slabs.written(slabs.lastCut)
+    }
+  }
+  const [counted, alive] = [queue.bytes, new Set<ArrayBufferLike>()]
+  for (let piece = queue.next(); piece; piece = queue.next()) alive.add(piece.bytes.buffer)
+  t.true([...alive].reduce((bytes, { byteLength }) => bytes + byteLength, 0) < 1.5 * counted)
+})
