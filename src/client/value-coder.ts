@@ -150,20 +150,15 @@ export class ValueCoder<Value> {
       const write = new SchemaWrite(schema, codec, classes)
       const search = write.edited(views, returned).then((found) => write.guarded(found, views, returned))
       const own = await this.#found(key, search, deadline)
-      const edited = codec.decode(new Uint8Array(own.bytes))
+      const place = write.placeOf(own, views, write.opened(returned))
+      const edited = place.stored
       const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))
       const all =
         normalize && !(isEdited && onlyUnedited)
           ? await this.#found(key, write.normalized(own, normalize), deadline)
           : own
-      const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
+      const written = write.placeOf(all).stored
       this.#noteRead(key, all.bytes, written, all.value)
-      const place = {
-        stored: edited,
-        read: opened(own.value, classes),
-        views,
-        returned: opened(returned, classes),
-      }
       const defaults = isDocument
         ? overlaid(newDefaults(place), tidiedFields(views[0]?.stored, edited, written))
         : undefined

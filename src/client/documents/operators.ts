@@ -1,4 +1,5 @@
 /** The operators of a change as a list of fields, and the paths to such fields. */
+import { setField } from '../../common/values/realms.js'
 import { RotundaError } from '../errors.js'
 import { type Fields, fieldOf, isFields } from '../schemas/trees.js'
 import { OPERATORS, type Operator } from './document-change.js'
@@ -40,8 +41,7 @@ export function valueAt(value: unknown, path: readonly string[]): unknown {
 export function put(object: Fields, [name, ...rest]: readonly string[], leaf: unknown): undefined {
   const old = fieldOf(object, name!)
   const value = rest.length === 0 ? leaf : isFields(old) ? old : {}
-  // An assignment to `__proto__` would set the prototype.
   if (value === undefined) delete object[name!]
-  else Object.defineProperty(object, name!, { value, enumerable: true, writable: true, configurable: true })
+  else setField(object, name!, value)
   if (rest.length > 0) put(value as Fields, rest, leaf)
 }

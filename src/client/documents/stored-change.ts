@@ -7,7 +7,7 @@
  */
 import { byShownOrder } from '../../common/values/member-order.js'
 import type { ChangeResult, Step } from '../schemas/change-edit.js'
-import { type Fields, fieldOf, fingerprint, isFields, isSame } from '../schemas/trees.js'
+import { differingNames, type Fields, fieldOf, fingerprint, isFields, isSame } from '../schemas/trees.js'
 import { put } from './operators.js'
 
 /** JSON as a node shows it: with sorted fields, except within the elements of an array that was set. */
@@ -52,7 +52,7 @@ export function storedChange(before: Fields, { stored, steps }: ChangeResult): F
       const inner = new Map<string | undefined, Step[]>()
       for (const step of own)
         if (!inner.get(step.path[path.length])?.push(step)) inner.set(step.path[path.length], [step])
-      for (const name of new Set([...Object.keys({ ...(isFields(old) && old), ...now }), ...inner.keys()]))
+      for (const name of new Set([...differingNames(old, now), ...inner.keys()]))
         if (name !== undefined)
           visit(
             fieldOf(old, name),

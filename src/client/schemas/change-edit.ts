@@ -5,7 +5,7 @@ import { CODECS, issuePath, type Schema } from '../codecs.js'
 import { type Leaf, leavesOf, put, valueAt } from '../documents/operators.js'
 import { RotundaError } from '../errors.js'
 import { differingFields } from './differing-fields.js'
-import { asCopyOf, markElements, markNew, unmarkElements, type View } from './elements.js'
+import { asCopyOf, markElements, markNew, type View } from './elements.js'
 import { type Classes, classesIn, opened } from './instances.js'
 import { type Refusal, SchemaWrite } from './schema-write.js'
 import {
@@ -81,12 +81,12 @@ export class ChangeEdit {
     this.#stored = stored
     this.#steps = leavesOf(schema ? change : (jsonTree(change) as Fields))
     this.#classes = classesIn(stored, shown)
+    const snapshot = opened(shown, this.#classes, snapshotOf)
     // As a plain copy: a field that the result lacks is removed, also if a getter has served it.
-    this.#views = stored ? [{ stored, shown: copyOf(opened(shown, this.#classes, snapshotOf)) }] : []
+    this.#views = stored ? [{ stored, shown: this.#classes.size > 0 ? copyOf(snapshot) : snapshot }] : []
     this.#write = schema && new SchemaWrite(schema, CODECS.json, this.#classes)
     this.#value = Object(opened(shown, this.#classes))
-    markElements({ stored, shown: this.#value })
-    unmarkElements(this.#value)
+    markElements({ stored, shown: this.#value }, false)
   }
 
   /** Throws WRONG_TYPE, as a node would. */
@@ -243,8 +243,7 @@ export class ChangeEdit {
     const settled = await write.settled(edited, named.map(({ path }) => path.join('.')).filter(Boolean))
     const guarded = await write.guarded(settled, this.#views, this.#value)
     if ('reason' in guarded) return guarded
-    const { bytes, value } = guarded
-    const [stored, read] = [CODECS.json.decode(bytes) as Fields, opened(value, this.#classes)]
+    const { stored, read } = write.placeOf(guarded) as { stored: Fields; read: unknown }
     for (const { operator, path, argument, sum, added, kept: twins } of steps) {
       const [kept, shown] = [valueAt(stored, path), valueAt(read, path)]
       // A schema that coerces would make 1970 or 0 of the null that stands for a removed field.

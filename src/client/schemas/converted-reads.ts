@@ -6,7 +6,7 @@
 import type { Schema } from '../codecs.js'
 import { asFields } from './instances.js'
 import { RecentValues } from './recent-values.js'
-import { fieldOf, fingerprint, isFields } from './trees.js'
+import { differingNames, fieldOf, fingerprint, isFields } from './trees.js'
 
 export interface EarlierRead {
   readonly bytes: Uint8Array
@@ -65,7 +65,7 @@ export function conversions(
     return output.flatMap((one, at) => conversions(input[at], one, path))
   if (Object(output) === output && !isFields(output) && !Array.isArray(output)) return []
   if (!isFields(input) || !isFields(output)) return [{ path, input, output }]
-  return Object.keys(output).flatMap((name) =>
-    conversions(fieldOf(input, name), output[name], `${path}.${name}`),
+  return differingNames(output, input).flatMap((name) =>
+    conversions(fieldOf(input, name), fieldOf(output, name), `${path}.${name}`),
   )
 }

@@ -1,6 +1,6 @@
 /** Where reads show a value otherwise than it is stored. */
 import { asFields } from './instances.js'
-import { fieldOf, isFields, isSame, isSameTime, jsonForm } from './trees.js'
+import { differingNames, fieldOf, isFields, isSame, isSameTime, jsonForm } from './trees.js'
 
 /** The elements of an array share a `path`. */
 export interface Difference {
@@ -14,7 +14,7 @@ export function differingFields(stored: unknown, shown: unknown, path = ''): Dif
   if (stored === shown) return []
   const read = asFields(stored, shown)
   if (isFields(stored) && isFields(read))
-    return Object.keys({ ...stored, ...read }).flatMap((name) =>
+    return differingNames(stored, read).flatMap((name) =>
       differingFields(fieldOf(stored, name), fieldOf(read, name), `${path}.${name}`),
     )
   if (Array.isArray(stored) && Array.isArray(read) && stored.length === read.length)

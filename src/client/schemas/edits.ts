@@ -46,12 +46,14 @@ export function returnedField([view]: readonly View[], returned: unknown, name: 
 /** The stored value with the edits. `isSparse`: a default object gets only its edited fields, and elements that the schema filters out stay. */
 export function withEdits(views: readonly View[], returned: unknown, isSparse = false): unknown {
   if (views.length === 0) return returned
-  const objects = views.filter(({ stored, shown }) => isFields(stored) && isFields(shown))
+  const objects = isFields(returned)
+    ? views.filter(({ stored, shown }) => isFields(stored) && isFields(shown))
+    : []
   const byField = (of: readonly View[]) =>
     mapFields([returned, ...of.map(({ stored }) => stored)], (name) =>
       withEdits(viewsOfField(of, name), returnedField(of, returned, name), isSparse),
     )
-  if (isFields(returned) && objects.length > 0) return byField(objects)
+  if (objects.length > 0) return byField(objects)
   const view = untouched(views, returned)
   // The returned instance of a class may differ in private state.
   if (view) return isSame(view.stored, returned) ? returned : view.stored

@@ -34,25 +34,33 @@ export interface View {
   readonly shown: unknown
 }
 
-function partsOf(value: unknown): [name: string, part: unknown][] {
-  return isFields(value) || isInstance(value) || Array.isArray(value) ? Object.entries(value) : []
+function hasParts(value: unknown): value is object {
+  return isFields(value) || Array.isArray(value) || isInstance(value)
 }
 
-/** Call before the function gets `shown`. Returns true if the schema hides a field. */
-export function markElements({ stored, shown: output }: View): boolean {
+function partsOf(value: unknown): [name: string, part: unknown][] {
+  return hasParts(value) ? Object.entries(value) : []
+}
+
+/**
+ * Call before the function gets `shown`. Returns true if the schema hides a field. A change runs no function, so nothing
+ * `isCopied`, and its elements need no symbol.
+ */
+export function markElements({ stored, shown: output }: View, isCopied = true): boolean {
   const shown = asFields(stored, output)
   if (isFields(stored) && isFields(shown))
     return Object.keys(stored)
       .map(
         (name) =>
-          fieldOf(shown, name) === undefined || markElements({ stored: stored[name], shown: shown[name] }),
+          fieldOf(shown, name) === undefined ||
+          markElements({ stored: stored[name], shown: shown[name] }, isCopied),
       )
       .includes(true)
   if (!Array.isArray(stored) || !Array.isArray(shown)) return false
   const views = counterparts(stored, shown).map((one, at) => ({ stored: one, shown: shown[at] }))
-  const hiding = views.filter(markElements)
+  const hiding = views.filter((view) => markElements(view, isCopied))
   for (const view of hiding) hidingForms.add(view.stored as object)
-  const needsMarks = hiding.length > 0 || !keepsValue(stored, shown)
+  const needsMarks = isCopied && (hiding.length > 0 || !keepsValue(stored, shown))
   // A fallback may be one object in several places.
   const objects = views.filter(
     (view) => isFields(asFields(view.stored, view.shown)) && !identifierOf(view.shown),
@@ -87,7 +95,7 @@ export function unmarkElements(value: unknown, seen = new Set<unknown>()): void 
     storedForms.set(value, (value[STORED] as () => unknown)())
     Reflect.deleteProperty(value, STORED)
   }
-  for (const [, part] of partsOf(value)) unmarkElements(part, seen)
+  if (hasParts(value)) for (const part of Object.values(value)) unmarkElements(part, seen)
 }
 
 /** Lets the objects of `copy` stand for those at the same places in `original`. */

@@ -4,7 +4,16 @@
  */
 import { returnedField, untouched, viewsOfElements, viewsOfField } from './edits.js'
 import type { View } from './elements.js'
-import { counterparts, type Fields, fieldOf, isFields, isSame, mapFields, restored } from './trees.js'
+import {
+  counterparts,
+  differingNames,
+  fieldOf,
+  isFields,
+  isSame,
+  mapFields,
+  mapNames,
+  restored,
+} from './trees.js'
 
 /** A part of a value: as it would be stored and read, and what the function of an update got and returned for it. */
 export interface Place {
@@ -26,9 +35,14 @@ function placeOfField({ stored, read, views, returned }: Place, name: string): P
 /** The stored value, with each gap replaced by what `settle` gives for it. The elements of an array share a `path`. */
 export function mapGaps(place: Place, settle: (gap: Place, path: string) => unknown, path = ''): unknown {
   const { stored, read, views } = place
+  if (isFields(stored) && isFields(read)) {
+    const names = new Set(differingNames(stored, read))
+    if (names.size === 0) return stored
+    return mapFields([stored, read], (name) =>
+      names.has(name) ? mapGaps(placeOfField(place, name), settle, `${path}.${name}`) : fieldOf(stored, name),
+    )
+  }
   if (isSame(stored, read)) return stored
-  if (isFields(stored) && isFields(read))
-    return mapFields([stored, read], (name) => mapGaps(placeOfField(place, name), settle, `${path}.${name}`))
   if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length)
     return settle(place, path)
   const reads = counterparts(read, stored)
@@ -87,13 +101,16 @@ export function followsEdit({ stored, read, views, returned }: Place): boolean {
 /** The defaults that an update stores for the first time, or edits as an array. Undefined if there are none. */
 export function newDefaults(place: Place): unknown {
   const { stored, read, views, returned } = place
-  const shown = restored(views[0]?.shown)
-  if (stored !== undefined && views[0]?.stored === undefined) {
+  if (stored === undefined) return undefined
+  if (views[0]?.stored === undefined) {
+    const shown = restored(views[0]?.shown)
     if (returned === undefined || isSame(shown, read)) return stored
     if (Array.isArray(shown) && Array.isArray(stored) && (shown.length === 0 || isSame(stored, read)))
       return shown
   }
-  const fields: Fields = mapFields([stored], (name) => newDefaults(placeOfField(place, name)))
+  const fields = mapNames(differingNames(stored, views[0]?.stored), (name) =>
+    newDefaults(placeOfField(place, name)),
+  )
   return Object.keys(fields).length > 0 ? fields : undefined
 }
 

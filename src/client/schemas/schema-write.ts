@@ -110,6 +110,8 @@ export class SchemaWrite {
   readonly #codec: Codec
   /** Records of these classes are compared as plain objects. */
   readonly #classes: Classes
+  /** Each step of a write looks at what would be stored. */
+  readonly #decoded = new Map<Encoded, unknown>()
   /** The first of each kind. What the schema says helps more than what the codec says. */
   #ofSchema: Refusal | undefined
   #ofCodec: Refusal | undefined
@@ -141,7 +143,7 @@ export class SchemaWrite {
     for (const stored of [withDefaults(input, data), input, withDefaults(input, data, true)]) {
       const found = await this.#firstForm(stored, isWanted)
       if (!found) continue
-      const top = this.#placeOf(found)
+      const top = this.placeOf(found)
       // A field that the schema renames is not stored under both names.
       const renames = gapPaths(top, ({ read }) => read === undefined).length > 0
       return this.#closed(
@@ -175,17 +177,15 @@ export class SchemaWrite {
 
   /** For an update: the stored value with the function's edits, and with what the schema makes of them. */
   async edited(views: readonly View[], result: unknown): Promise<Encoded | Refusal> {
-    const returned = this.#opened(result)
+    const returned = this.opened(result)
     const found = await this.#onlyEdits(views, returned, result)
     if ('reason' in found) {
       // The `toJSON` of a record may give its input.
       const toJson = (leaf: unknown) => (isFields(jsonOf(leaf)) ? jsonOf(leaf) : leaf)
-      const inverted = await this.#inverted(views, result, (output) =>
-        this.#opened(mapLeaves(output, toJson)),
-      )
+      const inverted = await this.#inverted(views, result, (output) => this.opened(mapLeaves(output, toJson)))
       return inverted && isSame(inverted.value, result) ? inverted : found
     }
-    const top = this.#placeOf(found, views, returned)
+    const top = this.placeOf(found, views, returned)
     if (gapPaths(top, followsEdit).length === 0) return found
     // A random default, or the present time, differs without any edit.
     const unsteady = await this.#differences(views, (stored) => stored)
@@ -205,7 +205,7 @@ export class SchemaWrite {
    * fallback for a value that the schema does not understand.
    */
   async normalized(found: Encoded, named: readonly string[]): Promise<Encoded> {
-    const top = this.#placeOf(found)
+    const top = this.placeOf(found)
     const inputs = new Set<string>()
     const again = await this.#validated(watched(top.stored, inputs))
     const unsteady = differences(top.read, again?.value)
@@ -224,9 +224,9 @@ export class SchemaWrite {
 
   /** Also stores what reads show in the `named` fields, and nowhere else. */
   async settled(found: Encoded, named: readonly string[]): Promise<Encoded> {
-    const top = this.#placeOf(found)
+    const top = this.placeOf(found)
     const isDue = (_: Place, path: string) => isNamed(path, named)
-    if (gapPaths(top, isDue).length === 0) return found
+    if (named.length === 0 || gapPaths(top, isDue).length === 0) return found
     const again = await this.#validated(copyOf(top.stored))
     return this.#closed(found, top, isDue, differences(top.read, again?.value))
   }
@@ -238,19 +238,18 @@ export class SchemaWrite {
     result?: unknown,
   ): Promise<Encoded | Refusal> {
     if ('reason' in found) return found
-    const { stored, read } = this.#placeOf(found)
+    const { stored, read } = this.placeOf(found)
     const converted = (from: unknown, to: unknown) =>
       differingFields(from, to).filter((one) => one.stored !== undefined)
-    const all = converted(stored, read)
+    const all = converted(stored, read).filter(
+      (one) =>
+        typeof one.stored === 'string' && typeof one.read === 'string' && !keepsValue(one.stored, one.read),
+    )
     const old = new Set(
       all[0] &&
         views.flatMap((view) => allParts(view.stored)).map(({ path, input }) => path + fingerprint(input)),
     )
-    const inputs = all.filter((one) => !old.has(one.path + fingerprint(one.stored)))
-    const texts = inputs.filter(
-      (one) =>
-        typeof one.stored === 'string' && typeof one.read === 'string' && !keepsValue(one.stored, one.read),
-    )
+    const texts = all.filter((one) => !old.has(one.path + fingerprint(one.stored)))
     if (texts[0] && !(await this.#inverted([], found.value))) {
       // Within a class, a text may still be stored as reads show it.
       const shown = new Map(texts.map((one) => [one.stored, one.read]))
@@ -266,13 +265,15 @@ export class SchemaWrite {
     const [view] = views
     if (result === undefined || !view) return found
     // The schema may move values between fields, as when it sorts a low and a high one. An edit of one can then lose the other.
-    const before = differingFields(view.stored, restored(view.shown))
-    const moved = converted(this.#opened(result), read).filter(
+    const shifted = converted(this.opened(result), read)
+    if (shifted.length === 0) return found
+    const top = { stored: view.stored, read: restored(view.shown), views: [] }
+    const before = differingFields(top.stored, top.read)
+    const moved = shifted.filter(
       ({ path }) => !before.some((one) => one.path === path && one.stored === undefined),
     )
     if (moved.length === 0 || before.every((one) => one.stored === undefined || one.read === undefined))
       return found
-    const top = { stored: view.stored, read: restored(view.shown), views: [] }
     const asShown = (except: readonly string[]) =>
       mapGaps(top, (gap, path) =>
         typeof gap.stored === typeof gap.read && isPlain(gap.read) && !except.includes(path)
@@ -284,7 +285,7 @@ export class SchemaWrite {
     const meant = await this.edited([{ ...view, stored: tidy }], result).catch(() => undefined)
     if (!meant || 'reason' in meant) return found
     const unsteady = differences(read, (await this.#validated(copyOf(stored)))?.value)
-    const lost = differences(read, this.#opened(meant.value)).find(
+    const lost = differences(read, this.opened(meant.value)).find(
       (path) => moved.some((one) => one.path === path) && !unsteady.includes(path),
     )
     return lost
@@ -294,12 +295,13 @@ export class SchemaWrite {
       : found
   }
 
-  #opened(value: unknown): unknown {
+  opened(value: unknown): unknown {
     return this.#classes.size > 0 ? asCopyOf(value, opened(value, this.#classes)) : value
   }
 
-  #placeOf({ bytes, value }: Encoded, views: readonly View[] = [], returned?: unknown): Place {
-    return { stored: this.#codec.decode(new Uint8Array(bytes)), read: this.#opened(value), views, returned }
+  placeOf(found: Encoded, views: readonly View[] = [], returned?: unknown): Place {
+    if (!this.#decoded.has(found)) this.#decoded.set(found, this.#codec.decode(new Uint8Array(found.bytes)))
+    return { stored: this.#decoded.get(found), read: this.opened(found.value), views, returned }
   }
 
   /** The paths at which the old versions, after this change, read otherwise than they did. */
@@ -406,7 +408,7 @@ export class SchemaWrite {
 
   /** Tidying may move a value to another field, as when 90 minutes become 30 and one more hour. Both must then be stored. */
   async #withMoved(top: Deviation, found: Encoded): Promise<Encoded | undefined> {
-    const { stored, read } = this.#placeOf(found)
+    const { stored, read } = this.placeOf(found)
     const lost = differences(top.read, read)
     const moved = mapGaps({ ...top, stored }, (gap, path) =>
       lost.includes(path) && gap.stored !== undefined && followsEdit(gap)
@@ -428,7 +430,7 @@ export class SchemaWrite {
     inputOf = (this.#schema as { encodeAsync?(output: unknown): unknown }).encodeAsync?.bind(this.#schema),
   ): Promise<Encoded | undefined> {
     if (!inputOf) return undefined
-    const returned = this.#opened(result)
+    const returned = this.opened(result)
     try {
       const inputs = views.map(async ({ stored, shown }) => {
         // The function may have changed the records that it got.
@@ -470,7 +472,7 @@ export class SchemaWrite {
   async #firstForm(stored: unknown, isRight: (read: unknown) => boolean): Promise<Encoded | undefined> {
     for await (const [form] of this.#formsOf(stored)) {
       const trial = await this.#readBack(form)
-      if (trial && isRight(this.#opened(trial.value))) return trial
+      if (trial && isRight(this.opened(trial.value))) return trial
     }
     return undefined
   }
@@ -490,7 +492,7 @@ export class SchemaWrite {
   async #validated(input: unknown): Promise<{ value: unknown; output: unknown } | undefined> {
     try {
       const result = await this.#schema['~standard'].validate(input)
-      if (result.issues === undefined) return { value: this.#opened(result.value), output: result.value }
+      if (result.issues === undefined) return { value: this.opened(result.value), output: result.value }
       this.#ofSchema ??= { reason: issueText(result), issues: result.issues }
     } catch (cause) {
       this.#ofSchema ??= { reason: `the schema threw ${cause}`, cause }

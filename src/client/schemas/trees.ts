@@ -1,12 +1,10 @@
 /** Values as trees: plain objects and arrays are the branches, and everything else is a leaf. */
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../common/values/realms.js'
+import { isBytes, isDate, isFields, isMap, isSet, setField } from '../../common/values/realms.js'
 import { timeIn } from '../../common/values/same-value.js'
 
 export type Fields = Record<string, unknown>
 
-export function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && isPlainObject(value)
-}
+export { isFields }
 
 /** True for an instance of a program's or a library's class. Built-in ones, such as a Map, have other tags. */
 export function isInstance(value: unknown): value is Fields {
@@ -18,10 +16,45 @@ export function fieldOf(value: unknown, name: string): unknown {
   return isFields(value) && Object.hasOwn(value, name) ? value[name] : undefined
 }
 
-/** An object with the field names of all `sources`, without those whose value is undefined. */
+/** An object with these names, without those whose value is undefined. */
+export function mapNames(names: Iterable<string>, valueAt: (name: string) => unknown): Fields {
+  const fields = {}
+  for (const name of names) {
+    const value = valueAt(name)
+    if (value !== undefined) setField(fields, name, value)
+  }
+  return fields
+}
+
+/** The field names of all `sources`, each once. */
+function namesIn(sources: readonly unknown[]): string[] {
+  let all: string[] = []
+  for (const source of sources) {
+    const names = isFields(source) ? Object.keys(source) : []
+    // Mostly all have the same names in the same order.
+    if (names.some((name, at) => name !== all[at]))
+      all = all.length > 0 ? [...new Set([...all, ...names])] : names
+  }
+  return all
+}
+
+/** `mapNames` with the field names of all `sources`. */
 export function mapFields(sources: readonly unknown[], valueAt: (name: string) => unknown): Fields {
-  const names = [...new Set(sources.filter(isFields).flatMap(Object.keys))]
-  return Object.fromEntries(names.map((name) => [name, valueAt(name)]).filter(([, one]) => one !== undefined))
+  return mapNames(namesIn(sources), valueAt)
+}
+
+/** The fields that are not the same in both. An edit leaves most fields alone, so a walk should visit only these. */
+export function differingNames(one: unknown, other: unknown): string[] {
+  if (!isFields(one) || !isFields(other)) return namesIn([one, other])
+  const [own, others] = [Object.keys(one), Object.keys(other)]
+  const names = own.filter(
+    (name, at) =>
+      !isSame(one[name], name === others[at] || Object.hasOwn(other, name) ? other[name] : undefined),
+  )
+  others.forEach((name, at) => {
+    if (name !== own[at] && !Object.hasOwn(one, name) && other[name] !== undefined) names.push(name)
+  })
+  return names
 }
 
 /** `over`, with the fields of `under` that it lacks, at any depth. */
@@ -33,7 +66,9 @@ export function overlaid(under: unknown, over: unknown): unknown {
 export function mapLeaves(value: unknown, map: (leaf: unknown) => unknown): unknown {
   if (Array.isArray(value)) return value.map((element) => mapLeaves(element, map))
   if (!isFields(value)) return map(value)
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, map)]))
+  const copy = {}
+  for (const name of Object.keys(value)) setField(copy, name, mapLeaves(value[name], map))
+  return copy
 }
 
 /** Shares only the instances of classes with the value. */
@@ -138,11 +173,7 @@ export function isSame(one: unknown, other: unknown): boolean {
   if (one === other || Object.is(one, other)) return true
   if (Array.isArray(one) && Array.isArray(other))
     return one.length === other.length && one.every((element, at) => isSame(element, other[at]))
-  if (isFields(one) && isFields(other))
-    return (
-      Object.keys(one).every((name) => isSame(one[name], fieldOf(other, name))) &&
-      Object.keys(other).every((name) => other[name] === undefined || Object.hasOwn(one, name))
-    )
+  if (isFields(one) && isFields(other)) return differingNames(one, other).length === 0
   // An instance may be circular, so it is not read for a comparison with plain data.
   return isObjectLeaf(one) && isObjectLeaf(other) && fingerprint(one) === fingerprint(other)
 }

@@ -4,7 +4,7 @@
  * Reading is total: any bytes give a value or a MsgpackError; lengths are checked against what is there before memory is taken. Byte strings are views of
  * the input, not copies. Writing gives pieces, so that a large value is passed on as it is.
  */
-import { isBytes } from '../values/realms.js'
+import { isBytes, setField } from '../values/realms.js'
 
 export class MsgpackError extends Error {
   override readonly name = 'MsgpackError'
@@ -235,10 +235,7 @@ export class MsgpackReader {
     for (let left = length; left > 0; left--) {
       const key = this.#name() ?? this.read()
       if (typeof key !== 'string') return this.#mixed(object, key, left)
-      const value = this.read()
-      // Assigning this key would set the prototype.
-      if (key === '__proto__') defineMember(object, key, value)
-      else object[key] = value
+      setField(object, key, this.read())
     }
     this.#depth--
     return object
@@ -262,10 +259,6 @@ export class MsgpackReader {
     this.#depth--
     return map
   }
-}
-
-function defineMember(object: object, key: string, value: unknown): void {
-  Object.defineProperty(object, key, { value, enumerable: true, configurable: true, writable: true })
 }
 
 function asNumber(value: bigint): number | bigint {

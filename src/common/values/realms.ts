@@ -32,5 +32,15 @@ export function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
 export function isPlainObject(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
   // Objects of another realm (an iframe, vm) have an Object.prototype of their own, which inherits from nothing.
-  return prototype === null || Object.getPrototypeOf(prototype) === null
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+/** In place. An assignment to `__proto__` would set the prototype. */
+export function setField(object: Record<string, unknown>, name: string, value: unknown): void {
+  if (name !== '__proto__') object[name] = value
+  else Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true })
+}
+
+export function isFields(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && isPlainObject(value)
 }

@@ -1,6 +1,6 @@
 /** When two forms are certainly one value. A backfill replaces the one with the other, and nodes recognise it by this rule. */
 import { parseTime } from '../encoding/iso-time.js'
-import { isDate, isPlainObject } from './realms.js'
+import { isDate, isFields } from './realms.js'
 
 const WORDS = { true: /^(1|t|true|y|yes|on)$/i, false: /^(0|f|false|n|no|off)$/i }
 
@@ -16,10 +16,6 @@ export function timeIn(value: unknown): number {
   if (typeof value === 'number' || isDate(value)) return +value
   const isWhole = typeof value === 'string' && !/[.,]\d{3}0*[1-9]/.test(value)
   return (isWhole ? parseTime(value) : undefined) ?? Number.NaN
-}
-
-function isFields(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && isPlainObject(value)
 }
 
 /**

@@ -2,7 +2,9 @@
 import test from 'ava'
 import fc from 'fast-check'
 import {
+  copyOf,
   counterparts,
+  differingNames,
   fingerprint,
   isSame,
   origins,
@@ -53,6 +55,21 @@ test('the order of fields and undefined fields make no difference', (t) => {
   const [one, other] = [[{ a: 1, b: 2 }], [{ c: undefined, b: 2, a: 1 }]]
   t.is(fingerprint(one), fingerprint(other))
   t.true(isSame(one, other) && isSame(other, one))
+})
+
+test('differingNames names what is edited, removed or added, in any order of fields', (t) => {
+  const before = { same: { a: [1] }, edited: { a: [1] }, removed: 1, unset: undefined }
+  const after = { added: null, edited: { a: [2] }, same: { a: [1] }, blank: undefined }
+  t.deepEqual(differingNames(before, after), ['edited', 'removed', 'added'])
+  t.deepEqual(differingNames(undefined, { a: 1 }), ['a'])
+})
+
+test('names that every object inherits are fields like any other', (t) => {
+  const text = '{"__proto__":{},"constructor":1}'
+  t.deepEqual(differingNames(JSON.parse(text), {}), ['__proto__', 'constructor'])
+  t.deepEqual(differingNames({}, JSON.parse(text)), ['__proto__', 'constructor'])
+  t.is(JSON.stringify(copyOf(JSON.parse(text))), text)
+  t.is(JSON.stringify(overlaid(JSON.parse(text), {})), text)
 })
 
 test('a snapshot does not follow later edits of its value', (t) => {
