@@ -38,6 +38,7 @@ import {
 import type { Merge } from './merges.js'
 import { badArgument, checkFields, checkOption, only, ownKey } from './options/arguments.js'
 import type {
+  CallOptions,
   PutOptions,
   Quorum,
   ReadOptions,
@@ -54,7 +55,14 @@ import type { Read, Updated, Versions } from './results.js'
 import type { Writable } from './schemas/types.js'
 import type { Skip, Skipped, Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
-import { type CallReply, type Fields, type Marked, type Written, writtenIn } from './transport/target.js'
+import {
+  type CallReply,
+  type ChangeReply,
+  type Fields,
+  type Marked,
+  type Written,
+  writtenIn,
+} from './transport/target.js'
 import { type NormalizeOptions, namedFields, type ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { Watch, WatchEvent, WatchOptions } from './watch/watch.js'
@@ -116,13 +124,32 @@ export async function asOneCall<Result>(
   }
 }
 
-/** The fields of the op `watch`, without the bucket. */
-export function watchFields(options: WatchOptions<Key>): Fields {
-  const { key, prefix, initial, cursor } = options
+/** The fields of the op `watch`, and the options that are left for the call. */
+export function watchRequest(ofBucket: Fields, options: WatchOptions<Key>): [Fields, CallOptions] {
+  const { key, prefix, initial, cursor, ...rest } = options
   checkOption('prefix', prefix, key === undefined, 'left out with a key')
   // A key that is undefined by mistake must not widen the watch to the whole bucket.
   const keys = prefix === undefined && 'key' in options ? { key } : { prefix }
-  return { ...keys, initial: initial ?? true, cursor: cursor ?? undefined }
+  return [{ ...ofBucket, ...keys, initial: initial ?? true, cursor: cursor ?? undefined }, rest]
+}
+
+/** A watch whose changes have the fields that `readOf` gives. If that rejects, the event has the type `error`. */
+export function watchOf<Watched extends Key, Shown>(
+  caller: Caller,
+  fields: Fields,
+  rest: CallOptions,
+  readOf: (key: Key, reply: ChangeReply, deadline: Deadline) => Promise<Shown>,
+) {
+  const key = fields.key as Watched | undefined
+  return caller.watch(fields, rest, async (reply, cursor) => {
+    const changed = key ?? reply.key
+    try {
+      const read = await readOf(changed, reply, caller.deadline(rest))
+      return { type: 'change' as const, key: key ?? (keyText(changed) as Watched), ...read, cursor }
+    } catch (error) {
+      return { type: 'error' as const, key: changed, error: error as Error, cursor }
+    }
+  })
 }
 
 /** A write whose error says under which name to repeat it. */
@@ -399,31 +426,13 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     options: WatchOptions<Watched> = {},
   ): Watch<WatchEvent<Value, Watched>> {
     checkOptions(TAKES.bucket.watch, options)
-    const fields = { bucket: this.#name, ...watchFields(options) }
-    const { key, prefix, initial, cursor, ...rest } = options
-    return this.#watch(fields, rest)
+    return this.#watch(...watchRequest({ bucket: this.#name }, options))
   }
 
-  #watch<Watched extends Key>(
-    fields: Fields,
-    rest: WatchOptions<Watched>,
-  ): Watch<WatchEvent<Value, Watched>> {
-    const key = fields.key as Watched | undefined
-    return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
-      const changed = key ?? reply.key
-      try {
-        const all = await this.reader.versions(changed, reply, this.#caller.deadline(rest))
-        const shown = key ?? (keyText(changed) as Watched)
-        return {
-          type: 'change',
-          key: shown,
-          versions: all.versions,
-          cursor,
-          ...this.reader.toRead(changed, all),
-        }
-      } catch (error) {
-        return { type: 'error', key: changed, error: error as Error, cursor }
-      }
+  #watch<Watched extends Key>(fields: Fields, rest: CallOptions): Watch<WatchEvent<Value, Watched>> {
+    return watchOf(this.#caller, fields, rest, async (key, reply, deadline) => {
+      const all = await this.reader.versions(key, reply, deadline)
+      return { versions: all.versions, ...this.reader.toRead(key, all) }
     })
   }
 

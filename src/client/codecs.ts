@@ -64,6 +64,11 @@ function packed(value: unknown): Uint8Array {
   return concatBytes(writer.take())
 }
 
+/** Of a name or a key. */
+export function bytesOf(name: unknown): Uint8Array {
+  return typeof name === 'string' ? encoder.encode(name) : (name as Uint8Array)
+}
+
 export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0]!
   const all = new Uint8Array(pieces.reduce((length, piece) => length + piece.length, 0))

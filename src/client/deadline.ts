@@ -1,7 +1,7 @@
 /** Timeouts and abort signals. A Deadline covers a whole call: queueing, all attempts, and the application's callbacks. */
 
 import { isPromise } from '../common/values/realms.js'
-import { RotundaError } from './errors.js'
+import { type RotundaError, timedOut } from './errors.js'
 import { checkOption } from './options/arguments.js'
 import type { CapturedContext, Platform, Timer } from './platform.js'
 
@@ -90,7 +90,7 @@ export class Deadline {
 
   #timeoutError(): RotundaError {
     const message = `the application's callback took longer than ${this.timeoutMs} ms; nothing was written`
-    return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
+    return timedOut(message)
   }
 
   /** Races the work against the deadline and the signal. */

@@ -164,3 +164,11 @@ export function checkSize(what: string, gotBytes: number, limitBytes: number): v
   const message = `${what} has at most ${limitBytes} bytes, this one ${gotBytes}; nothing was sent`
   throw new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes, gotBytes } })
 }
+
+export function timedOut(message: string, options?: ErrorOptions): RotundaError {
+  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }, options)
+}
+
+export function hasCode(error: unknown, code: RotundaError['code']): error is RotundaError {
+  return error instanceof RotundaError && error.code === code
+}

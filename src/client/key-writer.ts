@@ -1,6 +1,6 @@
 /** How a bucket sends its writes. Plain keys have the writer here, documents the one in documents/document-writer.ts. */
 import type { Deadline } from './deadline.js'
-import { RotundaError } from './errors.js'
+import { hasCode } from './errors.js'
 import type { KeyReader } from './key-reader.js'
 import type { Quorum } from './options/call-options.js'
 import type { Base, Draft, SetValue } from './queue/key-work.js'
@@ -24,7 +24,7 @@ export interface KeyWriter {
 const MAX_MERGES = 16
 
 function isAtSiblingCap(error: unknown): boolean {
-  return error instanceof RotundaError && error.code === 'TOO_MANY_SIBLINGS' && !error.isIndeterminate
+  return hasCode(error, 'TOO_MANY_SIBLINGS') && !error.isIndeterminate
 }
 
 /** The fields that give a write the expiry of what was read. A new key gets the bucket's default. */

@@ -139,7 +139,3 @@ export class AtomicKey {
     ) as Promise<AtomicReply>
   }
 }
-
-export function timedOut(message: string, options?: ErrorOptions): RotundaError {
-  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }, options)
-}

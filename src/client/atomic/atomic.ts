@@ -1,7 +1,7 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/develop/atomic-keys.md. */
 import { lockIn } from '../../common/values/lock-value.js'
 import { isPromise } from '../../common/values/realms.js'
-import { asOneCall, ttlField, watchFields } from '../bucket.js'
+import { asOneCall, ttlField, watchOf, watchRequest } from '../bucket.js'
 import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
@@ -25,7 +25,6 @@ import {
 } from '../many-keys/indexes.js'
 import {
   type CountOptions,
-  keyText,
   type Listable,
   Listing,
   type ListOptions,
@@ -456,9 +455,7 @@ export class AtomicKeys<Value, Input = never> {
     options: WatchOptions<Watched> = {},
   ): Watch<AtomicWatchEvent<Value, Watched>> {
     checkOptions(TAKES.atomic.watch, options)
-    const fields = { bucket: this.#name, atomic: true, ...watchFields(options) }
-    const { key, prefix, initial, cursor, ...rest } = options
-    return this.#watch(fields, rest)
+    return this.#watch(...watchRequest({ bucket: this.#name, atomic: true }, options))
   }
 
   /** As the mirror of a plain bucket. */
@@ -468,20 +465,7 @@ export class AtomicKeys<Value, Input = never> {
   }
 
   #watch<Watched extends Key>(fields: Fields, rest: CallOptions): Watch<AtomicWatchEvent<Value, Watched>> {
-    const key = fields.key as Watched | undefined
-    return this.#caller.watch(
-      fields,
-      rest,
-      async (reply, cursor): Promise<AtomicWatchEvent<Value, Watched>> => {
-        const changed = key ?? reply.key
-        try {
-          const read = await this.#toRead(changed, reply, this.#caller.deadline(rest))
-          return { type: 'change', key: key ?? (keyText(changed) as Watched), ...read, cursor }
-        } catch (error) {
-          return { type: 'error', key: changed, error: error as Error, cursor }
-        }
-      },
-    )
+    return watchOf(this.#caller, fields, rest, (key, reply, deadline) => this.#toRead(key, reply, deadline))
   }
 
   /** @internal For the stores, whose calls are series of calls. */

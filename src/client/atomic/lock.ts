@@ -12,12 +12,12 @@ import { DEFAULT_LEASE_MS } from '../../common/values/lock-value.js'
 import { asOneCall, ttlField } from '../bucket.js'
 import { closedError, type GoOn, RELEASING } from '../closing.js'
 import { type Deadline, onAbort } from '../deadline.js'
-import { amended, RotundaError } from '../errors.js'
+import { amended, hasCode, RotundaError, timedOut } from '../errors.js'
 import { checkOption } from '../options/arguments.js'
 import type { CallOptions } from '../options/call-options.js'
 import type { Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
-import { type AtomicKey, timedOut } from './atomic-key.js'
+import type { AtomicKey } from './atomic-key.js'
 
 export interface Lock extends AsyncDisposable {
   /** A fencing token: greater than that of every earlier holder. Give it to what the lock protects. */
@@ -84,7 +84,7 @@ export async function acquireLock(
 
 /** TIMEOUT says that another holds the lock, so a majority that does not answer gets another code. */
 function asUnserved(error: unknown): never {
-  if (!(error instanceof RotundaError) || error.code !== 'TIMEOUT' || error.attempts.length === 0) throw error
+  if (!hasCode(error, 'TIMEOUT') || error.attempts.length === 0) throw error
   const message = `no majority of the lock's owners has answered: ${error.message}`
   throw amended(error, { code: 'QUORUM_UNMET', message })
 }

@@ -15,7 +15,15 @@ import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../caller.js'
 import { CODECS, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { amended, asIndeterminate, RotundaError, repeatableAs, SiblingsError } from '../errors.js'
+import {
+  amended,
+  asIndeterminate,
+  hasCode,
+  RotundaError,
+  repeatableAs,
+  SiblingsError,
+  timedOut,
+} from '../errors.js'
 import { BESIDE_DOCUMENT, type KeyReader } from '../key-reader.js'
 import type { DocumentChange } from '../queue/key-work.js'
 import { ChangeEdit } from '../schemas/change-edit.js'
@@ -58,7 +66,7 @@ function removes({ remove, set }: Fields): boolean {
 }
 
 function withScope(error: unknown): never {
-  if (!(error instanceof RotundaError) || error.code !== 'FORBIDDEN') throw error
+  if (!hasCode(error, 'FORBIDDEN')) throw error
   const message = `a change through a schema reads the document. Give the token the scope read, or use a bucket without the schema: ${error.message}`
   throw amended(error, { message })
 }
@@ -136,7 +144,7 @@ export class CheckedChange {
         known.lost()
         if (deadline.leftMs < platform.monotonicMs() - startMs + MAX_PAUSE_MS) {
           const message = `the document kept changing while the schema checked this change (runs: ${runs + 1}). Change so busy a document through a bucket without the schema`
-          throw failed(new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
+          throw failed(timedOut(message))
         }
         if (runs > 0) await deadline.pause(backoffMs(runs, 1, MAX_PAUSE_MS) * platform.random())
       }

@@ -4,7 +4,7 @@ import { decoder, encoder } from '../../common/encoding/msgpack.js'
 import { queueIdOf } from '../bucket.js'
 import { concatBytes } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { checkSize, RotundaError } from '../errors.js'
+import { checkSize, hasCode, type RotundaError } from '../errors.js'
 import type { KeyReader } from '../key-reader.js'
 import { type KeyWriter, PutWriter } from '../key-writer.js'
 import type { Quorum } from '../options/call-options.js'
@@ -100,8 +100,7 @@ export class DocumentWriter<Document> implements KeyWriter {
     try {
       return writtenIn(await this.change(key, text, how, deadline))
     } catch (error) {
-      if (error instanceof RotundaError && error.code === 'TOO_LARGE' && !error.isIndeterminate)
-        return undefined
+      if (hasCode(error, 'TOO_LARGE') && !error.isIndeterminate) return undefined
       throw error
     }
   }

@@ -1,8 +1,8 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
-import { encoder } from '../../common/encoding/msgpack.js'
 import type { Caller } from '../caller.js'
 import type { GoOn } from '../closing.js'
+import { bytesOf } from '../codecs.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { CodecError } from '../errors.js'
 import { checkOption } from '../options/arguments.js'
@@ -377,8 +377,7 @@ async function leaveOut(
 
 /** These texts compare as the bytes of their keys do. */
 function hexOf(key: Key): string {
-  const bytes = typeof key === 'string' ? encoder.encode(key) : key
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+  return Array.from(bytesOf(key), (byte) => byte.toString(16).padStart(2, '0')).join('')
 }
 
 /** No cursor of a node has a dot. Anything malformed is left to the node to refuse. */

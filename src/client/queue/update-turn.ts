@@ -9,7 +9,7 @@ import { backoffMs } from '../../common/backoff.js'
 import { boundInTurns } from '../async-context.js'
 import type { Deadline } from '../deadline.js'
 import { addUpToRewrite } from '../documents/document-update.js'
-import { amended, RotundaError } from '../errors.js'
+import { amended, hasCode, RotundaError, timedOut } from '../errors.js'
 import type { Platform } from '../platform.js'
 import { type CallReply, versionsOf, type Written } from '../transport/target.js'
 import type { CallbackGuard } from './callback-guard.js'
@@ -55,8 +55,7 @@ export const MERGE_ADVICE = 'To merge instead, use rerun: false, or change on a 
 
 /** Adds to the timeout of an update that has run in vain why it has, and what else its caller can do. */
 export function explained({ work, staleRuns, deadline }: Job, error: unknown, lastRunMs: number): unknown {
-  if (work.kind !== 'update' || !staleRuns || !(error instanceof RotundaError) || error.code !== 'TIMEOUT')
-    return error
+  if (work.kind !== 'update' || !staleRuns || !hasCode(error, 'TIMEOUT')) return error
   const advice = work.holds === 'atomic' ? '' : `. ${MERGE_ADVICE}`
   const cause =
     lastRunMs > deadline.timeoutMs / 3
@@ -176,7 +175,7 @@ export class UpdateTurn {
     }
     if (hasEarlierFailed) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
-      this.#queue.reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
+      this.#queue.reject(job, timedOut(message))
     } else if (draft && this.#queue.has(job))
       drafts.push({ job, versions: writing ? [before!] : versionsOf(read), ...draft })
     else if (this.#queue.has(job)) {
@@ -239,10 +238,6 @@ export class UpdateTurn {
     job.known = job.staleRuns % 2 === 1 ? refusal : undefined
     if (job.deadline.leftMs > this.#platform.monotonicMs() - this.#queue.readMs + MAX_RERUN_PAUSE_MS)
       this.#queue.wait(job)
-    else
-      this.#queue.reject(
-        job,
-        new RotundaError({ code: 'TIMEOUT', message: 'nothing was written', isRetryable: true }),
-      )
+    else this.#queue.reject(job, timedOut('nothing was written'))
   }
 }

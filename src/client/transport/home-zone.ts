@@ -7,7 +7,7 @@
  */
 
 import { md5Top32 } from '../../common/encoding/md5.js'
-import { encoder } from '../../common/encoding/msgpack.js'
+import { bytesOf } from '../codecs.js'
 import type { Fields } from './target.js'
 
 export interface Placed {
@@ -80,6 +80,6 @@ export function inZoneOf<Node extends Placed>(nodes: readonly Node[], leader = n
 export function inZoneOfKey<Node extends Placed>(nodes: readonly Node[], { key }: Fields): readonly Node[] {
   const placed = nodes.filter(({ zone }) => zone !== undefined)
   if (key === undefined || placed.length < 2) return nodes
-  const hash = md5Top32(typeof key === 'string' ? encoder.encode(key) : (key as Uint8Array))
+  const hash = md5Top32(bytesOf(key))
   return inZoneOf(nodes, placed[hash % placed.length])
 }

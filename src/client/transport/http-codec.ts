@@ -3,7 +3,7 @@
 import { encoder } from '../../common/encoding/msgpack.js'
 import type { ErrorCode } from '../../common/errors.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
-import { concatBytes } from '../codecs.js'
+import { bytesOf, concatBytes } from '../codecs.js'
 import { LONG_BODY_BYTES } from '../platform.js'
 import type { Fields, RawVersion, Reply } from './target.js'
 
@@ -34,10 +34,6 @@ function base64url(bytes: Uint8Array): string {
 
 function fromBase64(text: string): Uint8Array {
   return fromLatin1(atob(text.replaceAll('-', '+').replaceAll('_', '/')))
-}
-
-export function bytesOf(name: unknown): Uint8Array {
-  return typeof name === 'string' ? encoder.encode(name) : (name as Uint8Array)
 }
 
 /** Uses base64url, which can express every key and which proxies do not rewrite. */

@@ -4,20 +4,11 @@
  */
 
 import { md5Top32 } from '../../common/encoding/md5.js'
+import { bytesOf } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import type { Platform, Timer } from '../platform.js'
 import { DISTANCE_PINGS } from './home-zone.js'
-import {
-  bytesOf,
-  errorOf,
-  foreignReply,
-  isOfType,
-  pathOf,
-  replyIn,
-  replyOf,
-  requestOf,
-  urlOf,
-} from './http-codec.js'
+import { errorOf, foreignReply, isOfType, pathOf, replyIn, replyOf, requestOf, urlOf } from './http-codec.js'
 import { NodeChoice } from './node-choice.js'
 import { LEAVES_SICK_NODE, NodeStanding } from './node-health.js'
 import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
