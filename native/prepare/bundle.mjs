@@ -61,12 +61,20 @@ function entryPoints() {
   ])
 }
 
+/** The core begins with these folders of the client. Related code that stands together compresses better for browsers. */
+const FIRST_FOLDERS = ['schemas', 'options', 'transport', 'watch', 'many-keys', 'queue', 'documents']
+
 /** By module of the core: each of its exports, with the name that it has there. */
 async function coreModules() {
   const entryPoints = [path.join(COMPILED, 'client', 'browser.js')]
   const graph = await build({ ...OPTIONS, entryPoints, bundle: true, metafile: true })
   const files = Object.keys(graph.metafile.inputs).filter((file) => !/\/browser[\w-]*\.js$/.test(file))
-  const { metafile } = await build({ ...OPTIONS, entryPoints: files, metafile: true })
+  const first = FIRST_FOLDERS.flatMap((folder) => files.filter((file) => file.includes(`/client/${folder}/`)))
+  const { metafile } = await build({
+    ...OPTIONS,
+    entryPoints: [...new Set([...first, ...files])],
+    metafile: true,
+  })
   return new Map(
     Object.values(metafile.outputs).map(({ entryPoint, exports }, at) => [
       path.join(ROOT, entryPoint),
