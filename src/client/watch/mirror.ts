@@ -318,9 +318,9 @@ class LiveCopy<Value> implements Mirror<Value> {
     if (!event.found || (expiryMs !== undefined && expiryMs <= this.#watch.platform.wallMs()))
       return this.#remove(key)
     this.#expiries.set(key, expiryMs)
-    // The etag stays when a sibling expires. An atomic key has only a version.
+    // The etag may stay when a sibling expires. An atomic key has only a version, and a brief change has no times.
     const { version } = event as { version?: number }
-    const digest = `${version ?? event.etag ?? event.context} ${event.versions?.map(({ writtenAt }) => +writtenAt)}`
+    const digest = `${version ?? event.etag ?? event.context} ${event.versions?.length}`
     if (this.#digests.get(key) === digest) return
     this.errors.delete(key)
     this.#digests.set(key, digest)

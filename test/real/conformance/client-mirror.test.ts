@@ -60,6 +60,22 @@ test('after a restart a mirror keeps what it has, and drops what is gone at read
   t.is(told.length, 4)
 })
 
+test('a restart between full and brief changes tells only of a sibling that has expired', async (t) => {
+  const [only] = versionsOf(change('a') as ChangeReply)
+  const { value, contentType } = only!
+  const brief = (key: string) => ({ ...change(key), context: undefined, versions: [{ value, contentType }] })
+  const { db, streams } = played(t, [
+    [RESTART, change('a'), { ...change('b'), versions: [only!, only!] }, READY],
+    [RESTART, brief('a'), brief('b'), change('c'), READY] as Reply[],
+  ])
+  const mirror = await db.bucket<string>('b', { codec: 'text', merge: (values) => values.join() }).mirror()
+  const told: string[] = []
+  mirror.subscribe((key) => told.push(key))
+  streams[0]!.send(error('NOT_READY'))
+  await until(() => told.includes('c'))
+  t.deepEqual(told, ['b', 'c'])
+})
+
 test('a mirror is current again after a reconnect without a restart', async (t) => {
   const { bucket, streams } = played(t, [[RESTART, READY], [change('a')]])
   const mirror = await bucket.mirror()
