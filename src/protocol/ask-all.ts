@@ -13,6 +13,8 @@ export interface Asking<Type extends Message['type']> {
   /** Ends it early. It is asked after each answer or loss of a member, and often from `patientUntilMs` on. */
   isEnough?(answers: Answers<Type>, awaited: readonly string[], nowMs: number): boolean
   readonly patientUntilMs?: number
+  /** Asked too, if the answers are not enough at `patientUntilMs` or when no more can come. */
+  readonly reserves?: readonly string[]
 }
 
 type Outcome<Type extends Message['type']> = { status: 'ok'; answers: Answers<Type>; isLate: boolean }
@@ -22,6 +24,8 @@ export class AskAll<Type extends Message['type']> implements StateMachine<Outcom
   readonly deadlineMs: number
   readonly lateMs: number
   readonly #asking: Asking<Type>
+  readonly #reserves: string[]
+  readonly #asked = new Set<string>()
   readonly #awaited = new Set<string>()
   readonly #answers = new Map<string, Message & { type: Type }>()
 
@@ -30,32 +34,38 @@ export class AskAll<Type extends Message['type']> implements StateMachine<Outcom
     this.deadlineMs = asking.deadlineMs
     this.lateMs = asking.patientUntilMs ?? Number.POSITIVE_INFINITY
     this.#asking = asking
+    this.#reserves = [...(asking.reserves ?? [])]
   }
 
   start(nowMs: number, out: Effect<Outcome<Type>>[]): void {
-    for (const to of this.#asking.members) {
-      const message = this.#asking.question(this.id, to)
-      this.#awaited.add(to)
-      out.push({ kind: 'send', conversation: this.id, to, message })
-    }
+    this.#ask(this.#asking.members, out)
     this.step({ kind: 'late' }, nowMs, out)
   }
 
   step(input: Input, nowMs: number, out: Effect<Outcome<Type>>[]): void {
-    const { members, answerTypes, isEnough } = this.#asking
+    const { answerTypes, isEnough } = this.#asking
     if ('to' in input && !this.#awaited.delete(input.to)) return
     if (input.kind === 'answer') {
       const message = input.message as Message & { type: Type }
-      if (!answerTypes.includes(message.type) || !members.includes(input.from)) return
+      if (!answerTypes.includes(message.type) || !this.#asked.has(input.from)) return
       this.#awaited.delete(input.from)
       this.#answers.set(input.from, message)
     }
-    if (this.#awaited.size === 0 || isEnough?.(this.#answers, [...this.#awaited], nowMs))
-      this.#end(false, out)
+    if (isEnough?.(this.#answers, [...this.#awaited], nowMs)) return this.#end(false, out)
+    if (this.#awaited.size === 0 || nowMs >= this.lateMs) this.#ask(this.#reserves.splice(0), out)
+    if (this.#awaited.size === 0) this.#end(false, out)
   }
 
   expire(_nowMs: number, out: Effect<Outcome<Type>>[]): void {
     this.#end(true, out)
+  }
+
+  #ask(members: readonly string[], out: Effect<Outcome<Type>>[]): void {
+    for (const to of members) {
+      this.#asked.add(to)
+      this.#awaited.add(to)
+      out.push({ kind: 'send', conversation: this.id, to, message: this.#asking.question(this.id, to) })
+    }
   }
 
   #end(isLate: boolean, out: Effect<Outcome<Type>>[]): void {

@@ -108,8 +108,6 @@ export class QuorumReads implements Service {
   readonly #deps: QuorumReadsDeps
   readonly #keyJobs: Jobs
   readonly #pageJobs: Jobs
-  /** Until then scans spare no member. */
-  #asksAllUntilMs = 0
 
   constructor(deps: QuorumReadsDeps) {
     this.#deps = deps
@@ -244,17 +242,17 @@ export class QuorumReads implements Service {
 
   /**
    * Merges the rows of the scope's members, up to where the shortest unfinished answer ends. After the first page it asks
-   * only a majority, as a listing does, until that fails or is slow.
+   * only a majority, as a listing does, and the others too if that fails or is slow.
    */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
     const { clock, membership, peers, spareMembers } = this.#deps
     const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
     const { ring } = scope
     const nowMs = clock.monotonicMs()
-    const maySpare = after.length > 0 && r === 'quorum' && nowMs >= this.#asksAllUntilMs
+    const maySpare = after.length > 0 && r === 'quorum'
     const all = { scope, members: scope.members, voters: scope.owners }
     const members = maySpare ? spareMembers.leaveOut(all, nowMs) : scope.members
-    const spares = members.length < scope.members.length
+    const reserves = scope.members.filter((member) => !members.includes(member))
     const digest = digestToAsk(ring)
     const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / scope.members.length)
     const question = (id: number) =>
@@ -274,10 +272,6 @@ export class QuorumReads implements Service {
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
       const page = hasQuorum(answers) ? mergePages(range, pages) : FAILED
-      if (page === FAILED && spares) {
-        this.#asksAllUntilMs = this.#deadlineMs
-        return this.#scan(range, after, done)
-      }
       if (!isAtomicBucket(range.bucket)) return done(page)
       // While a partition moves, one vote may be in two copies.
       const isAtRest = membership.ring === ring && !isMoving(scope)
@@ -294,8 +288,8 @@ export class QuorumReads implements Service {
     const patientUntilMs = nowMs + limits.stragglerMs
     const mayAnswer = (id: string) => !peers.health.isSick(id) && (id === membership.self || peers.isUp(id))
     const isEnough: Asking<'watchRows'>['isEnough'] = (answers, awaited, atMs) =>
-      (atMs >= patientUntilMs || !awaited.some(mayAnswer)) && (spares || hasQuorum(answers))
-    this.#ask({ members, question, answerTypes: ['watchRows'], isEnough, patientUntilMs }, answered)
+      (atMs >= patientUntilMs || !awaited.some(mayAnswer)) && hasQuorum(answers)
+    this.#ask({ members, reserves, question, answerTypes: ['watchRows'], isEnough, patientUntilMs }, answered)
   }
 
   /** Reads the keys in the order of their changes until the page is full. A log is covered up to its first unread key. */
@@ -341,8 +335,12 @@ export class QuorumReads implements Service {
     done: (answers: Answers<Type>) => void,
   ): void {
     const { clock, conversations, isConnected } = this.#deps
-    const members = asking.members.filter(isConnected)
-    const machine = new AskAll(conversations.nextId(), { ...asking, members, deadlineMs: this.#deadlineMs })
+    const machine = new AskAll(conversations.nextId(), {
+      ...asking,
+      members: asking.members.filter(isConnected),
+      reserves: asking.reserves?.filter(isConnected) ?? [],
+      deadlineMs: this.#deadlineMs,
+    })
     conversations.begin(machine, clock.monotonicMs(), (asked) =>
       done(asked.status === 'ok' ? asked.answers : new Map()),
     )

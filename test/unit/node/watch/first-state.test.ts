@@ -71,6 +71,25 @@ test('later pages ask only a majority, and all members if one of those is silent
   t.deepEqual([...watch()], KEYS)
 })
 
+test('a slow page is kept, and no member is asked for it twice', (t) => {
+  const { cluster, host, watch } = formed()
+  for (const key of KEYS) cluster.write(host, 'put', key)
+  const asked: string[] = []
+  const held: (() => void)[] = []
+  cluster.filter((message, _, to, send) => {
+    if (message.type !== 'watchScan' || message.after.length === 0) return false
+    asked.push(`${to.name} ${Buffer.from(message.after)}`)
+    held.push(send)
+    return true
+  })
+  const found = watch()
+  t.deepEqual(asked, [...new Set(asked)])
+  cluster.filter()
+  held[0]!()
+  cluster.wait(1_000)
+  t.deepEqual([...found], KEYS)
+})
+
 test.serial('a watch reads only those atomic keys whose rows differ or have expired', (t) => {
   const { cluster, host, watch } = formed()
   const put = (key: string, ttlMs: number) => {
