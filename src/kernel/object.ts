@@ -537,9 +537,9 @@ export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
   return earliest
 }
 
-/** The wall time from which the object at `at` has only tombstones and expired versions: 0 or Infinity if time does not matter. */
-export function objectEndMs(bytes: Uint8Array, at = 0): number {
-  const reader = pastClock(bytes, at)
+/** The wall time from which the object has only tombstones and expired versions: 0 or Infinity if time does not matter. */
+export function objectEndMs(bytes: Uint8Array): number {
+  const reader = pastClock(bytes, 0)
   let latest = 0
   for (let left = countOf(reader); left > 0; left--) {
     const next = reader.varint() + reader.at

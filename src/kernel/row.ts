@@ -5,14 +5,7 @@
 
 import { groupOfKey, isGroupedBucket } from '../common/groups.js'
 import { binding, KernelError, outcome, wholeNumber } from './binding.js'
-import {
-  ACTOR_BYTES,
-  earliestExpiryMs,
-  liveFrom,
-  objectEndMs,
-  summarizeValues,
-  type ValueSummary,
-} from './object.js'
+import { ACTOR_BYTES, earliestExpiryMs, liveFrom, summarizeValues, type ValueSummary } from './object.js'
 
 const KEY_HEAD_BYTES = 3
 const MAX_BUCKET_BYTES = 255
@@ -248,11 +241,6 @@ export function isLiveRow(row: Uint8Array): boolean {
 /** The earliest expiry time in a row, in wall milliseconds; 0 if no version expires. */
 export function rowExpiryMs(row: Uint8Array): number {
   return earliestExpiryMs(row, objectAt(row))
-}
-
-/** See `objectEndMs`. */
-export function rowEndMs(row: Uint8Array): number {
-  return objectEndMs(row, objectAt(row))
 }
 
 /** Sums up the values of a row's object in `out`. */

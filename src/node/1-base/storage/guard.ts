@@ -92,8 +92,9 @@ export class StorageGuard {
   readonly #turn: TurnQueue
   readonly #engine: OwnedEngine
   readonly #cache: RowCache
-  readonly #ranges: RangeCache
   readonly #liveKeys: LiveKeys
+  /** All caches of index rows. They hear of the same events. */
+  readonly #keyCaches: readonly Pick<RangeCache, 'committed' | 'clear'>[]
   /** In the modes `buffered` and `memory` only. */
   readonly #buffer: WriteBuffer | undefined
   readonly #commits: CommitQueue
@@ -153,8 +154,8 @@ export class StorageGuard {
     this.#turn = turn
     this.#engine = engine
     this.#cache = cache
-    this.#ranges = ranges
     this.#liveKeys = new LiveKeys(options.cacheBytes * LIVE_KEYS_SHARE, clock)
+    this.#keyCaches = [ranges, this.#liveKeys]
     this.#buffer = buffer
     this.#commits = commits
     const reading = { engine, threads: new ReadThreads(engine, turn), turn, commits, bounds, damage, mayRead }
@@ -559,8 +560,7 @@ export class StorageGuard {
   }
 
   #committed({ writes }: InFlightBatch, batch: readonly BatchOperation[]): void {
-    this.#ranges.committed(batch)
-    this.#liveKeys.committed(batch)
+    for (const keys of this.#keyCaches) keys.committed(batch)
     const { stats } = this
     stats.commits++
     let bytes = 0
@@ -623,8 +623,7 @@ export class StorageGuard {
     countRepaired(this.stats, report.mended)
     this.#epoch = { boot, incarnation, lost }
     this.#failedFlight = undefined
-    this.#ranges.clear()
-    this.#liveKeys.clear()
+    for (const keys of this.#keyCaches) keys.clear()
     this.#cache.clear()
     this.#commits.resume(lastCommit, this.#epoch)
     this.#commits.restore(this.#buffer?.takeKept() ?? [])
@@ -685,8 +684,7 @@ export class StorageGuard {
     this.#state = state
     const rows = this.#buffer?.abandon() ?? 0
     if (rows > 0) this.#ports.log.error('storage-buffer-lost', { rows })
-    this.#ranges.clear()
-    this.#liveKeys.clear()
+    for (const keys of this.#keyCaches) keys.clear()
     this.#cache.clear()
     for (const done of this.#whenClosed.splice(0)) done()
   }

@@ -6,9 +6,10 @@
  * clock is set back.
  */
 import { latin1 } from '../../../common/encoding/bytes.js'
-import { ROW_FLAGS, rowEndMs, rowFlags } from '../../../kernel/index.js'
+import { decodeObject, objectEndMs, ROW_FLAGS, rowFlags, rowObject } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { BatchOperation } from '../../../ports/engine.js'
+import { isDocument } from '../../../protocol/documents/origins.js'
 import { indexKeyOf } from './format.js'
 import { RangeCache } from './range-cache.js'
 import type { RowRead, WriteOperation } from './types.js'
@@ -36,15 +37,18 @@ export class LiveKeys {
     return isQuery ? this.#entries : this.#keys
   }
 
+  /** Each index row that is written may be live, until `rowCommitted` knows better. A repair writes one without its row. */
   committed(batch: readonly BatchOperation[]): void {
+    this.#keys.committed(batch)
     this.#entries.committed(batch)
   }
 
   rowCommitted(operation: WriteOperation & { type: 'row' | 'drop' }): void {
-    const mayLive = () => operation.type === 'row' && !this.#hasEnded(operation.row)
-    if (!this.#keys.isEmpty) this.#keys.changed([latin1(indexKeyOf(operation.rowKey)), mayLive()])
+    const { rowKey, entries, before } = operation
+    const mayLive = (isQuery: boolean) => operation.type === 'row' && !this.#hasEnded(operation.row, isQuery)
+    if (!this.#keys.isEmpty) this.#keys.changed([latin1(indexKeyOf(rowKey)), mayLive(false)])
     // A commit names only the entries that change, so nothing tells where the others of this row stand.
-    if (operation.entries && !this.#entries.isEmpty && this.#hasEnded(operation.before) && mayLive())
+    if (entries && !this.#entries.isEmpty && this.#hasEnded(before, true) && mayLive(true))
       this.#entries.clear()
   }
 
@@ -53,8 +57,19 @@ export class LiveKeys {
     this.#entries.clear()
   }
 
-  #hasEnded(row: RowRead): boolean {
-    if (typeof row !== 'object' || row.length === 0) return false
-    return (rowFlags(row) & ROW_FLAGS.INCOMPLETE) === 0 && rowEndMs(row) <= this.#endedByMs
+  #hasEnded(row: RowRead, isQuery: boolean): boolean {
+    if (typeof row !== 'object') return false
+    const incomplete = (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
+    return hasEndedBy(this.#endedByMs, { object: rowObject(row), incomplete }, isQuery)
   }
+}
+
+/** A query needs the entries of an expired document: a version with other terms, on another owner, may extend it. */
+export function hasEndedBy(
+  wallMs: number,
+  { object, incomplete }: { readonly object: Uint8Array | undefined; readonly incomplete: boolean },
+  isQuery: boolean,
+): boolean {
+  if (object === undefined || object.length === 0 || incomplete || objectEndMs(object) > wallMs) return false
+  return !isQuery || !decodeObject(object).siblings.some(isDocument)
 }

@@ -2,18 +2,9 @@
 
 import { compareShort, latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import {
-  DIGEST_BYTES,
-  decodeObject,
-  liveCount,
-  makeRowKeys,
-  objectDigest,
-  objectEndMs,
-  versionDigest,
-} from '../../../kernel/index.js'
+import { DIGEST_BYTES, liveCount, makeRowKeys, objectDigest, versionDigest } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { senderOf } from '../../../protocol/coordinator/list.js'
-import { isDocument } from '../../../protocol/documents/origins.js'
 import { showsConflict, visibleVersions } from '../../../protocol/documents/versions.js'
 import { placesByGroup, rowKeyIn } from '../../../protocol/groups/layout.js'
 import { indexName } from '../../../protocol/indexes/definitions.js'
@@ -33,7 +24,13 @@ import {
 } from '../../../wire/messages.js'
 import type { PositionSpan } from '../../../wire/scans.js'
 import type { MessageHandlers, Service } from '../../1-base/service.js'
-import type { FirstKey, IndexPage, IndexRange, StorageGuard } from '../../1-base/storage/index.js'
+import {
+  type FirstKey,
+  hasEndedBy,
+  type IndexPage,
+  type IndexRange,
+  type StorageGuard,
+} from '../../1-base/storage/index.js'
 import type { Build } from '../../2-local/replica/index-builds.js'
 import { PageTime } from '../../2-local/replica/page-time.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../../2-local/replica/replica.js'
@@ -325,12 +322,6 @@ interface Draft {
   ended: number
   /** The last key whose row was read. */
   last: { readonly key: Uint8Array; readonly endedRow: LocalRow | undefined } | undefined
-}
-
-/** A query needs the entries of an expired document: a version with other terms, on another owner, may extend it. */
-function hasEndedBy(wallMs: number, { object, incomplete }: LocalRow, isQuery: boolean): boolean {
-  if (object === undefined || object.length === 0 || incomplete || objectEndMs(object) > wallMs) return false
-  return !isQuery || !decodeObject(object).siblings.some(isDocument)
 }
 
 function isFull({ question: { valueBytes }, limit, keys, liveBytes }: Draft): boolean {

@@ -37,7 +37,7 @@ export const LISTING_CANARIES: readonly Canary[] = [
   {
     name: 'range-cache-ignores-commits',
     description: 'A cached range lacks the keys that were written after its scan.',
-    patches: [{ file: GUARD, find: 'this.#ranges.committed(batch);', replace: '' }],
+    patches: [{ file: GUARD, find: 'keys.committed(batch);', replace: ';' }],
     breaks: ['A1'],
     focus: GROWING,
   },
@@ -62,7 +62,7 @@ export const LISTING_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: GUARD,
-        find: 'this.#failedFlight = undefined;\n        this.#ranges.clear();',
+        find: 'this.#failedFlight = undefined;\n        for (const keys of this.#keyCaches)\n            keys.clear();',
         replace: 'this.#failedFlight = undefined;',
       },
     ],
