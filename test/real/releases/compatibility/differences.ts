@@ -25,6 +25,8 @@ const OPTIONS = 'An unknown or misplaced option is a `TypeError`'
 const PER_FIELD = '`perField` rejects siblings that differ in a field without a function'
 const EXACT = '`update` [is exact by default]'
 const CHECKED = 'Through a schema, a `change` is checked like the `update` that means the same'
+const REMEMBERED = 'Now only other chosen ones displace it.'
+const INVITATIONS = '**`rotunda init`, `invite` and `join`**'
 const TOGETHER = "A client's waiting updates of an atomic key are written together."
 
 /** By file: the tests of 0.10.0 that expect an update to merge by default. */
@@ -114,9 +116,46 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: TOGETHER,
     },
     {
-      file: 'real/conformance/websocket',
-      title: 'the hello, the topology and the status list the same features',
-      announced: '`features` gains `if-unchanged`',
+      file: 'real/conformance/atomic-protocol',
+      title: 'a repeated write counts once, and its refusal says when the key has forgotten it',
+      announced: REMEMBERED,
+    },
+    {
+      file: 'real/conformance/client-atomic-faults',
+      title: 'update does not run again once the key has forgotten its unanswered atomic.create',
+      announced: 'an atomic `create` could be applied twice',
+    },
+    ...['atomic', 'index'].map((kind) => ({
+      file: 'real/conformance/client-close',
+      title: `${kind}: every method has a row`,
+      announced: 'An index has `mirror`',
+    })),
+    {
+      file: 'real/conformance/client-close',
+      title: 'client: every method has a row',
+      internal: 'It lists a method that only buckets call.',
+    },
+    {
+      file: 'real/conformance/client-documents',
+      title: 'return: true reads the document if the answer of the node lacks it',
+      announced: 'those of `change` with `return: true`',
+    },
+    {
+      file: 'real/conformance/http-changes',
+      title: 'a change of a member names it, and says what is to be',
+      announced: 'Over HTTP, add `"loseData":true`.',
+    },
+    ...[
+      ['real/conformance/tokens', 'every route × every caller: what is not allowed is refused'],
+      [
+        'real/conformance/written',
+        'a write that is refused before its handler has written: no, on every route',
+      ],
+    ].map(([file, title]) => ({ file: file!, title: title!, announced: INVITATIONS })),
+    {
+      file: 'unit/cli/cli',
+      title: 'a plan in words, and the request that it is; changes of the cluster',
+      announced: '`rotunda ring copies` and its plan say what a lower N loses.',
     },
     ...['bucket', 'documents'].map((kind) => ({
       file: 'real/conformance/client-close',
