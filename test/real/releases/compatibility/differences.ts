@@ -153,6 +153,11 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       ],
     ].map(([file, title]) => ({ file: file!, title: title!, announced: INVITATIONS })),
     {
+      file: 'real/cluster/data/watch-protocol',
+      title: 'events keep any key and value apart from their own syntax',
+      announced: 'WebSocket, server-sent events and `rotunda watch` take the same options',
+    },
+    {
       file: 'unit/cli/cli',
       title: 'a plan in words, and the request that it is; changes of the cluster',
       announced: '`rotunda ring copies` and its plan say what a lower N loses.',
@@ -387,6 +392,7 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
  */
 export const UNSUPPORTED: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   '0.10.0': {
+    'real/cluster/data/watch-protocol': ['watches are refused while a member runs a build without them'],
     'real/conformance/bulk': [
       'with an older node, *',
       'steps that meet a build without clear go key by key',
