@@ -32,7 +32,7 @@ export interface SessionOptions<Data> {
   /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
   readonly userOf?: (session: Data) => User | null | undefined
   /**
-   * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a login costs the same in a cluster of any size.
+   * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a listing can ask only one user's owners.
    * With `'only'`, `allOf` and `destroyAllOf` skip the ungrouped lists too: set it once no store runs without `groupUsers`. Default: false.
    */
   readonly groupUsers?: boolean | 'only' | undefined

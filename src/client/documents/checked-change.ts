@@ -182,6 +182,7 @@ export class CheckedChange {
     // The client cannot tell which sibling the node changes.
     for (const sibling of siblings)
       if (!isSame(change, (await this.#plan(sibling, false)).change)) {
+        if (this.#isUnconfirmed) return undefined
         const { reader, key, deadline } = this.#call
         const all = await reader.versions(key, read!, deadline)
         throw new SiblingsError(reader.coder.nameOf(key), all.versions, all.context!, BESIDE_DOCUMENT)

@@ -173,7 +173,12 @@ export function isSame(one: unknown, other: unknown): boolean {
   if (one === other || Object.is(one, other)) return true
   if (Array.isArray(one) && Array.isArray(other))
     return one.length === other.length && one.every((element, at) => isSame(element, other[at]))
-  if (isFields(one) && isFields(other)) return differingNames(one, other).length === 0
+  if (isFields(one) && isFields(other))
+    return (
+      Object.keys(one).every((name) =>
+        isSame(one[name], Object.hasOwn(other, name) ? other[name] : undefined),
+      ) && Object.keys(other).every((name) => Object.hasOwn(one, name) || other[name] === undefined)
+    )
   // An instance may be circular, so it is not read for a comparison with plain data.
   return isObjectLeaf(one) && isObjectLeaf(other) && fingerprint(one) === fingerprint(other)
 }

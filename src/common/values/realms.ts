@@ -35,9 +35,9 @@ export function isPlainObject(value: object): boolean {
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** In place. An assignment to `__proto__` would set the prototype. */
+/** In place. An assignment to `__proto__` would set the prototype, and one to `constructor` throws if that is frozen. */
 export function setField(object: Record<string, unknown>, name: string, value: unknown): void {
-  if (name !== '__proto__') object[name] = value
+  if (!(name in Object.prototype)) object[name] = value
   else Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true })
 }
 

@@ -57,7 +57,7 @@ const RETRY_AFTER_SECONDS = 1
  */
 const ONE_WRITE_BYTES = 8 * 1024
 
-/** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
+/** The JSON of an error: code, sentence and numbers. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
   const { help, reason, numbers, fields } = details
   const { message, written } = toldOf({ ...(details as Failure), code }, isWrite)
