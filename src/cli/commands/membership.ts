@@ -8,7 +8,7 @@ import { forecastText, lastCopyText } from '../../common/status/loss-forecast.js
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
+import { isAway, isUp, joinNames, urlOf } from '../../diagnostics/members.js'
 import { lossText, majorityLossForecast, wayBackText } from '../../diagnostics/storage/losses.js'
 import { ask, errorBody, type HttpRequest, json, postJson, refusal } from '../remote/http.js'
 import { isFromMember } from '../remote/member-routes.js'
@@ -123,8 +123,13 @@ async function planRemoval(
   if (settings.force && plan.majorityLoss?.joining === false)
     printError(`warning: ${majorityLossForecast(member, plan.majorityLoss)}`)
   if (plan.loss === undefined) return plan
-  const command = [query.change, ...operands, ...(settings.force ? ['--force'] : [])].join(' ')
-  if (!settings.loseData) throw new Fault(lastCopyText(member, plan.loss, command))
+  if (!settings.loseData) {
+    const { members = [] } = (await statusOf(settings)) ?? {}
+    const isAlive = members.some((one) => isUp(one) && member.split(',').includes(one.name))
+    const better = isAlive ? `${member} is alive: "rotunda leave ${member}" keeps its keys. ` : ''
+    const command = [query.change, ...operands, ...(settings.force ? ['--force'] : [])].join(' ')
+    throw new Fault(better + lastCopyText(member, plan.loss, command))
+  }
   printError(`warning: ${forecastText(member, plan.loss)}`)
   return plan
 }
@@ -143,7 +148,7 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
 export async function replaceMember(invocation: Invocation): Promise<number> {
   const [member, by] = invocation.operands as [string, string]
   const plan = await planRemoval(invocation, { change: 'replace', by })
-  const start = (await hasClusterCa(invocation))
+  const start = (await statusOf(invocation.settings))?.condition?.hasClusterCa
     ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}. End the old host's tokens with "rotunda token revoke": admin-${member} and status-${member}`
     : `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
   // The new node does not run yet, so its room cannot be checked.
@@ -155,9 +160,12 @@ export async function replaceMember(invocation: Invocation): Promise<number> {
   return record('replace', invocation, { member, by }, told)
 }
 
-async function hasClusterCa({ settings: { url, timeout: timeoutMs } }: Invocation): Promise<boolean> {
+async function statusOf({
+  url,
+  timeout: timeoutMs,
+}: Invocation['settings']): Promise<ClusterJson | undefined> {
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs })
-  return answer.status === 200 && json<ClusterJson>(answer, url, []).condition?.hasClusterCa === true
+  return answer.status === 200 ? json<ClusterJson>(answer, url, []) : undefined
 }
 
 export async function weight(invocation: Invocation): Promise<number> {

@@ -293,6 +293,12 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     '1 {"id":"1","a":"\\"x"}|2 {"id":"2","a":"C:\\\\U 27\\""}',
     { dialect: 'unquoted' },
   ],
+  [
+    '--dialect unquoted takes spaces after commas',
+    'a, id\nx, 1\n',
+    '1 {"a":"x","id":"1"}',
+    { dialect: 'unquoted' },
+  ],
   ['--dialect plain joins the rows', STRAY, /\|1 {"id":"1","a":"x\\n2\\tC:\\\\U 27"}$/, { dialect: 'plain' }],
   [
     'a quoted cell makes a stray quote a fault',

@@ -74,6 +74,7 @@ test('a removal that loses partitions says so, and every member repeats it until
   for (const key of keys) await http('PUT', kv(n1.url, 'b', key), { body: key })
   const backup = join(cluster.directory, 'backup')
   t.is((await run(n1, 'backup', backup)).code, 0)
+  t.regex((await run(n1, 'remove', 'n3')).stderr, /n3 is alive: "rotunda leave n3" keeps its keys/)
   // n2 misses the removal.
   await Promise.all([n2.stop(), n3.kill()])
   await until('n1 is alone', async () => (await n1.metric('peers_connected')) === 0)

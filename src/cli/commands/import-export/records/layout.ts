@@ -54,13 +54,14 @@ export function layoutOf({ text: sample, hasBom, isWhole }: Sample, options: Rec
     )
   refuseMistypedNull(sample, options)
   const readers = DELIMITERS.flatMap((delimiter) => {
-    if (given === 'unquoted') return csvReader(sample, delimiter, false, false)
     if (given === 'mysql' || given === 'postgres-text') {
       const hasQuotes = given === 'mysql' && isEnclosed(sample, delimiter, columns.length > 0)
       return dumpReader(sample, delimiter, hasQuotes, columns.length || undefined)
     }
     const mayBeSpaced = delimiter !== '\t' && given !== 'postgres-csv'
-    return (mayBeSpaced ? [false, true] : [false]).map((ltrim) => csvReader(sample, delimiter, ltrim))
+    return (mayBeSpaced ? [false, true] : [false]).map((ltrim) =>
+      csvReader(sample, delimiter, ltrim, given !== 'unquoted'),
+    )
   })
   const { reader: found, row: header } = (columns.length > 0 ? givenHeader : foundHeader)(readers, options)
   const isUnquoted = given === undefined && cannotBeQuoted({ text: sample, isWhole }, found, header, options)
