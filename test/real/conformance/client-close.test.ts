@@ -92,7 +92,7 @@ const TABLE: Record<
       ...none(NO_REQUEST, 'bucket documents atomic reauthenticate'),
       ...none(
         'is for buckets',
-        'deadline operation call watch platform admit charge maxPending release queueOf tell',
+        'deadline operation call watch platform admit charge isLight maxPending release queueOf tell',
       ),
     },
   },

@@ -28,8 +28,8 @@ test.serial('a split takes the number of partitions, or none; a change of N take
 test.serial('a change of a member names it, and says what is to be', async (t) => {
   for (const [kind, body] of [
     ['leave', { member: 'n1', force: false, cancel: true }],
-    ['remove', { member: 'n1', force: true }],
-    ['replace', { member: 'n1', by: 'n9', force: false }],
+    ['remove', { member: 'n1', force: true, loseData: true }],
+    ['replace', { member: 'n1', by: 'n9', force: false, loseData: false }],
     ['weight', { member: 'n1', weight: 2.5, force: true }],
     ['zone', { member: 'n1', zone: '', force: true }],
   ] as const) {
