@@ -284,7 +284,7 @@ export class ListMachine {
       this.#decide(candidate, owners, held)
       this.#take(candidate)
       // Deleted keys take no room.
-      if (candidate.isListed !== false || conflicts !== undefined) room--
+      if (candidate.isListed !== false || conflicts) room--
     }
     this.#readNext(limits.listPageReads, out)
   }

@@ -73,7 +73,8 @@ test('a page that runs out of time ends before its first undecided key', (t) => 
 })
 
 test('deleted keys take no room', (t) => {
-  const of = (letters: string) => told(played({ x: held(letters), y: held(letters) }, { limit: 2 }).out)
+  const task = { limit: 2, conflicts: false }
+  const of = (letters: string) => told(played({ x: held(letters), y: held(letters) }, task).out)
   t.is(of('ABcDeFg'), 'ce, next e')
   t.is(of('ABcDE'), 'c, next undefined')
 })
