@@ -94,6 +94,7 @@ export const DOCUMENTS: Record<string, Use> = {
   'indexed-change': {
     text: ['`change` beside # indexed terms', 'the same beside 10'],
     size: 1_000,
+    mostSize: 1_000,
     async prepare({ db, name }, size) {
       const jobOf = async (bucket: string, terms: number) => {
         const documents = db.documents<{ tags: string[]; n: number }>(bucket)

@@ -2,6 +2,7 @@
  * What ordinary uses cost, each beside the plainer work next to it. The two take turns. A figure is the CPU time of three
  * nodes and the client together, and windows are measured in that too, so a busy machine changes the figures little.
  */
+import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type * as ClientModule from '../../../src/client/node.js'
@@ -40,8 +41,9 @@ const given = options({
 })
 
 const root = given.build ?? fileURLToPath(new URL('../../../..', import.meta.url))
-const moduleOf = (path: string) => pathToFileURL(resolve(root, `dist/src/${path}.js`)).href
-const { connect }: typeof ClientModule = await import(moduleOf('client/node'))
+const { exports } = JSON.parse(readFileSync(resolve(root, 'package.json'), 'utf8'))
+const moduleOf = (name: string) => pathToFileURL(resolve(root, exports[`./${name}`].default)).href
+const { connect }: typeof ClientModule = await import(moduleOf('client'))
 
 /** The result runs a job for so much CPU time, and gives that of one operation, in µs. */
 function windowsOf({ run, lanes = LANES, operations = 1 }: Job, pids: readonly number[]) {
@@ -88,8 +90,8 @@ for (const group of GROUPS) {
     await windowsOf(await smallSets(stageOf('warm-up')), cluster.pids)(given.warmup)
     for (const [name, use] of uses)
       for (const scale of use.size === undefined ? [1] : given.scale) {
-        const size = Math.ceil((use.size ?? 1) * scale)
-        await measure(use, stageOf(`${name}-${size}`), size).catch((error) =>
+        const size = Math.min(Math.ceil((use.size ?? 1) * scale), use.mostSize ?? Number.POSITIVE_INFINITY)
+        await measure(use, stageOf(`${name}-${scale}`), size).catch((error) =>
           fail(`${name}: ${error.message}`),
         )
       }

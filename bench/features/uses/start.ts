@@ -13,7 +13,7 @@ export const START: Record<string, Use> = {
     text: ['a process that connects and gets a key', 'an empty Node.js program'],
     prepare: async ({ cluster, name, moduleOf }) => ({
       use: processOf(`
-        import { connect } from ${JSON.stringify(moduleOf('client/node'))}
+        import { connect } from ${JSON.stringify(moduleOf('client'))}
         const db = await connect('${cluster.urls[0]}')
         await db.bucket('${name}').get('key')
         await db.close()`),

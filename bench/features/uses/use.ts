@@ -18,8 +18,8 @@ export interface Stage {
   readonly name: string
   /** The `i`th of many values, in the shape that was asked for. */
   item(i: number): Item
-  /** The URL of a module of the build under test, such as `client/node`. */
-  moduleOf(path: string): string
+  /** The URL of an entry point of the build under test, such as `client`. */
+  moduleOf(name: string): string
 }
 
 export type Item = number | string | { readonly [field: string]: Item }
@@ -35,6 +35,8 @@ export interface Use {
   /** The use and its baseline in words. `#` stands for the size. */
   readonly text: readonly [use: string, baseline: string]
   readonly size?: number
+  /** The largest size that nodes take. */
+  readonly mostSize?: number
   prepare(stage: Stage, size: number): Promise<Pair>
 }
 

@@ -11,7 +11,7 @@ function sessions(text: string, options: { userOf?: typeof userOf }, logsOut: bo
   return {
     text: [text, logsOut ? 'two small `set`s' : 'a small `set`'],
     async prepare(stage) {
-      const url = stage.moduleOf('adapters/sessions/express-session')
+      const url = stage.moduleOf('express-session')
       const { RotundaStore }: typeof ExpressSession = await import(url)
       const store = new RotundaStore(stage.db, { bucket: stage.name, ...options })
       const run = async (turn: number) => {
