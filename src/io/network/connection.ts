@@ -355,7 +355,7 @@ export interface Slab {
 const SLAB_BYTES = 4 * PIECE_BYTES
 /** The most empty slabs to keep for reuse: what two congested connections hold, and a few frames more. */
 const SPARE_SLABS = 48
-/** So many stay for ever. */
+/** The number of spare slabs that `shrink` leaves. */
 const LEAST_SPARE_SLABS = 4
 
 /**

@@ -108,7 +108,7 @@ export class ReadQueue {
     const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted, lane }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const cached = this.#deps.buffer?.get(rowKeys[slot]!) ?? this.#deps.cache.get(rowKeys[slot]!)
-      // Also where there is none: callers use `map` and `every`, which would skip a hole.
+      // A missing row is assigned too, since `map` and `every` in the callers skip the holes of an array.
       rows[slot] = cached === 'absent' ? undefined : cached
       if (cached === undefined) this.#miss({ asked, slot, alone: false })
       else this.#deps.stats.cacheHits++
