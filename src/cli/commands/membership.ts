@@ -100,13 +100,17 @@ export async function removeMember(invocation: Invocation): Promise<number> {
   return change('remove', invocation, {})
 }
 
-/** The plan of a change, or the node's refusal. A change that follows says itself what is wrong with it. */
+/**
+ * The plan of a change, or the node's refusal of a wrong request: a change that follows explains that better.
+ * Throws on any other failure, so that no change is made unchecked.
+ */
 export async function askPlan(
   { url, timeout: timeoutMs }: Invocation['settings'],
   query: NonNullable<HttpRequest['query']>,
 ): Promise<PlanJson | Error> {
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  return answer.status === 200 ? json<PlanJson>(answer, url, ['moves', 'members']) : refusal(answer, url)
+  const isWrong = answer.status === 400 || answer.status === 404
+  return isWrong ? refusal(answer, url) : json<PlanJson>(answer, url, ['moves', 'members'])
 }
 
 /**

@@ -255,6 +255,13 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
   }
 })
 
+for (const command of ['remove n3', 'replace n3 n4', 'ring copies 1'])
+  test(`${command} changes nothing if the node cannot plan it`, async (t) => {
+    const { url, asked } = await node({ status: 503, headers: json, body: errorBody('OVERLOADED') })
+    isOneLine(t, await rotunda([...command.split(' '), '--url', url]), 1, /OVERLOADED/)
+    t.deepEqual([...new Set(asked.map(({ method }) => method))], ['GET'])
+  })
+
 test("a node's refusal is one line with its numbers and what to do next", async (t) => {
   const { url } = await node({
     status: 503,

@@ -422,8 +422,7 @@ export class Listing implements Service {
     page.spares &&= outcome.status === 'ok'
     page.mayNeedAll &&= outcome.status === 'ok'
     if (outcome.status === 'ok') this.#add(page, outcome)
-    else if (round.needsAll && lacksOwners(outcome)) this.#beginRound(page)
-    else if (hasSpared && lacksOwners(outcome)) this.#beginRound(page)
+    else if ((round.needsAll || hasSpared) && lacksOwners(outcome)) this.#beginRound(page)
     // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)
     else if (lacksOwners(outcome) && machine.isStale) this.waits.add(page)
