@@ -26,6 +26,8 @@ const SINCE = {
   atomicExports: 15,
   indexes: 15,
   groups: 16,
+  exactUpdates: 20,
+  chosenNames: 20,
 } as const
 
 export type Has = (feature: keyof typeof SINCE) => boolean

@@ -8,6 +8,7 @@ import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 import type { Has } from './archive.js'
 import { ask, base64url } from './contents.js'
+import { createNamed, incrementExactly, putExactly } from './repeated-writes.js'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const FAR_AWAY = 'expiresAt=2999-01-31T12:00:00Z'
@@ -47,6 +48,8 @@ export class Sample {
     if (this.#has('expiry')) await this.#writeExpiring()
     if (this.#has('documents')) await this.#writeDocuments()
     if (this.#has('atomicKeys')) await this.#writeAtomicKeys()
+    if (this.#has('exactUpdates')) await this.#updateExactly()
+    if (this.#has('chosenNames')) await this.#outliveNames()
     if (this.#has('indexes')) await this.#createIndexes()
   }
 
@@ -141,6 +144,28 @@ export class Sample {
     for (const step of [1, 2, 4]) await this.#send('POST', `/v1/atomic/names/count?increment=${step}`)
   }
 
+  async #updateExactly(): Promise<void> {
+    await this.#put('values', 'exact', '0')
+    await this.#patch('exact document', { increment: { count: 1 } })
+    for (const node of this.#nodes) {
+      await putExactly(node, 'exact', node.setup.name)
+      await incrementExactly(node, 'exact document')
+    }
+  }
+
+  /** Later writes displace these from what every release remembers. */
+  async #outliveNames(): Promise<void> {
+    await createNamed(this.#nodes[0]!)
+    await this.#put('values', 'chosen', 'first', { 'rotunda-operation': 'event-1' })
+    for (let count = 0; count < 40; count++) {
+      await this.#replace('chosen', `${count}`, { 'rotunda-operation': `${count}~` })
+      for (const key of ['chosen', 'made-up'])
+        await this.#send('PUT', `/v1/atomic/names/${key}?unconditional=true`, `${count}`, {
+          'rotunda-operation': `${count}~`,
+        })
+    }
+  }
+
   async #createIndexes(): Promise<void> {
     const indexes = ['values/indexes/status', 'values/indexes/round', 'names/indexes/id?atomic=true']
     if (this.#has('groups')) indexes.push('orders@grouped/indexes/total?grouped=true')
@@ -156,9 +181,9 @@ export class Sample {
     await this.#send('DELETE', '/v1/buckets/values/indexes/round')
   }
 
-  async #replace(key: string, json: string): Promise<void> {
+  async #replace(key: string, json: string, headers = {}): Promise<void> {
     const context = String((await this.#send('GET', pathOf('values', key))).headers['rotunda-context'])
-    await this.#put('values', key, json, { ...JSON_TYPE, 'rotunda-context': context })
+    await this.#put('values', key, json, { ...JSON_TYPE, ...headers, 'rotunda-context': context })
   }
 
   #patch(key: string, change: object, headers = {}) {

@@ -26,6 +26,7 @@ import {
   untilUp,
   watch,
 } from './contents.js'
+import { createNamed, incrementExactly, putExactly } from './repeated-writes.js'
 
 /** An unpacked archive. Its nodes are killed, and its folder is removed, when the test ends. */
 class Unpacked {
@@ -192,6 +193,19 @@ async function goesOn(t: ExecutionContext, node: TestNode, has: Has, contents: C
     const headers = { 'if-match': contents.atomic.ann!.etag }
     t.is((await node.request('PUT', '/v1/atomic/names/ann', { headers, body: '{}' })).status, 204)
     t.is(`${(await ask(node, 'POST', '/v1/atomic/names/count?increment=1')).body}`, '8')
+  }
+  if (has('exactUpdates')) {
+    await putExactly(node, 'exact', 'later')
+    t.like(await node.request('GET', '/v1/kv/values/exact'), { status: 200, body: Buffer.from('later') })
+    t.is(await incrementExactly(node, 'exact document'), MEMBERS.length + 2)
+  }
+  if (has('chosenNames')) {
+    await createNamed(node)
+    const repeat = (body: string) =>
+      node.request('PUT', '/v1/kv/values/chosen', { body, headers: { 'rotunda-operation': 'event-1' } })
+    t.regex(`${(await repeat('other')).body}`, /OPERATION_REUSED/)
+    t.is((await repeat('first')).status, 204)
+    t.like(await node.request('GET', '/v1/kv/values/chosen'), { status: 200, body: Buffer.from('39') })
   }
 }
 
