@@ -123,7 +123,14 @@ async function planRemoval(
 ): Promise<PlanJson | undefined> {
   const member = operands[0]!
   const plan = await askPlan(settings, { ...query, member })
-  if (plan instanceof Error) return undefined
+  if (plan instanceof Error) {
+    // A node of 0.10.0 removes a member that is leaving, but refuses to plan that.
+    if (query.change === 'remove' && !settings.loseData && plan.message.includes('is leaving already'))
+      throw new Fault(
+        `${member} is leaving, so a node of 0.10.0 cannot tell whether it has a last copy. Nothing was changed. Ask a later node, or accept a loss with --lose-data`,
+      )
+    return undefined
+  }
   if (settings.force && plan.majorityLoss?.joining === false)
     printError(`warning: ${majorityLossForecast(member, plan.majorityLoss)}`)
   if (plan.loss === undefined) return plan

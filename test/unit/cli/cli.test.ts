@@ -262,6 +262,17 @@ for (const command of ['remove n3', 'replace n3 n4', 'ring copies 1'])
     t.deepEqual([...new Set(asked.map(({ method }) => method))], ['GET'])
   })
 
+test('remove needs --lose-data if a node of 0.10.0 cannot plan it', async (t) => {
+  const { url, asked } = await node((path) =>
+    path.includes('/plan')
+      ? { status: 400, headers: json, body: errorBody('BAD_PARAMETER', { message: 'n3 is leaving already' }) }
+      : { status: 200, headers: json, body: '{"recorded":true,"moving":0}' },
+  )
+  isOneLine(t, await rotunda(['remove', 'n3', '--force', '--url', url]), 1, /Nothing was changed/)
+  t.is(asked.length, 1)
+  t.is((await rotunda(['remove', 'n3', '--lose-data', '--url', url])).code, 0)
+})
+
 test("a node's refusal is one line with its numbers and what to do next", async (t) => {
   const { url } = await node({
     status: 503,
