@@ -58,6 +58,7 @@ export async function* inBatches<Item, Result>(
   const batch: Promise<Result>[] = []
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
   let size = Math.min(FIRST_BATCH, maxSize)
+  let grows = mayGrow
   const run = async (): Promise<Result[]> => {
     const deadline = caller.deadline(options)
     const calls = batch.splice(0)
@@ -69,10 +70,10 @@ export async function* inBatches<Item, Result>(
   }
   const begin = (item: Item): boolean => {
     const call = work(item)
-    // It may fail before its batch is awaited.
-    call.catch(() => {})
+    // It may fail before its batch is awaited. Items that come slowly would then take long to fill a large one.
+    call.catch(() => (grows = false))
     const length = batch.push(call)
-    return length === size || (length >= AT_ONCE && !(mayGrow && caller.isLight(length)))
+    return length === size || (length >= AT_ONCE && !(grows && caller.isLight(length)))
   }
   try {
     for await (const item of items) if (begin(item)) yield run()

@@ -138,9 +138,10 @@ test('setMany of a slow source stops soon after a failure, however long it has r
     for (const [key, value] of pairs(3_000))
       yield [key, value === 1_700 ? 1n : await nextTurn(value)] as const
   }
-  const bucket = new Client(nodePlatform, node, { timeoutMs: 600_000 }).bucket('b')
+  const threeNodes = Object.assign(node, { capacity: 3_072 })
+  const bucket = new Client(nodePlatform, threeNodes, { timeoutMs: 600_000 }).bucket('b')
   t.is((await rejection(bucket.setMany(source()))).code, 'CODEC')
-  t.true(sent < 1_700 + 171, `${sent} writes`)
+  t.true(sent < 1_700 + 100, `${sent} writes`)
 })
 
 test('mistaken arguments and foreign pages delete nothing', async (t) => {
