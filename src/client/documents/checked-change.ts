@@ -190,7 +190,13 @@ export class CheckedChange {
     const parts = this.#parts.filter((part) => !part.isLeft && !part.refusal)
     const isCombined = parts.length > 1
     if (!this.#mayBeRepeat) this.#name = this.#caller.operation() + (isCombined ? COMBINED : '')
-    const fields = { ...how, operation: this.#name, create: how.create === true ? undefined : how.create }
+    const fields = {
+      ...how,
+      operation: this.#name,
+      create: how.create === true ? undefined : how.create,
+      isCombined: isCombined && !this.#mayBeRepeat,
+      parts: isCombined ? parts.map(({ given }) => given) : undefined,
+    }
     if (change) {
       const { defaults, to = {} } = Object(change.update)
       // The node takes a default that `to` lacks for a field that was removed.
@@ -204,12 +210,7 @@ export class CheckedChange {
       if (!isMissing && how.create === undefined && !isRemoval(change) && !(await this.#standsAlone(change)))
         fields.create = false
       try {
-        const whole = isCombined ? parts.map(({ given }) => given) : undefined
-        const reply = await send(text, {
-          ...fields,
-          isCombined: isCombined && !this.#mayBeRepeat,
-          parts: whole,
-        })
+        const reply = await send(text, fields)
         const [shown, second] = versionsOf(reply)
         const value = shown ? new Uint8Array(shown.value) : encoder.encode(shownText(after))
         return { reply, value: second || versions[1] ? undefined : value }
@@ -225,11 +226,7 @@ export class CheckedChange {
     const nothing = { ...read, versions: [{ value: encoder.encode('{}'), contentType: '' }] } as CallReply
     if (this.#mayBeRepeat || isMissing)
       try {
-        const reply = await send(PROBE, {
-          ...fields,
-          create: isMissing ? false : undefined,
-          parts: undefined,
-        })
+        const reply = await send(PROBE, { ...fields, create: isMissing ? false : undefined })
         for (const part of this.#parts) part.refusal = undefined
         return { reply }
       } catch (error) {

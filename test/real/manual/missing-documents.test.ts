@@ -41,3 +41,12 @@ for (const [w, settings] of [
       t.like(await far.change('k', MILK, { ...patient, return: true }), { value: { owner: 'anna' } })
     },
   )
+
+test.serial('removals that are made together leave a missing document missing', async (t) => {
+  const cluster = await startTestCluster()
+  t.teardown(() => cluster.stop())
+  const carts = cluster.node('n1').documents('carts', { schema })
+  const patient = { timeoutMs: 60_000 }
+  await Promise.all(['a', 'b', 'c'].map((tag) => carts.change('k', { remove: { tags: [tag] } }, patient)))
+  t.false((await carts.get('k')).found)
+})
