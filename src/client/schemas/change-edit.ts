@@ -16,6 +16,7 @@ import {
   isFields,
   isSame,
   jsonTree,
+  overlaid,
   snapshotOf,
 } from './trees.js'
 
@@ -170,7 +171,10 @@ export class ChangeEdit {
     const isKnown = given.every(Boolean)
     const tidiedMembers = isKnown ? members : await this.#tidied(path, array, members)
     const tidied = tidiedMembers.map(printOf)
-    const meant = given.map((places, at) => places ?? asShown.get(tidied[at]!) ?? [])
+    const meant = given.map(
+      (places, at) =>
+        places ?? asShown.get(tidied[at]!) ?? ((operator === 'remove' && asStored.get(tidied[at]!)) || []),
+    )
     if (operator === 'add') {
       // 2500 may be the cents that are stored, or new euros.
       const isInput = (member: unknown, [at]: number[]) =>
@@ -214,7 +218,7 @@ export class ChangeEdit {
     )
   }
 
-  /** Each member as a read would show it, unless that is another value. */
+  /** Each member as a read would show it. If that is another value, it only gets the defaults. */
   async #tidied(path: readonly string[], array: unknown[], members: unknown[]): Promise<readonly unknown[]> {
     // The schema may ask for a number of elements.
     for (const others of this.#write ? [[], array.slice(members.length), array] : []) {
@@ -225,7 +229,9 @@ export class ChangeEdit {
       if (!Array.isArray(shown)) continue
       return counterparts(shown, given)
         .slice(others.length)
-        .map((one, at) => (one !== undefined && readsAsItself(members[at], one) ? one : members[at]))
+        .map((one, at) =>
+          one !== undefined && readsAsItself(members[at], one) ? one : overlaid(one, members[at]),
+        )
     }
     return members
   }

@@ -194,7 +194,8 @@ export class LoudPlay {
     // Nor can it remove a field that a getter serves.
     const hasGetters = /inner|list/.test(field!) && /getters/.test(this.#top.title.replace(/^[^{]*/, ''))
     const isMeant = (!/class/.test(this.#top.title) || after) && !(hasGetters && input)
-    if (!error && isMeant && !/unclear|drops/.test(`${this.#refusal}`))
+    // It keeps a hashed text that an old element has. For a change, all given elements are new.
+    if (!error && isMeant && !/unclear|drops|converts list\.\d+\.hash/.test(`${this.#refusal}`))
       same('the update', ofChange, ofUpdate, true)
   }
 
