@@ -79,17 +79,24 @@ export class Forwarder {
     if (earlier.length > 0) return this.#forwardOrdered(write, earlier, done, runHere)
     const isLost = (owner: string) => !peers.isUp(owner) && peers.absenceOf(owner) !== 'stopped'
     const canRelay = (owner: string) => isOther(owner) && !peers.health.isSick(owner)
-    const relays = before(membership.self, owners).some(isLost) ? orderers.filter(canRelay) : []
+    const relays = this.#preferredTo(membership.self, owners).some(isLost) ? orderers.filter(canRelay) : []
     if (relays.length === 0) runHere()
     else this.#forwardOrdered(write, relays, done, runHere, true)
   }
 
-  /** Passes an ordered write on to an owner that comes before its sender. Without one it is refused, and not begun. */
+  /** Passes an ordered write on to an owner that is preferred to its sender. Without one it is refused, and not begun. */
   relay(write: CoordinatedWrite, placement: Placement, done: WriteDone): void {
     const { owners } = withinZone(placement, write.zone)
     const orderers = this.#orderers(owners, write.isExact)
-    const earlier = before(write.sender!, owners).filter((owner) => orderers.includes(owner))
+    const earlier = this.#preferredTo(write.sender!, owners).filter((owner) => orderers.includes(owner))
     this.#forwardOrdered(write, earlier, done, undefined)
+  }
+
+  /** The owners that would order writes rather than `owner`: the earlier ones, and if it is failing, those that are not. */
+  #preferredTo(owner: string, owners: readonly string[]): readonly string[] {
+    const isFailing = (one: string) => this.#deps.peers.health.of(one).saysFailing
+    const place = owners.indexOf(owner)
+    return owners.filter((one, at) => at < place || (isFailing(owner) && !isFailing(one)))
   }
 
   #forwardOrdered(
@@ -192,10 +199,6 @@ export class Forwarder {
       }
     })
   }
-}
-
-function before(owner: string, owners: readonly string[]): readonly string[] {
-  return owners.slice(0, Math.max(0, owners.indexOf(owner)))
 }
 
 function forwardBody(write: CoordinatedWrite): ForwardedWrite {

@@ -73,7 +73,7 @@ const FOUND = [
   // The first attempt of a write without a context arrives when a cut ends.
   8000138,
   // The first owner comes back to one member two seconds before the other.
-  ...inFullRun(8000134, 8000114),
+  ...[8000134, ...inFullRun(8000114)],
   // Two owners are slow, and flap or lose packets.
   ...[2264, ...inFullRun(1095)],
   // Two members lack their links to two others, and all still reach a majority.
