@@ -178,7 +178,8 @@ export class CliffStage {
     const waits = KINDS.map((kind) => ({
       kind,
       steps: beside[kind].toSorted((a, b) => b - a)[1] ?? Number.NaN,
-      usual: Math.max(...alone[kind]),
+      // The few calls without the job may all have hit the cache.
+      usual: Math.max(1, ...alone[kind]),
     }))
     const shown = waits.map(({ kind, steps, usual }) => `${kind} ${steps} (alone ${usual})`)
     const text = `${name}: ${reads.toFixed(1)} reads in flight (${duringRead.toFixed(1)} during a read); ${shown.join(', ')}`
