@@ -18,10 +18,10 @@ import {
 interface AtomicUpdateCall<Value> {
   readonly change: Updater<Value, unknown>
   readonly deadline: Deadline
-  readonly ttl: Fields | undefined
+  readonly ttl?: Fields | undefined
   /** Applies only if the key is missing. */
   readonly firstTtl?: Fields | undefined
-  readonly normalize: readonly string[] | undefined
+  readonly normalize?: readonly string[] | undefined
 }
 
 /** A year. The node may refuse a longer time to live, which must fail only its own update. */
@@ -40,6 +40,7 @@ export class AtomicUpdate<Value> implements Update {
   readonly options: string | undefined
   readonly reruns = true
   readonly mayReadMinority = false
+  letsPass = true
   refusal: CallReply | undefined
   readonly #key: AtomicKey
   readonly #coder: ValueCoder<Value>

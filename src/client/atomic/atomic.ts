@@ -327,9 +327,10 @@ export class AtomicKeys<Value, Input = never> {
       const message = 'the value is no integer, or the sum is beyond 2^53; nothing was written'
       throw new RotundaError({ code: 'WRONG_TYPE', message })
     }
-    const call = { change, deadline, ttl: undefined, firstTtl: ttlField(ttlMs), normalize: undefined }
-    const update = new AtomicUpdate(it, this.#coder, call)
-    return (await update.resultOf(it.update(update, deadline))) as AtomicValue<number>
+    const update = new AtomicUpdate(it, this.#coder, { change, deadline, firstTtl: ttlField(ttlMs) })
+    // It has no function of the program. A read that passed it would also pass the sets behind it.
+    update.letsPass = false
+    return (await update.resultOf(this.#checking(() => it.update(update, deadline)))) as AtomicValue<number>
   }
 
   /**

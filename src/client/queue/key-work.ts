@@ -98,6 +98,8 @@ export interface Update extends Shared {
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   readonly holds: 'values' | 'documents' | 'atomic'
+  /** Single requests of its atomic key pass it, since its function may await them. */
+  readonly letsPass?: boolean
   /** `write` may reject with STALE_READ. It is then read and drafted again. */
   readonly reruns: boolean
   /** The key as the refusal of the last write has shown it. */

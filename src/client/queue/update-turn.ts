@@ -92,7 +92,7 @@ export class UpdateTurn {
     const first = batch[0]!
     const { guard } = this.#queue
     const { known } = first
-    if (first.work.holds === 'atomic') guard.open()
+    if (batch.some(({ work }) => work.letsPass)) guard.open()
     // A refusal is no read for the calls that were made after its write was sent.
     const end = known ? batch.findIndex((job) => job.known !== known) : -1
     for (const job of batch) job.known = undefined

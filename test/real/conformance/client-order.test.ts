@@ -229,6 +229,13 @@ test.serial('the schema of an atomic set or take can read the keys that are bein
   t.deepEqual(await unfinished(calls.map((call, at) => [`${at}`, call])), [])
 })
 
+test.serial('a read follows a set that waits for an increment through a schema', async (t) => {
+  const db = await world(t)
+  const keys = db.atomic('b', { schema: z.number().refine(() => db.atomic('b').get('k')) })
+  const [, , read] = await Promise.all([keys.increment('k'), keys.set('k', 7), value(keys.get('k'))])
+  t.is(read, 7)
+})
+
 test.serial('a read passes an atomic set whose schema takes half of the timeout', async (t) => {
   const timers: (() => void)[] = []
   const { db } = slowedClient(await TestServer.during(t))
