@@ -1,7 +1,7 @@
 /** The replica's side of peer requests: writes, hints and reads. */
 
 import { limits } from '../../common/limits.js'
-import { liveCount, metadataOf, objectDigest } from '../../kernel/index.js'
+import { extensionsOf, liveCount, metadataOf, objectDigest } from '../../kernel/index.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { encodePromised } from '../../protocol/coordinator/outbid.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
@@ -280,9 +280,12 @@ export class ReplicaHandler {
     return { type: 'replicaRow', id, ...shown, incomplete, state: NOTHING }
   }
 
-  /** The version vector and dots of an object that is too large to send speculatively. */
+  /**
+   * The version vector and dots of an object that is too large to send speculatively. They would not show its retry marks
+   * and chosen names, which a coordinator may lack although it has all versions.
+   */
   #metadataIfLarge(object: Uint8Array): Uint8Array | undefined {
-    if (object.length <= this.#deps.inlineObjectBytes) return undefined
+    if (object.length <= this.#deps.inlineObjectBytes || extensionsOf(object).size > 0) return undefined
     const metadata = metadataOf(object)
     return metadata.length > 0 && metadata.length < object.length ? metadata : undefined
   }

@@ -81,6 +81,22 @@ inWorld(
   },
 )
 
+inWorld(
+  'a chosen operation with a large value is known to an owner that has only its successor',
+  async (t, _, { cluster, clients }) => {
+    const [first, second] = ['a', 'b'].map((letter) => letter.repeat(2 * limits.inlineObjectBytes))
+    const named = { operation: 'evt_1' }
+    for (const [at, client] of clients.entries()) {
+      const [own, other] = [client, clients.at(at - 1)!].map((db) => db.bucket(`b${at}`))
+      cluster.filter(({ type }, _, to) => type === 'replicaWrite' && to === cluster.hosts[at])
+      await other!.set('k', first, named)
+      await own!.put('k', second, { context: (await other!.get('k')).context })
+      await own!.set('k', first, named)
+      t.true((await other!.get('k')).value === second, `at ${at}`)
+    }
+  },
+)
+
 inWorld('a document remembers its last 256 chosen operations', async (t, db) => {
   const credit = (event: number) =>
     db.documents('b').change('k', { increment: { n: 1 } }, { operation: `evt_${event}` })
