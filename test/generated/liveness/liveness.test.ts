@@ -27,7 +27,10 @@ const NAMED = {
   ),
   'no call keeps failing or waiting beside a slow link that keeps breaking': drawState(5029),
   'no call keeps failing or waiting beside a refill with a cut link': drawState(5076),
-  'no call keeps failing or waiting beside a slow disk and a cut link': drawState(11056),
+  'no call keeps failing or waiting beside a slow disk and a cut link': {
+    ...stateNamed('abc:partition-bridge+disk-100'),
+    seed: 2,
+  },
   'no call keeps failing or waiting beside a member that has lost rows': stateNamed('aaa:revert'),
   'a member is back within a minute after failed writes and a table repair': drawState(8400400),
   'no call keeps failing or waiting beside two owners that are slow to read': drawSickOwners(7),
