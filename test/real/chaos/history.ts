@@ -12,6 +12,9 @@ import { closeSync, openSync, writeSync } from 'node:fs'
 
 export type Verb = 'get' | 'put' | 'delete' | 'list'
 
+/** Every other write has an idempotency key that counts as chosen. Concurrent ones can displace it from its key. */
+export const hasChosenName = (write: number): boolean => write % 2 === 0
+
 export interface Invocation {
   readonly type: 'invoke'
   /** Milliseconds since the run began, on the driver's clock. */

@@ -8,7 +8,7 @@ import { ERRORS, type ErrorCode } from '../../../src/common/errors.js'
 import { coverReplaced, HistoryCheck } from '../../generated/sim/check/history-check.js'
 import { Violations } from '../../generated/sim/check/violation.js'
 import { KNOWS_NOTHING, type Knowledge, Ledger, type WriteEntry } from '../../generated/sim/ledger.js'
-import type { Completion, HistoryEvent, Invocation } from './history.js'
+import { type Completion, type HistoryEvent, hasChosenName, type Invocation } from './history.js'
 import { RetriedWrites } from './retried-writes.js'
 
 export interface JudgedCluster {
@@ -100,12 +100,13 @@ export class Judge {
   }
 
   /** Every request is well formed, so some answers are wrong whatever else happens. */
-  #tolerable({ node, f, key, op }: Invocation, { code = '' }: Completion): void {
+  #tolerable({ node, f, key, op, write, attempt = 1 }: Invocation, { code = '' }: Completion): void {
     if (code === 'INTERNAL')
       this.violations.add(
         'crash',
         `${node} answered ${f} ${key} (request ${op}) with INTERNAL, which is a bug`,
       )
+    if (code === 'REPEAT_TOO_LATE' && attempt > 1 && hasChosenName(write!)) return
     const kind = ERRORS[code as ErrorCode] as (typeof ERRORS)[ErrorCode] | undefined
     if (kind !== undefined && kind.status < 500 && code !== 'TOO_MANY_SIBLINGS' && code !== 'REQUEST_TIMEOUT')
       this.violations.add('A5', `${node} refused ${f} ${key} (request ${op}), which is sound, with ${code}`)

@@ -5,7 +5,7 @@ import { idInValue, valueBytesOf } from '../../generated/sim/ledger.js'
 import { http, kv, type Reply } from '../../support/processes/http.js'
 import { BUCKET } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
-import type { Completion, History, Verb } from './history.js'
+import { type Completion, type History, hasChosenName, type Verb } from './history.js'
 
 /** A paused node never answers, so a request is abandoned this long after its deadline. */
 const GRACE_MS = 1_000
@@ -100,7 +100,8 @@ export class RecordingClient {
       w,
       ...(context && { context: context.op }),
     })
-    const headers = { 'Rotunda-Operation': `o${id}`, ...(context && { 'Rotunda-Context': context.token }) }
+    const operation = hasChosenName(id) ? `o${id}` : `o${id}~`
+    const headers = { 'Rotunda-Operation': operation, ...(context && { 'Rotunda-Context': context.token }) }
     const query = `?w=${w}&timeout=${timeoutMs}`
     const body = kind === 'put' ? { body: valueBytesOf(id, valueBytes) } : {}
     const method = kind === 'put' ? 'PUT' : 'DELETE'
