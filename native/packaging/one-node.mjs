@@ -64,7 +64,8 @@ export async function startNode({ script, args, cwd, env, urls, asGroup = false 
 
 export async function isReady(url) {
   try {
-    return (await fetch(`${url}/health/ready`)).status === 200
+    // Under Wine, the port of a killed node can accept a connection that nobody ever reads.
+    return (await fetch(`${url}/health/ready`, { signal: AbortSignal.timeout(10_000) })).status === 200
   } catch {
     return false
   }
