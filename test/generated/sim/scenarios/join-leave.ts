@@ -55,15 +55,18 @@ export function ask(
 
 /**
  * Follows the advice of `rotunda doctor` for two members with one name: removes the one that is down. A host that
- * changed address does not do that itself.
+ * changed address does not do that itself. The other one may have left meanwhile.
  */
 export function removeNamesakes(world: World): void {
   const asked = world.up()[0]
-  const members = asked?.node?.cluster().members.filter(({ status }) => status !== 'removed') ?? []
-  const isThere = ({ liveness }: (typeof members)[number]) => liveness === 'self' || liveness === 'up'
-  const there = new Set(members.filter(isThere).map(({ name }) => name))
+  const all = asked?.node?.cluster().members ?? []
+  const isThere = ({ liveness }: MemberView) => liveness === 'self' || liveness === 'up'
+  const members = all.filter(({ status }) => status !== 'removed')
+  const taken = new Set(
+    [...members.filter(isThere), ...all.filter(({ hasLeft }) => hasLeft)].map(({ name }) => name),
+  )
   for (const member of members)
-    if (!isThere(member) && there.has(member.name))
+    if (!isThere(member) && taken.has(member.name))
       ask(world, asked!, { kind: 'remove', member: member.id, force: true }, () => {})
 }
 
