@@ -14,7 +14,7 @@ import { notices } from './notices.mjs'
 import { stagePages } from './pages.mjs'
 import { thirdParties } from './third-parties.mjs'
 
-const AS_IT_IS = [
+export const AS_IT_IS = [
   'native/load.cjs',
   'native/load.d.cts',
   'native/rotunda.cjs',

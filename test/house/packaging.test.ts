@@ -141,3 +141,13 @@ test('installed from a git URL by an npm that runs no scripts, the command says 
   t.is(said.status, 1)
   t.regex(said.out, /^Rotunda is not compiled yet: [^\n]*ran no script[^\n]*--ignore-scripts=false[^\n]*\n$/)
 })
+
+test('the build of the image gets each file that the package takes as it is', (t) => {
+  const allowed = readFileSync(path.join(ROOT, '.dockerignore'), 'utf8').match(/(?<=^!).+/gm)!
+  const print = "import('./native/packaging/stage.mjs').then(({ AS_IT_IS }) => console.log(AS_IT_IS.join()))"
+  const files = node(ROOT, '-e', print).out.trim().split(',')
+  t.deepEqual(
+    files.filter((file) => !allowed.some((one) => `${file}/`.startsWith(`${one}/`))),
+    [],
+  )
+})
