@@ -40,6 +40,7 @@ export class Judge {
   readonly #used = new Set<number>()
   readonly #finals = new Map<string, FinalRead[]>()
   readonly #retries: RetriedWrites
+  readonly #chosenRepeats = { all: 0, refused: 0 }
   #nowMs = 0
 
   constructor(cluster: JudgedCluster) {
@@ -106,7 +107,12 @@ export class Judge {
         'crash',
         `${node} answered ${f} ${key} (request ${op}) with INTERNAL, which is a bug`,
       )
-    if (code === 'REPEAT_TOO_LATE' && attempt > 1 && hasChosenName(write!)) return
+    if (attempt > 1 && hasChosenName(write!)) {
+      const repeats = this.#chosenRepeats
+      repeats.all++
+      // Few are displaced, and the history does not show which.
+      if (code === 'REPEAT_TOO_LATE' && ++repeats.refused <= 3 + repeats.all / 20) return
+    }
     const kind = ERRORS[code as ErrorCode] as (typeof ERRORS)[ErrorCode] | undefined
     if (kind !== undefined && kind.status < 500 && code !== 'TOO_MANY_SIBLINGS' && code !== 'REQUEST_TIMEOUT')
       this.violations.add('A5', `${node} refused ${f} ${key} (request ${op}), which is sound, with ${code}`)
