@@ -10,7 +10,7 @@
  * PendingObjects).
  *
  * If the local disk is slow, the others are asked without waiting for it. A large object still comes from only one of
- * them.
+ * them, unless it has retry marks or chosen names, which metadata does not show.
  *
  * For an unavailable owner, the next fallback is asked, since it may hold a hint (paper 4.6). Its object is always
  * merged, and counts in a sloppy quorum if the owners are too few. If no owner is reachable, a fallback coordinates
