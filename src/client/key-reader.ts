@@ -19,9 +19,9 @@ function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } 
 }
 
 export class KeyReader<Value> {
-  readonly caller: Caller
-  readonly name: Key
-  readonly coder: ValueCoder<Value>
+  declare readonly caller: Caller
+  declare readonly name: Key
+  declare readonly coder: ValueCoder<Value>
   readonly #merge: Merge<Value> | undefined
   readonly #holdsDocuments: boolean
 

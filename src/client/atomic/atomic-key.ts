@@ -38,8 +38,8 @@ export function isWritten({ status }: CallReply): boolean {
 }
 
 export class AtomicKey {
-  readonly caller: Caller
-  readonly fields: { readonly bucket: string | Uint8Array; readonly key: string | Uint8Array }
+  declare readonly caller: Caller
+  declare readonly fields: { readonly bucket: string | Uint8Array; readonly key: string | Uint8Array }
 
   /** Throws BAD_KEY. */
   constructor(caller: Caller, bucket: string | Uint8Array, key: string | Uint8Array) {

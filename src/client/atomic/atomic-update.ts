@@ -37,11 +37,10 @@ function asRead(state: AtomicReply): CallReply {
 export class AtomicUpdate<Value> implements Update {
   readonly kind = 'update'
   readonly holds = 'atomic'
-  readonly options: string | undefined
+  declare readonly options: string | undefined
   readonly reruns = true
-  readonly mayReadMinority = false
   letsPass = true
-  refusal: CallReply | undefined
+  declare refusal: CallReply | undefined
   readonly #key: AtomicKey
   readonly #coder: ValueCoder<Value>
   readonly #call: AtomicUpdateCall<Value>

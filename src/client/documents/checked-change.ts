@@ -217,8 +217,8 @@ export class CheckedChange {
       } catch (error) {
         // A refusal may rest on changes that were not written. Nor does the name of this write stand for it.
         for (const part of this.#parts) part.isLeft ||= !!part.refusal
-        if (Object(error).code === 'NOT_FOUND' && how.create !== false && !Object(error).isIndeterminate)
-          throw new RotundaError({ code: 'STALE_READ', message: 'the document is gone' })
+        if (hasCode(error, 'NOT_FOUND') && how.create !== false && !error.isIndeterminate)
+          throw new RotundaError({ code: 'STALE_READ', message: 'another write came first' })
         throw error
       }
     }

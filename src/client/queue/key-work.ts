@@ -94,7 +94,7 @@ export interface Update extends Shared {
   /** By default with the `r` of the call. */
   read(r?: 'quorum'): Promise<CallReply>
   /** False if the call's `r` names a majority. The client knows neither N nor the bucket's `r`. */
-  readonly mayReadMinority: boolean
+  readonly mayReadMinority?: boolean
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   readonly holds: 'values' | 'documents' | 'atomic'

@@ -151,6 +151,9 @@ export class UpdateTurn {
     const timer = before && this.#platform.later(waitMs, writeEarlier)
     const { guard } = this.#queue
     const run: RunCallback = (callback, timeoutMs) => guard.run(callback, timeoutMs, before && writeEarlier)
+    // In a browser, nothing shows that the schema of an increment awaits a call of its key.
+    const patience =
+      job.work.letsPass === false && this.#platform.later(job.deadline.leftMs / 2, () => guard.open())
     let thrown: readonly [unknown] | undefined
     const draft = await job.work.draft(read, before, run).catch((error) => {
       // That draft may never be written, and the function then runs again.
@@ -160,6 +163,7 @@ export class UpdateTurn {
     job.declined = draft ? undefined : { ...(thrown && { thrown }) }
     guard.end()
     timer?.cancel()
+    if (patience) patience.cancel()
     if (
       draft &&
       before &&

@@ -83,8 +83,8 @@ export function copyOf(value: unknown): unknown {
 
 /** What an instance of a class held at one time. Instances cannot be copied in general. */
 class Snapshot {
-  readonly instance: object
-  readonly text: string
+  declare readonly instance: object
+  declare readonly text: string
   constructor(instance: object) {
     this.instance = isDate(instance) ? new Date(instance.getTime()) : instance
     this.text = fingerprint(instance)

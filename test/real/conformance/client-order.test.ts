@@ -236,6 +236,18 @@ test.serial('a read follows a set that waits for an increment through a schema',
   t.is(read, 7)
 })
 
+test.serial(
+  'in a browser, the schema of an increment can read its key after half of the timeout',
+  async (t) => {
+    const { db } = slowedClient(await TestServer.during(t))
+    const { later } = db.platform
+    Object.assign(db.platform, { asyncContext: undefined })
+    db.platform.later = (ms, ...rest) => later(ms > 400_000 && ms <= 500_000 ? 1 : ms, ...rest)
+    const keys = db.atomic('b', { schema: z.number().refine(() => db.atomic('b').get('k')) })
+    t.deepEqual(await unfinished([['increment', keys.increment('k')]]), [])
+  },
+)
+
 test.serial('a read passes an atomic set whose schema takes half of the timeout', async (t) => {
   const timers: (() => void)[] = []
   const { db } = slowedClient(await TestServer.during(t))
