@@ -179,7 +179,8 @@ async function operate(cluster, manual, paste, order) {
   })
   await step('all volumes of the nodes are lost, and a new cluster is restored', async () => {
     await paste(manual.uninstall, manual.reinstall)
-    assert.notDeepEqual((await order('report')).lost, [])
+    // The service has a new address, and the cluster's DNS keeps the old one for 30 s.
+    assert.notDeepEqual((await eventually(() => order('report'))).lost, [])
     await paste(manual.restore, manual.backup)
   })
 }
