@@ -91,6 +91,8 @@ async function podmanAsDocker(lab) {
     'build*) shift; exec buildah build --format docker --pull-never --network host "$@" ;;',
     '"compose up --wait") podman-compose up --detach',
     '  for id in $(podman ps --all --quiet); do timeout 300 sh -c "until podman healthcheck run $id; do sleep 5; done"; done ;;',
+    // It also prints its own commands to standard output.
+    `"compose exec"*) shift; all=$(podman-compose "$@"); echo "$all" | sed '1,/^podman exec/d; /^exit code/d' ;;`,
     'compose*) shift; exec podman-compose "$@" ;;',
     '*) exec podman "$@" ;;',
     'esac',
