@@ -150,13 +150,23 @@ export class FinalPhase {
     }
   }
 
-  /** A node that was removed or has left must dial a member to end. If all have moved, the operator must give it an address. */
+  /**
+   * A node that was removed or has left must dial a member to end, and a new one to join. If all have moved, the operator
+   * must give it an address.
+   */
   #redirectStranded(): void {
     const { world } = this.#deps
-    for (const host of world.up()) {
-      if (world.deadHosts.goneSinceMs(host) === undefined && !world.leaving.has(host)) continue
+    const isGoing = (host: SimHost) =>
+      world.deadHosts.goneSinceMs(host) !== undefined || world.leaving.has(host)
+    const joining = world.hosts.filter(
+      (host) => host.state === 'starting' && host.seeds.length > 0 && world.isNewcomer(host),
+    )
+    for (const host of [...world.up().filter(isGoing), ...joining]) {
       const others = world.hosts.filter((other) => other !== host).map(({ identity }) => identity.peerAddress)
-      const known = [...host.seeds, ...host.node!.cluster().members.map(({ peerAddress }) => peerAddress)]
+      const known = [
+        ...host.seeds,
+        ...(host.node?.cluster().members ?? []).map(({ peerAddress }) => peerAddress),
+      ]
       if (known.some((address) => others.includes(address))) continue
       world.timeline.trace.act(world.timeline.nowMs, `${host.name} is given the members' addresses`)
       host.crash(false)
