@@ -96,7 +96,7 @@ export class Joiner {
   get waitsFor(): string {
     const conflict = this.#conflict
     if (conflict !== undefined) return conflict
-    if (this.#up.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
+    if (this.#trusted.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
     if (this.#deps.knownIn !== undefined)
       return 'the node is switching to the cluster that knows it as a member, and waits for one of its nodes to answer'
     return `no cluster has been found yet: ${this.#bootstrap.waitsFor}`

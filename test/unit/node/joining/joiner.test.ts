@@ -63,10 +63,12 @@ test('a node joins through a member of its list, not through a copy of the clust
   joiner.dialFailed('b:2', 'unreachable', 'no route')
   joiner.tick(0)
   t.deepEqual(asked, [])
+  t.regex(joiner.waitsFor, /waits for b:2.*no route/)
   joiner.peerUp(member.nodeId, member)
   joiner.dialReached('b:2', member.nodeId)
   joiner.tick(1)
   t.deepEqual(asked, [member.nodeId])
+  t.regex(joiner.waitsFor, /waits to be let into the cluster/)
 })
 
 test('a copy that calls under the id of a listed member is not taken for that member', (t) => {
