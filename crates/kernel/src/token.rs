@@ -46,7 +46,7 @@ pub fn seal(keys: &[u8], buffer: &mut [u8], start: usize, end: usize) -> Option<
 pub fn open(keys: &[u8], buffer: &mut [u8], start: usize, text_bytes: usize) -> Option<usize> {
     let text = buffer.get_mut(start..start.checked_add(text_bytes)?)?;
     // The crate cannot decode in place.
-    let copy = SmallVec::<[u8; SHORT_TEXT_BYTES]>::from_slice(text);
+    let copy = SmallVec::<u8, SHORT_TEXT_BYTES>::from(&*text);
     let length = URL_SAFE_NO_PAD.decode_slice(&copy, text).ok()?;
     let mac_at = start + length.checked_sub(DIGEST_BYTES)?;
     let id_at = start + VERSION_BYTES;

@@ -110,6 +110,6 @@ proptest! {
         prop_assert_eq!(merge(&a, &b, &mut out), Err(rotunda_kernel::Fault::OutTooSmall));
         let mut exact = encoded(|out| merge(&a, &b, out));
         prop_assert_eq!(merge(&a, &b, &mut exact.clone()), Ok(exact.len()));
-        exact.truncate(0);
+        exact.clear();
     }
 }

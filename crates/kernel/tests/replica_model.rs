@@ -207,7 +207,7 @@ impl World {
         let held: Heard =
             object.siblings.iter().map(|sibling| (*sibling.dot.actor, sibling.dot.counter)).collect();
         assert_eq!(held, live, "just the live ones");
-        let marked = |sibling: &&_| -> bool { rotunda_kernel::object::Sibling::clone(sibling).tombstone };
+        let marked = |sibling: &&rotunda_kernel::object::Sibling<'_>| sibling.tombstone;
         let graves: Heard =
             object.siblings.iter().filter(marked).map(|s| (*s.dot.actor, s.dot.counter)).collect();
         assert_eq!(graves, live.intersection(&self.tombstones).copied().collect());

@@ -32,7 +32,7 @@ use std::cmp::Ordering;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Clock<'a> {
     /// Sorted by actor, each at most once, none empty.
-    entries: SmallVec<[Entry<'a>; 3]>,
+    entries: SmallVec<Entry<'a>, 3>,
 }
 
 impl<'a> Clock<'a> {

@@ -14,7 +14,7 @@ pub struct Span {
 /// A set of counters: sorted spans, none touching the next (so that one set has one form). Nearly always one span.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans {
-    spans: SmallVec<[Span; 1]>,
+    spans: SmallVec<Span, 1>,
 }
 
 impl Spans {

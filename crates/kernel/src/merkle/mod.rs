@@ -325,18 +325,18 @@ const SIBLING_HEAD_BYTES: usize = 64;
 /// read again. Malformed objects are hashed whole.
 pub fn tree_digest(object: &[u8]) -> Digest {
     let Ok(decoded) = Object::decode(object) else { return digest(object) };
-    let mut bytes = SmallVec::<[u8; 256]>::from_slice(decoded.clock_bytes);
+    let mut bytes = SmallVec::<u8, 256>::from(decoded.clock_bytes);
     for sibling in &decoded.siblings {
-        bytes.extend_from_slice(&sibling.bytes.len().to_le_bytes());
-        bytes.extend_from_slice(&sibling.bytes[..sibling.bytes.len().min(SIBLING_HEAD_BYTES)]);
+        bytes.extend_from_slice_copy(&sibling.bytes.len().to_le_bytes());
+        bytes.extend_from_slice_copy(&sibling.bytes[..sibling.bytes.len().min(SIBLING_HEAD_BYTES)]);
         // A touch changes only the end, which a long operation pushes out of the head.
         if let Some(end) = sibling.expiry_ms {
-            bytes.extend_from_slice(&end.to_le_bytes());
+            bytes.extend_from_slice_copy(&end.to_le_bytes());
         }
     }
     let (flags, extensions) = decoded.carried();
     bytes.push(flags);
-    bytes.extend_from_slice(extensions);
+    bytes.extend_from_slice_copy(extensions);
     digest(&bytes)
 }
 

@@ -35,7 +35,7 @@ const OWN: u64 = 1;
 const SEEN: u64 = 2;
 
 /// Fingerprints one after another.
-pub type Fingerprints = SmallVec<[u8; 8 * FINGERPRINT_BYTES]>;
+pub type Fingerprints = SmallVec<u8, { 8 * FINGERPRINT_BYTES }>;
 
 /// Fingerprints that versions no longer need to carry, because no owner holds an unnoticed copy of their operation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -83,19 +83,20 @@ impl<'a> Sibling<'a> {
 
 /// The fingerprint of an operation that a client named; `context`: the clock that it gave.
 pub(crate) fn fingerprint(write: &NewSibling<'_>, context: &[u8]) -> [u8; FINGERPRINT_BYTES] {
-    let mut head = SmallVec::<[u8; 256]>::new();
+    let mut head = SmallVec::<u8, 256>::new();
     for part in [write.operation, write.attributes, context] {
-        head.extend_from_slice(&(part.len() as u64).to_le_bytes());
-        head.extend_from_slice(part);
+        head.extend_from_slice_copy(&(part.len() as u64).to_le_bytes());
+        head.extend_from_slice_copy(part);
     }
     // The expiry is left out: each attempt computes another from its time to live. Stored fingerprints have zeros here.
-    head.extend_from_slice(&[0; 8]);
+    head.extend_from_slice_copy(&[0; 8]);
     fingerprint_of(&head, write.value)
 }
 
 /// A sibling's extensions for these fingerprints, either of which may be empty.
 pub(crate) fn encode(own: &[u8], seen: &[u8]) -> Fingerprints {
-    let mut bytes = Fingerprints::from_elem(0, own.len() + seen.len() + 8);
+    let mut bytes = Fingerprints::new();
+    bytes.resize(own.len() + seen.len() + 8, 0);
     let mut writer = Writer::new(&mut bytes);
     for (kind, fingerprints) in [(OWN, own), (SEEN, seen)] {
         if !fingerprints.is_empty() {
@@ -122,7 +123,7 @@ pub(crate) fn gather(
     let mut gathered = Fingerprints::new();
     let mut add = |one: &[u8]| {
         if gathered.len() < most * FINGERPRINT_BYTES && !(may_repeat && holds(&gathered, one)) {
-            gathered.extend_from_slice(one);
+            gathered.extend_from_slice_copy(one);
         }
     };
     versions.iter().filter(|own| !own.is_empty()).for_each(|own| add(own));
@@ -138,7 +139,7 @@ pub(crate) fn gather(
 pub(crate) fn add(fingerprints: &mut Fingerprints, more: &[u8], most: usize) {
     for one in each(more) {
         if fingerprints.len() < most * FINGERPRINT_BYTES && !holds(fingerprints, one) {
-            fingerprints.extend_from_slice(one);
+            fingerprints.extend_from_slice_copy(one);
         }
     }
 }
@@ -151,7 +152,7 @@ pub(crate) fn was_seen(fingerprint: &[u8], siblings: &[Sibling<'_>]) -> bool {
 /// Removes copies of operations that the writers of `witnesses` had seen. A replaced witness still counts, because its
 /// successor had seen it.
 pub(crate) fn take_copies<'w>(
-    siblings: &mut SmallVec<[&Sibling<'_>; 4]>,
+    siblings: &mut SmallVec<&Sibling<'_>, 4>,
     witnesses: impl Iterator<Item = &'w [u8]>,
 ) {
     if siblings.iter().all(|sibling| sibling.extensions.is_empty()) {

@@ -30,7 +30,7 @@ pub struct Object<'a> {
     /// The clock's encoding: a context.
     pub clock_bytes: &'a [u8],
     /// The surviving versions, sorted by dot; every dot is in the clock.
-    pub siblings: SmallVec<[Sibling<'a>; 2]>,
+    pub siblings: SmallVec<Sibling<'a>, 2>,
     /// Extensions, empty if there are none.
     pub(super) extensions: &'a [u8],
 }
@@ -76,12 +76,12 @@ impl<'a> Object<'a> {
     }
 }
 
-fn read_siblings<'a>(reader: &mut Reader<'a>, clock: &Clock<'_>) -> Option<SmallVec<[Sibling<'a>; 2]>> {
+fn read_siblings<'a>(reader: &mut Reader<'a>, clock: &Clock<'_>) -> Option<SmallVec<Sibling<'a>, 2>> {
     let count = usize::try_from(reader.varint()?).ok()?;
     if count > reader.rest().len() / MIN_SIBLING_BYTES {
         return None;
     }
-    let mut siblings = SmallVec::<[Sibling<'a>; 2]>::with_capacity(count);
+    let mut siblings = SmallVec::<Sibling<'a>, 2>::with_capacity(count);
     for _ in 0..count {
         let sibling = Sibling::decode(reader.sized()?)?;
         let rising = siblings.last().is_none_or(|before| before.dot < sibling.dot);

@@ -61,9 +61,9 @@ fn write_context<'a>(
     out: &mut [u8],
     write_clock: impl FnOnce(&mut Writer<'_>),
 ) -> Result<usize, Fault> {
-    let mut versions = SmallVec::<[&[u8]; 2]>::new();
-    let mut before = SmallVec::<[&[u8]; 2]>::new();
-    let mut beside = SmallVec::<[&[u8]; 2]>::new();
+    let mut versions = SmallVec::<&[u8], 2>::new();
+    let mut before = SmallVec::<&[u8], 2>::new();
+    let mut beside = SmallVec::<&[u8], 2>::new();
     for sibling in object.siblings.iter().filter(|sibling| !sibling.extensions.is_empty()) {
         if is_seen(sibling) {
             versions.push(sibling.fingerprint());

@@ -28,7 +28,7 @@ impl<'a> Object<'a> {
     }
 
     fn write_only(&self, keeps: impl Fn(&Sibling<'a>) -> bool, out: &mut [u8]) -> Result<usize, Fault> {
-        let siblings: SmallVec<[&Sibling<'a>; 4]> =
+        let siblings: SmallVec<&Sibling<'a>, 4> =
             self.siblings.iter().filter(|sibling| sibling.tombstone || keeps(sibling)).collect();
         let (optional_flags, extensions) = self.carried();
         let parts = Parts { optional_flags, clock: &self.clock, siblings: &siblings, new: None, extensions };

@@ -25,7 +25,7 @@ use std::cmp::Ordering;
 pub(crate) struct Joined<'x, 'a> {
     optional_flags: u8,
     clock: Cow<'x, Clock<'a>>,
-    pub siblings: SmallVec<[&'x Sibling<'a>; 4]>,
+    pub siblings: SmallVec<&'x Sibling<'a>, 4>,
     extensions: Cow<'x, [u8]>,
 }
 
@@ -61,7 +61,7 @@ impl<'x, 'a> Joined<'x, 'a> {
     }
 }
 
-fn join_siblings<'x, 'a>(a: &'x Object<'a>, b: &'x Object<'a>) -> SmallVec<[&'x Sibling<'a>; 4]> {
+fn join_siblings<'x, 'a>(a: &'x Object<'a>, b: &'x Object<'a>) -> SmallVec<&'x Sibling<'a>, 4> {
     let mut joined = SmallVec::new();
     let (mut left, mut right) = (a.siblings.iter().peekable(), b.siblings.iter().peekable());
     loop {

@@ -35,7 +35,7 @@ impl<'a> Object<'a> {
 
     /// Writes this object with another clock.
     pub(crate) fn write_with(&self, clock: &Clock<'a>, writer: &mut Writer<'_>) {
-        let siblings: SmallVec<[&Sibling<'a>; 4]> = self.siblings.iter().collect();
+        let siblings: SmallVec<&Sibling<'a>, 4> = self.siblings.iter().collect();
         let (optional_flags, extensions) = self.carried();
         write_parts(&Parts { optional_flags, clock, siblings: &siblings, new: None, extensions }, writer);
     }

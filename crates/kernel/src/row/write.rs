@@ -31,7 +31,7 @@ use std::borrow::Cow;
 pub const WRITE_EXTRA_BYTES: usize = 352;
 
 /// Siblings that stay, sorted by dot.
-type Siblings<'x, 'a> = SmallVec<[&'x Sibling<'a>; 4]>;
+type Siblings<'x, 'a> = SmallVec<&'x Sibling<'a>, 4>;
 
 /// A client's write.
 #[derive(Clone, Copy, Debug)]
@@ -186,8 +186,8 @@ fn seen_before<'x, 'a: 'x>(
     named: &[u8],
     prunable: &Prunable<'_>,
 ) -> Fingerprints {
-    let mut versions = SmallVec::<[&[u8]; 2]>::new();
-    let mut before = SmallVec::<[&[u8]; 2]>::new();
+    let mut versions = SmallVec::<&[u8], 2>::new();
+    let mut before = SmallVec::<&[u8], 2>::new();
     for sibling in gone {
         if seen.contains(sibling.dot) {
             versions.push(sibling.fingerprint());
@@ -238,7 +238,7 @@ fn take_place(value: &Version<'_>, surviving: &mut Siblings<'_, '_>) {
 
 /// Drops hidden live versions. All replicas order versions alike, so the first of equal versions survives everywhere.
 fn keep_shown(surviving: &mut Siblings<'_, '_>) {
-    let live: SmallVec<[Version<'_>; 4]> =
+    let live: SmallVec<Version<'_>, 4> =
         surviving.iter().filter(|s| !s.tombstone).map(|s| Version::from(*s)).collect();
     let mut visibilities = visibilities(&live).into_iter();
     surviving.retain(|s| s.tombstone || visibilities.next() == Some(Visibility::Shown));
@@ -255,17 +255,17 @@ fn shown(siblings: &[Sibling<'_>]) -> u64 {
 pub(super) fn remember_replaced<'x, 'a: 'x>(
     replaced: impl Iterator<Item = &'x Sibling<'a>>,
     known: &[u8],
-) -> SmallVec<[u8; MAX_OPERATIONS * OPERATION_HASH_BYTES]> {
+) -> SmallVec<u8, { MAX_OPERATIONS * OPERATION_HASH_BYTES }> {
     let mut operations = SmallVec::new();
     let hashes = replaced.filter(|s| s.operation_is_clients).map(|s| operation_hash(s.operation));
     for hash in hashes.take(MAX_OPERATIONS) {
-        operations.extend_from_slice(&hash);
+        operations.extend_from_slice_copy(&hash);
     }
     let fresh = operations.len();
     for hash in known.as_chunks::<OPERATION_HASH_BYTES>().0 {
         let again = operations[..fresh].as_chunks::<OPERATION_HASH_BYTES>().0.contains(hash);
         if !again && operations.len() < MAX_OPERATIONS * OPERATION_HASH_BYTES {
-            operations.extend_from_slice(hash);
+            operations.extend_from_slice_copy(hash);
         }
     }
     operations
