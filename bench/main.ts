@@ -110,7 +110,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
 }
 
 const list = Object.entries(BENCHMARKS).map(([name, [, measures]]) => `  ${name.padEnd(12)}${measures}`)
-const USAGE = `npm run bench -- NAME [options]\n${list.join('\n')}\nNAME --help lists its options. Measure with Node.js 24, as in the image.`
+const USAGE = `npm run bench -- NAME [options]\n${list.join('\n')}\nNAME --help lists its options.`
 
 const args = process.argv.slice(2)
 const unnamed = args.some((arg) => /^--(socket|peers)(=|$)/.test(arg)) ? 'peers' : 'http'

@@ -6,9 +6,9 @@
  * The core comes from `native/kernel/build/Release` (built locally), else from
  * `native/kernel/prebuilds/<platform>-<arch>` (shipped in the package).
  *
- * RocksDB needs more care. The glibc binary of the npm package `rocksdb` aborts the process when it is loaded into
- * Node 21 or later, and no `try` catches that: a static `std::regex` of the old string ABI meets the symbols that
- * newer Node executables export (nodejs/node#57639, Level/rocksdb#228). The loader therefore prefers `native/rocksdb`,
+ * RocksDB needs more care. The glibc binary of the npm package `rocksdb` aborts the process when it is loaded,
+ * and no `try` catches that: a static `std::regex` of the old string ABI meets the symbols that
+ * Node's executable exports (nodejs/node#57639, Level/rocksdb#228). The loader therefore prefers `native/rocksdb`,
  * which has the same layout and holds a copy with hidden symbols or a build from the same source. The stock binary is
  * loaded only where it is known to work; elsewhere `loadRocksdb` throws.
  */
@@ -26,9 +26,6 @@ const nodeGypBuild = withLibc(() => require('node-gyp-build'))
 
 const KERNEL_FOLDER = path.join(__dirname, 'kernel')
 const ROCKSDB_FOLDER = path.join(__dirname, 'rocksdb')
-
-/** First Node major in whose processes the stock glibc binary of `rocksdb` aborts. */
-const STOCK_ROCKSDB_ABORTS_SINCE = 21
 
 /** Linux's flag for dlopen, which `os.constants` lacks. */
 const RTLD_NODELETE = 0x1000
@@ -68,7 +65,6 @@ function thisRuntime() {
     platform: process.platform,
     arch: os.arch(),
     libc: process.platform === 'linux' ? (IS_MUSL ? 'musl' : 'glibc') : '',
-    nodeMajor: Number.parseInt(process.versions.node, 10),
   }
 }
 
@@ -77,10 +73,10 @@ function targetName(runtime) {
   return [runtime.platform, runtime.arch, runtime.libc].filter(Boolean).join('-')
 }
 
-/** True if `file` is the stock glibc binary and would abort this version of Node. */
+/** True if `file` is the stock glibc binary, which would abort Node. */
 function wouldAbort(file, stockFolder, runtime) {
   const isStock = isInside(file, path.join(stockFolder, 'prebuilds'))
-  return isStock && runtime.libc === 'glibc' && runtime.nodeMajor >= STOCK_ROCKSDB_ABORTS_SINCE
+  return isStock && runtime.libc === 'glibc'
 }
 
 function isInside(file, folder) {
@@ -175,7 +171,7 @@ function chooseRocksdb(stockFolder, runtime) {
     throw new NativeError('ROCKSDB_MISSING', `${sentence} ${remedy()}`)
   }
   if (wouldAbort(findBinary(folder), stockFolder, runtime)) {
-    const sentence = `The package rocksdb's prebuilt binding would end this process on Node ${runtime.nodeMajor}, so it was not loaded.`
+    const sentence = "The package rocksdb's prebuilt binding would end this process, so it was not loaded."
     throw new NativeError('ROCKSDB_WOULD_ABORT', `${sentence} ${remedy()}`)
   }
   return folder

@@ -3,7 +3,7 @@ export type NativeErrorCode =
   | 'KERNEL_MISSING'
   | 'KERNEL_UNLOADABLE'
   | 'ROCKSDB_MISSING'
-  /** Loading it would end the process: the stock binary for glibc, on Node 21 or later. */
+  /** Loading it would end the process: the stock binary for glibc. */
   | 'ROCKSDB_WOULD_ABORT'
   | 'ROCKSDB_UNLOADABLE'
 
@@ -17,7 +17,6 @@ export interface Runtime {
   readonly platform: string
   readonly arch: string
   readonly libc: '' | 'glibc' | 'musl'
-  readonly nodeMajor: number
 }
 
 /** The native core; its types are generated from the Rust sources when it is built. Throws NativeError. */
@@ -30,12 +29,12 @@ export function loadRocksdb(): unknown
 export function wouldAbort(file: string, stockFolder: string, runtime: Runtime): boolean
 
 /** The targets for which a package's folder `native` holds both bindings. */
-export function shippedTargets(native: string): Omit<Runtime, 'nodeMajor'>[]
+export function shippedTargets(native: string): Runtime[]
 
 export function thisRuntime(): Runtime
 
 /** `linux-x64-glibc`, `darwin-arm64`, `win32-x64`: for messages and file names. */
-export function targetName(runtime: Omit<Runtime, 'nodeMajor'>): string
+export function targetName(runtime: Runtime): string
 
 /** The binary that would be loaded from a folder laid out for node-gyp-build (build/Release, prebuilds), or undefined. */
 export function findBinary(folder: string): string | undefined

@@ -4,12 +4,21 @@
 /**
  * The `rotunda` command. It sizes libuv's thread pool and then hands over to src/main.ts, in the bundle.
  *
- * The size is read once, when the pool is first used. An ES module as the entry point is too late on Node 20: its own
- * source has by then been read through the pool. A CommonJS entry is read without it, so this file is one.
+ * The size is read once, when the pool is first used. Node may read an ES module through the pool, but never a CommonJS
+ * entry, so this file is one.
  */
 
 const fs = require('node:fs')
 const path = require('node:path')
+
+// npm only warns of an old Node.
+const LEAST_NODE = 26
+if (Number.parseInt(process.versions.node, 10) < LEAST_NODE) {
+  process.stderr.write(
+    `Rotunda needs Node.js ${LEAST_NODE} or later, and this is ${process.versions.node}.\n`,
+  )
+  process.exit(2)
+}
 
 /**
  * Without a listener, SIGUSR1 opens Node's debugger, which gives every user of the machine this process's secrets.
@@ -28,8 +37,6 @@ function poolTakesSize() {
     fs.access(__dirname, () => {})
     return fs.readdirSync(threads).length >= before + POOL_THREADS
   }
-  // On Windows, libuv before 1.52 sees only the environment that the process began with.
-  if (process.platform === 'win32' && Number(process.versions.uv.split('.')[1]) < 52) return false
   return !/--(import|(experimental-)?loader)\b/.test([...process.execArgv, process.env.NODE_OPTIONS].join())
 }
 

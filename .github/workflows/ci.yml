@@ -22,7 +22,7 @@ defaults:
 jobs:
   # The two commands of the README, as a newcomer types them.
   commands:
-    name: ${{ matrix.os }}, Node ${{ matrix.node }}
+    name: ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
     # Linux needs about half an hour on two cores. Elsewhere, each of the many processes takes longer to start.
     timeout-minutes: 120
@@ -30,14 +30,13 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15, windows-2022]
-        node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: bash .ci/install-rust
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
@@ -59,7 +58,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        npm: [10, 11, 12]
+        npm: [11, 12]
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -67,7 +66,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: 24
+          node-version: 26
       - run: bash .ci/install-rust
       - run: npm install --global npm@${{ matrix.npm }}
       - name: Install and run it
@@ -103,15 +102,10 @@ jobs:
 
   # Everything that CONTRIBUTING asks for, with its linters, the simulator and the tarball.
   everything:
-    name: everything, Node ${{ matrix.node }}
+    name: everything
     runs-on: ubuntu-24.04
     # Above the time after which .ci/run kills a part that hangs, so that its report is printed.
     timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        # The oldest version that is supported. full.yml adds a current one.
-        node: [20]
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -119,16 +113,16 @@ jobs:
           fetch-depth: 0 # upgrade tests build earlier releases from the history
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: target/releases
-          key: releases-${{ matrix.node }}-${{ hashFiles('docs/releases/README.md') }}
+          key: releases-${{ hashFiles('docs/releases/README.md') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
       - run: bash .ci/as-root bash .ci/run
 
-  # One set of binaries for each platform, made in the oldest environment that Node 20 itself supports there.
+  # One set of binaries for each platform, made in the oldest environment that Node itself supports there.
   prebuild:
     name: prebuild ${{ matrix.target }}
     runs-on: ${{ matrix.os }}
@@ -141,8 +135,8 @@ jobs:
         include:
           - { target: linux-x64-glibc, os: ubuntu-24.04, image: quay.io/pypa/manylinux_2_28_x86_64 }
           - { target: linux-arm64-glibc, os: ubuntu-24.04-arm, image: quay.io/pypa/manylinux_2_28_aarch64 }
-          - { target: linux-x64-musl, os: ubuntu-24.04, image: 'node:22-alpine' }
-          - { target: linux-arm64-musl, os: ubuntu-24.04-arm, image: 'node:22-alpine' }
+          - { target: linux-x64-musl, os: ubuntu-24.04, image: 'node:26-alpine' }
+          - { target: linux-arm64-musl, os: ubuntu-24.04-arm, image: 'node:26-alpine' }
           - { target: darwin-x64, os: macos-15-intel }
           - { target: darwin-arm64, os: macos-15 }
           - { target: win32-x64, os: windows-2022 }
@@ -153,14 +147,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci --ignore-scripts
-      # This runner has Visual Studio 2026, which the node-gyp of Node 22 does not find.
-      - name: Install a newer node-gyp
-        if: ${{ matrix.target == 'win32-arm64' }}
-        run: |
-          npm install --prefix "$RUNNER_TEMP/gyp" --ignore-scripts node-gyp@12.4.0
-          echo "npm_config_node_gyp=$RUNNER_TEMP/gyp/node_modules/node-gyp/bin/node-gyp.js" >> "$GITHUB_ENV"
       - name: Build here
         if: ${{ !matrix.image }}
         run: |
@@ -200,7 +188,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           pattern: prebuild-*
@@ -221,7 +209,7 @@ jobs:
 
   # Installed without a compiler and taken through the tour (native/packaging/tour.mjs), on each platform that it was made for.
   try-tarball:
-    name: tarball on ${{ matrix.os }}, Node ${{ matrix.node }}
+    name: tarball on ${{ matrix.os }}
     needs: tarball
     runs-on: ${{ matrix.os }}
     continue-on-error: ${{ matrix.os == 'windows-11-arm' }}
@@ -230,16 +218,13 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15, windows-2022, windows-11-arm]
-        node: [20, 24, 26]
-        exclude:
-          - { os: windows-11-arm, node: 20 } # Node 20 has no build for it
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm ci --ignore-scripts
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
@@ -249,7 +234,7 @@ jobs:
 
   # The same tour on Alpine. Actions do not run in its containers on ARM, so the runner starts one.
   try-tarball-musl:
-    name: tarball on Alpine on ${{ matrix.os }}, Node ${{ matrix.node }}
+    name: tarball on Alpine on ${{ matrix.os }}
     needs: tarball
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
@@ -257,7 +242,6 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm]
-        node: [20, 24, 26]
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -266,4 +250,4 @@ jobs:
         with:
           name: tarball
           path: package
-      - run: docker run --rm --init -v "$PWD:/source:ro" -w /source node:${{ matrix.node }}-alpine node native/packaging/tour.mjs package/*.tgz
+      - run: docker run --rm --init -v "$PWD:/source:ro" -w /source node:26-alpine node native/packaging/tour.mjs package/*.tgz

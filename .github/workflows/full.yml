@@ -14,7 +14,7 @@ defaults:
 
 jobs:
   parts:
-    name: ${{ matrix.parts }}, Node ${{ matrix.node }}
+    name: ${{ matrix.parts }}
     runs-on: ubuntu-24.04
     # Leaves a test file that hangs its whole deadline of an hour, so that the log names it.
     timeout-minutes: 150
@@ -24,8 +24,6 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The oldest version that is supported, and a current one.
-        node: [20, 24]
         parts:
           - test-quick
           - test-rust lint supply fuzz
@@ -54,12 +52,12 @@ jobs:
           fetch-depth: 0 # upgrade tests build earlier releases from the history
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         if: ${{ contains(matrix.parts, 'slow-operations') }}
         with:
           path: target/releases
-          key: all-releases-${{ matrix.node }}-${{ hashFiles('docs/releases/README.md') }}
+          key: all-releases-${{ hashFiles('docs/releases/README.md') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
         if: ${{ contains(matrix.parts, 'supply') }}

@@ -19,7 +19,7 @@ jobs:
     uses: ./.github/workflows/full.yml
 
   slow:
-    name: ${{ matrix.check.name }}, Node ${{ matrix.node }}
+    name: ${{ matrix.check.name }}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     env:
@@ -27,8 +27,6 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The oldest version that is supported, and a current one.
-        node: [20, 24]
         check:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: properties with a fresh seed, command: 'FULL=1 PROPERTY_SEED=$DAY npm test' }
@@ -53,7 +51,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: bash .ci/install-rust
       - run: npm ci
       - name: ${{ matrix.check.name }}

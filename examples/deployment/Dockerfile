@@ -2,10 +2,10 @@
 # The image needs no root, and writes to /data and /tmp alone.
 
 # All stages are of one Debian release, because the core needs the glibc that it was built with.
-FROM rust:1-slim-bookworm AS rust
+FROM rust:1.100-slim-bookworm AS rust
 
 # This image has the C++ compiler, make and Python that RocksDB needs on arm64.
-FROM node:24-bookworm AS build
+FROM node:26-bookworm AS build
 COPY --from=rust /usr/local/cargo /usr/local/cargo
 COPY --from=rust /usr/local/rustup /usr/local/rustup
 ENV CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup PATH=/usr/local/cargo/bin:$PATH
@@ -15,7 +15,7 @@ RUN npm ci --no-audit
 COPY . .
 RUN npm run pack
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 COPY --from=build /source/dist/package/rotunda-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/rotunda-*.tgz \
  && rm -rf /tmp/rotunda-*.tgz /root/.npm \

@@ -8,7 +8,6 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, wri
 import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { WebSocket } from 'ws'
 import { filesUnder, ROOT, readIfThere, run, say } from '../prepare/run.mjs'
 import { npmScript } from './npm.mjs'
 import { freePorts, startNode } from './one-node.mjs'
@@ -151,8 +150,6 @@ async function uses() {
     urls: [url],
   })
   try {
-    // Node 20 has none.
-    globalThis.WebSocket ??= WebSocket
     const browser = path.join(installed, 'dist/src/bundle/client-browser.js')
     const { connect } = await import(pathToFileURL(browser).href)
     const db = await connect(url)

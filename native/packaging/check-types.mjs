@@ -4,10 +4,10 @@ import path from 'node:path'
 import { ROOT, run } from '../prepare/run.mjs'
 import { npmScript } from './npm.mjs'
 
-const TOOLS = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5']
+const TOOLS = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.6']
 /** What a program has beside the package. */
 const LIBRARIES = [
-  '@types/node@20',
+  '@types/node@26',
   '@types/express-session@1',
   'keyv@5',
   'keyv6@npm:keyv@6',

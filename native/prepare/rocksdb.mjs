@@ -1,7 +1,7 @@
 /**
  * Provides a RocksDB binding that loads on every supported Node.
  *
- * The stock glibc binary aborts Node 21 and later, so a copy with hidden symbols is made, which is quick. Without a
+ * The stock glibc binary aborts Node, so a copy with hidden symbols is made, which is quick. Without a
  * working stock binary (Linux on ARM) the package's source is compiled once, in about five minutes on two cores. The
  * result is kept in native/rocksdb/build/Release, where `npm ci` does not remove it. It uses N-API, so it serves every
  * Node version.

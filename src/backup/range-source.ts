@@ -153,7 +153,7 @@ export class RangeSource {
       for await (const survey of this.#chunks(range, (from, to) => this.#survey(from, to))) {
         let batch = new Comparison()
         const isInChunk = isBefore(survey.to)
-        for (let at = 0; ; ) {
+        for (let at = 0; ;) {
           const next = cursor.row ?? (await cursor.fill())
           const [known, listed] = [next && isInChunk(next) ? next : undefined, survey.rows[at]]
           if (known === undefined && listed === undefined) break
@@ -231,7 +231,7 @@ export class RangeSource {
   }
 
   async *#chunks<Part extends Chunk>(range: Range, attempt: Attempt<Part>): AsyncGenerator<Part> {
-    for (let { from } = range; from.length > 0 && !isAtEnd(from, range.to); ) {
+    for (let { from } = range; from.length > 0 && !isAtEnd(from, range.to);) {
       const chunk = await this.#chunk(from, range.to, attempt)
       yield chunk
       from = chunk.to

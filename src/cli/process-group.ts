@@ -2,7 +2,6 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -13,10 +12,7 @@ const TERMINATED = 128 + constants.signals.SIGTERM
 /** Windows has no process groups, so a job object holds the processes. And Node alone starts no `.cmd` file, such as npm. */
 const windows =
   process.platform === 'win32'
-    ? {
-        job: await import('../kernel/index.js'),
-        spawn: createRequire(import.meta.url)('cross-spawn') as typeof spawn,
-      }
+    ? { job: await import('../kernel/index.js'), spawn: (await import('cross-spawn')).spawn }
     : undefined
 
 /** Stops the group when its standard input closes, which also happens if this process is killed. */

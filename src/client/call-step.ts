@@ -14,13 +14,7 @@ import type { ErrorReply, Fields, Lost, Reply, Target } from './transport/target
 import { noTokenText, type TokenSource } from './transport/token-source.js'
 
 export type Phase =
-  | 'queued'
-  | 'without-node'
-  | 'asking'
-  | 'checking-miss'
-  | 'renewing-token'
-  | 'backing-off'
-  | 'ended'
+  'queued' | 'without-node' | 'asking' | 'checking-miss' | 'renewing-token' | 'backing-off' | 'ended'
 
 /** What a call has learned. Most calls end with their first answer, and keep `NO_HISTORY`. */
 export interface History {

@@ -60,7 +60,6 @@ export interface Platform {
   readonly asyncContext?: {
     run<Result>(store: unknown, work: () => Result): Result
     getStore(): unknown
-    disable(): void
   }
   /** Captures the present async context, on platforms that can. */
   readonly captureContext?: () => CapturedContext

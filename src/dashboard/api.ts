@@ -89,7 +89,7 @@ export async function* askEvents<Data>(path: string, signal: AbortSignal): Async
   if (body === null || headers.get('Content-Type')?.startsWith(EVENT_STREAM) !== true)
     throw new NoAnswerError(NO_NODE)
   const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-  for (let begun = ''; ; ) {
+  for (let begun = ''; ;) {
     const { value } = await reader.read().catch(noAnswer)
     if (value === undefined) throw new NoAnswerError('it has closed the connection')
     const lines = value.split('\n')

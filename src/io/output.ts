@@ -83,7 +83,7 @@ export class Output {
     const begunBytes = begun?.bytes.subarray(begun.at) ?? Buffer.of()
     let rest = Buffer.concat([begunBytes, Buffer.from(this.#waiting + line)])
     this.#waiting = ''
-    for (let tries = 10; tries > 0 && rest.length > 0; ) {
+    for (let tries = 10; tries > 0 && rest.length > 0;) {
       try {
         rest = rest.subarray(writeSync(this.#options.fd, rest))
       } catch (error) {

@@ -459,7 +459,7 @@ export function extensionsOf(
   const reader = pastClock(object, 0)
   for (let left = countOf(reader); left > 0; left--) reader.skip(reader.varint())
   const extensions = new Map<number, Uint8Array>()
-  for (reader.varint(); reader.left > 0; ) {
+  for (reader.varint(); reader.left > 0;) {
     const type = reader.varint()
     if (type >= endType) break
     extensions.set(type, reader.sized())

@@ -58,9 +58,7 @@ export type AtomicWritten = Done<'written'> | ConditionFailed
 
 /** `missing`: an unconditional delete found no value. */
 export type AtomicDeleted =
-  | AtomicWritten
-  | Done<'taken'>
-  | { readonly status: 'ok'; readonly result: 'missing' }
+  AtomicWritten | Done<'taken'> | { readonly status: 'ok'; readonly result: 'missing' }
 
 /** The largest value of an atomic key that this node takes. */
 export function atomicValueBytes({ valueBytes }: ServerState): number {

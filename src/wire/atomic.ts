@@ -103,13 +103,7 @@ export interface NeverVotes {
 }
 
 export type AtomicMessage =
-  | AtomicAsk
-  | AtomicVote
-  | ForwardAtomic
-  | ForwardAtomicDone
-  | AdoptionAsk
-  | AdoptionAnswer
-  | NeverVotes
+  AtomicAsk | AtomicVote | ForwardAtomic | ForwardAtomicDone | AdoptionAsk | AdoptionAnswer | NeverVotes
 
 /** The orders are the wire's: append only. */
 const PHASES = ['read', 'prepare', 'accept'] as const

@@ -139,14 +139,7 @@ export interface FirstKeys {
 }
 
 export type ScanMessage =
-  | PartitionRead
-  | RangeRows
-  | ListKeys
-  | ListRange
-  | ListIndex
-  | KeyPage
-  | ListFirstKeys
-  | FirstKeys
+  PartitionRead | RangeRows | ListKeys | ListRange | ListIndex | KeyPage | ListFirstKeys | FirstKeys
 
 const NOTHING = new Uint8Array(0)
 

@@ -76,11 +76,7 @@ export interface LargePartitions {
 }
 
 export type StandingMessage =
-  | LargePartitions
-  | SettlingReport
-  | RefillProgressMessage
-  | OnlyCrashed
-  | JobReport
+  LargePartitions | SettlingReport | RefillProgressMessage | OnlyCrashed | JobReport
 
 const share: Field<number> = {
   write: f64.write,

@@ -101,15 +101,7 @@ export interface GcFlushed {
 }
 
 export type GcMessage =
-  | GcAsk
-  | ExpiryAsk
-  | RemovalAsk
-  | GcAnswer
-  | GcAgree
-  | GcDrop
-  | GcDropped
-  | GcFlush
-  | GcFlushed
+  GcAsk | ExpiryAsk | RemovalAsk | GcAnswer | GcAgree | GcDrop | GcDropped | GcFlush | GcFlushed
 
 const DIGEST_BYTES = 16
 

@@ -56,10 +56,8 @@ onLinux('.ci/run refuses an unknown part', (t) => {
   t.regex(stderr, /no part slow-storge\. .* slow-storage /)
 })
 
-test('each night and each release make a strict full run on Node 24', (t) => {
-  const { env, strategy } = jobsOf('full.yml').parts
-  t.deepEqual(env, { FULL: '1', STRICT: '1' })
-  t.true(strategy.matrix.node.includes(24))
+test('each night and each release make a strict full run', (t) => {
+  t.deepEqual(jobsOf('full.yml').parts.env, { FULL: '1', STRICT: '1' })
   for (const workflow of ['nightly.yml', 'release.yml'])
     t.is(jobsOf(workflow).full.uses, './.github/workflows/full.yml')
   t.true(jobsOf('release.yml').publish.needs.includes('full'))

@@ -78,6 +78,8 @@ const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = 
 ]
 
 const REFUSED_CODE: readonly (readonly [path: string, code: string])[] = [
+  ['test/unit/law.ts', 'fc.assert(law)'],
+  ['test/unit/law.ts', 't.notThrows(() => fc.assert(law, runs))'],
   ['src/protocol/read.ts', 'const at = Date.now()'],
   ['src/node/turn.ts', 'const at = new Date()'],
   ['src/server/state.ts', 'const at = Date.now()'],
@@ -121,6 +123,7 @@ const ALLOWED: readonly (readonly [path: string, line: string])[] = [
   ['src/kernel/binding.ts', `import type * as G from '../../native/kernel/index.js'`],
   ['src/client/connect.ts', `import x from '../common/limits.js'`],
   ['src/io/clock.ts', 'Date.now()'],
+  ['test/unit/law.ts', 'await fc.assert(law)\nawait t.notThrowsAsync(fc.assert(law, runs))'],
   ['src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'],
   ['src/server/state.ts', 'new Date(wallMs).toUTCString()'],
   ['src/cli/commands/dev.ts', 'process.exit(0)'],

@@ -58,32 +58,18 @@ function node(folder: string, args: readonly string[], env: Record<string, strin
   return { status, signal, out: stdout + stderr }
 }
 
-/** Runs the loader and prints the outcome. `node` fakes another Node version. */
-function loadIn(
-  folder: string,
-  what: 'loadKernel' | 'loadRocksdb',
-  pretended?: string,
-  env: Record<string, string> = {},
-): Said {
-  const pretend = pretended
-    ? `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '${pretended}' } });`
-    : ''
-  const script = `${pretend} const native = require('./native/load.cjs'); try { native.${what}(); console.log('loaded') } catch (e) { console.log(e.name, e.code, e.message) }`
+/** Runs the loader and prints the outcome. */
+function loadIn(folder: string, what: 'loadKernel' | 'loadRocksdb', env: Record<string, string> = {}): Said {
+  const script = `const native = require('./native/load.cjs'); try { native.${what}(); console.log('loaded') } catch (e) { console.log(e.name, e.code, e.message) }`
   return node(folder, ['-e', script], env)
 }
 
-const linux: Runtime = { platform: 'linux', arch: 'x64', libc: 'glibc', nodeMajor: 24 }
+const linux: Runtime = { platform: 'linux', arch: 'x64', libc: 'glibc' }
 const stock = path.join(scratch, 'stock')
 const stockFile = path.join(stock, 'prebuilds', 'linux-x64', 'node.napi.glibc.node')
 
-for (const nodeMajor of [21, 22, 24, 26]) {
-  test(`the stock glibc binary would abort on Node ${nodeMajor}`, (t) => {
-    t.true(wouldAbort(stockFile, stock, { ...linux, nodeMajor }))
-  })
-}
-
-test('nothing else would: Node 20, musl, other systems, and a build of our own', (t) => {
-  t.false(wouldAbort(stockFile, stock, { ...linux, nodeMajor: 20 }))
+test('the stock binary would abort with glibc, but not with musl or on other systems, nor would a build of our own', (t) => {
+  t.true(wouldAbort(stockFile, stock, linux))
   t.false(wouldAbort(stockFile, stock, { ...linux, libc: 'musl' }))
   t.false(wouldAbort(stockFile, stock, { ...linux, platform: 'darwin', libc: '' }))
   t.false(wouldAbort(path.join(stock, 'build', 'Release', 'leveldown.node'), stock, linux))
@@ -98,22 +84,29 @@ test('nothing else would: Node 20, musl, other systems, and a build of our own',
 
 const onGlibc = process.platform === 'linux' && process.arch === 'x64' ? test : test.skip
 
-onGlibc('the stock binary is refused, not tried, on a Node that it would end', (t) => {
-  const said = loadIn(emptyCheckout(), 'loadRocksdb', '24.1.0')
+onGlibc('the stock binary is refused, not tried', (t) => {
+  const said = loadIn(emptyCheckout(), 'loadRocksdb')
   t.is(said.signal, null)
-  t.regex(said.out, /^NativeError ROCKSDB_WOULD_ABORT .*would end this process on Node 24/)
+  t.regex(said.out, /^NativeError ROCKSDB_WOULD_ABORT .*would end this process/)
 })
 
 onGlibc('ROCKSDB_PREBUILD does not get around that', (t) => {
   const folder = emptyCheckout()
-  const said = loadIn(folder, 'loadRocksdb', '24.1.0', {
+  const said = loadIn(folder, 'loadRocksdb', {
     ROCKSDB_PREBUILD: path.join(folder, 'node_modules', 'rocksdb'),
   })
   t.regex(said.out, /^NativeError ROCKSDB_WOULD_ABORT/)
 })
 
+test('the command refuses an old Node before it loads anything', (t) => {
+  const old = `Object.defineProperty(process, 'versions', { value: { node: '24.1.0' } }); require('./native/rotunda.cjs')`
+  const { status, out } = node(ROOT, ['-e', old])
+  const least = /\d+/.exec(JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')).engines.node)
+  t.deepEqual([status, out], [2, `Rotunda needs Node.js ${least} or later, and this is 24.1.0.\n`])
+})
+
 test('a ROCKSDB_PREBUILD with nothing in it is said, not passed over', (t) => {
-  const said = loadIn(emptyCheckout(), 'loadRocksdb', undefined, { ROCKSDB_PREBUILD: scratch })
+  const said = loadIn(emptyCheckout(), 'loadRocksdb', { ROCKSDB_PREBUILD: scratch })
   t.regex(said.out, /^NativeError ROCKSDB_MISSING .*ROCKSDB_PREBUILD=/)
 })
 

@@ -24,7 +24,7 @@ test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
 /** A clone before `prepare`, with the slow build outputs already in place. */
 function clone(folder: string): string {
   mkdirSync(folder, { recursive: true })
-  // An installed example links back to the checkout, and Node 24 follows that loop in a recursive listing.
+  // An installed example links back to the checkout, and Node follows that loop in a recursive listing.
   const filter = (source: string) => path.basename(source) !== 'node_modules'
   for (const entry of readdirSync(ROOT)) {
     if (!['.git', 'target'].includes(entry))
@@ -43,7 +43,7 @@ function node(folder: string, ...args: string[]) {
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true, recursive: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => path.relative(folder, path.join(entry.parentPath ?? entry.path, entry.name)))
+    .map((entry) => path.relative(folder, path.join(entry.parentPath, entry.name)))
     .map((file) => file.split(path.sep).join('/'))
 }
 

@@ -15,7 +15,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { findBinary } from '#native'
 import { ROOT } from './repository.js'
 
@@ -86,18 +86,11 @@ function checkoutWithoutStock(): string {
   return folder
 }
 
-/** Runs prepare as Node 24, which the stock binary would abort. */
 function prepare(folder: string, nodeGyp: string): { status: number | null; out: string } {
-  const pretend = path.join(folder, 'pretend.cjs')
-  writeFileSync(
-    pretend,
-    `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '24.1.0' } })`,
-  )
   const env = {
     ...process.env,
     npm_config_node_gyp: nodeGyp,
     ROCKSDB_PREBUILD: '',
-    NODE_OPTIONS: `--require=${pretend}`,
   }
   const { status, stdout, stderr } = spawnSync(process.execPath, ['native/prepare.mjs'], {
     cwd: folder,
@@ -139,7 +132,7 @@ onGlibc(
     t.is(first.status, 0, first.out)
     t.regex(
       first.out,
-      /no prebuilt .* runs on Node 24\.1\.0 \(linux-x64-glibc\): compiling it .* about five minutes/,
+      /no prebuilt .* runs on Node [\d.]+ \(linux-x64-glibc\): compiling it .* about five minutes/,
     )
     t.regex(first.out, /compiling RocksDB: 2 of about \d+ files, 0 min \d+ s/)
     t.is(readFileSync(path.join(folder, OWN, 'built-from'), 'utf8'), rocksdbVersion)
@@ -222,7 +215,7 @@ test('what is no library, or a damaged one, is told and never an exception', asy
   t.is(withHiddenSymbols(Buffer.from('#!/bin/sh\n')), undefined)
   const head = Buffer.alloc(200)
   head.write('\x7fELF\x02\x01', 'latin1')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 194, maxLength: 194 }), (rest) => {
       head.set(rest, 6)
       const made = withHiddenSymbols(head)

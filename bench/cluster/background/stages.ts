@@ -330,7 +330,7 @@ export class Stages {
     let begun: Promise<void> | undefined
     let seconds = 0
     collectGarbage()
-    for (let over = false; !over; ) {
+    for (let over = false; !over;) {
       const before = this.#cpuUs()
       const fromMs = performance.now()
       const running = this.#pool.run(this.#workload, clients, {

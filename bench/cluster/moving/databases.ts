@@ -33,7 +33,7 @@ async function withDatabase<T>(directory: string, use: (engine: Engine) => Promi
 }
 
 async function* pagesOf(engine: Engine, range: typeof ROWS): AsyncGenerator<readonly ScanRow[]> {
-  for (let { from } = range; ; ) {
+  for (let { from } = range; ;) {
     const { rows, done } = await toPromise<ScanResult>((end) => engine.scan({ ...range, ...PAGE, from }, end))
     yield rows
     if (done) return

@@ -12,7 +12,7 @@ export class TooSlow extends Error {}
 
 /** Throws TooSlow after `limitSeconds`. */
 export async function until(what: string, limitSeconds: number, isDone: () => Promise<boolean>) {
-  for (const beganMs = performance.now(); !(await isDone()); ) {
+  for (const beganMs = performance.now(); !(await isDone());) {
     const tookMs = performance.now() - beganMs
     if (tookMs > limitSeconds * 1_000) throw new TooSlow(`${what} took more than ${limitSeconds} s`)
     await sleep(Math.min(POLL_MS.most, Math.max(POLL_MS.least, tookMs * POLL_SHARE)))

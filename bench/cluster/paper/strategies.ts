@@ -83,7 +83,7 @@ export function joins(nodes: number, random: XorShift): Change[] {
 function scattered(nodes: number, tokens: number, random: XorShift) {
   const taken = new Map<number, number>()
   for (let node = 0; node < nodes; node++) {
-    for (let left = tokens; left > 0; ) {
+    for (let left = tokens; left > 0;) {
       const position = random.below(CELLS)
       if (taken.has(position)) continue
       taken.set(position, node)

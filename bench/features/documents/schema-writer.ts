@@ -15,4 +15,4 @@ for (let made = 0; made < changes; made++) {
   slowestMs = Math.max(slowestMs, performance.now() - startMs)
 }
 await db.close()
-process.send!({ failed, slowestMs }, () => process.disconnect())
+process.send!({ failed, slowestMs }, () => process.disconnect!())

@@ -139,7 +139,7 @@ async function phase(name: string, isOver: (seconds: number, rows: number) => bo
   const windows: Window[] = []
   const sample = async () => ({ ...(await progress()), ...cpuTime(cluster.pids), atMs: performance.now() })
   const first = await sample()
-  for (let before = first; ; ) {
+  for (let before = first; ;) {
     const { latencies } = await load.run('mixed', WINDOW_MS, given.rate)
     const now = await sample()
     const window = {

@@ -70,7 +70,7 @@ for (const name of buckets) {
   const tableBytes = tables().reduce((sum, table) => sum + statSync(table).size, 0)
   await phase('after a clean stop', async () => {
     // Tables hold more than the blocks that are counted, so the end shows only in the rate.
-    for (let before = 0, now = 0; now < 0.9 * tableBytes || now - before > DAILY_SCRUB_BYTES; ) {
+    for (let before = 0, now = 0; now < 0.9 * tableBytes || now - before > DAILY_SCRUB_BYTES;) {
       await sleep(LOOK_MS)
       before = now
       now = await scrubbedBytes(cluster)

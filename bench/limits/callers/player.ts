@@ -33,7 +33,7 @@ async function play({ loops, thinkMs, step }: Load, stopped: AbortSignal): Promi
 }
 
 process.on('disconnect', () => process.exit())
-for (let said: unknown = 'ready'; ; ) {
+for (let said: unknown = 'ready'; ;) {
   process.send!(said as object)
   const [{ loops = load.loops }] = await once(process, 'message')
   const stop = new AbortController()

@@ -63,7 +63,7 @@ export class Keys {
     const sums = this.#sums
     const drawn = Math.random() * sums.at(-1)!
     let low = 0
-    for (let high = sums.length - 1; low < high; ) {
+    for (let high = sums.length - 1; low < high;) {
       const middle = (low + high) >>> 1
       if (sums[middle]! < drawn) low = middle + 1
       else high = middle

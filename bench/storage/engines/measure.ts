@@ -75,7 +75,7 @@ export async function measure(data: Data): Promise<Figures> {
 async function listing(engine: Engine): Promise<number> {
   const startMs = performance.now()
   let rows = 0
-  for (let from: Uint8Array = NOTHING, done = false; !done && rows < LISTED; ) {
+  for (let from: Uint8Array = NOTHING, done = false; !done && rows < LISTED;) {
     const found = await page(engine, from)
     rows += found.rows.length
     from = Buffer.concat([found.rows.at(-1)!.key, Buffer.of(0)])

@@ -151,7 +151,7 @@ export async function putAll(subject: Subject, { name, keys }: Data): Promise<vo
 }
 
 async function untilAtRest(): Promise<void> {
-  for (let looks = 0; looks < RESTING_LOOKS; ) {
+  for (let looks = 0; looks < RESTING_LOOKS;) {
     const before = process.cpuUsage()
     await sleep(LOOK_MS)
     const { user, system } = process.cpuUsage(before)

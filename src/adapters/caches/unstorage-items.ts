@@ -102,7 +102,7 @@ export class Items {
   }
 
   readonly #read: Perform<undefined, Uint8Array | undefined> = async (key, _, left) => {
-    for (let incomplete: string | undefined; ; ) {
+    for (let incomplete: string | undefined; ;) {
       const version = await this.#latest(key, left())
       const head = version && headOf(version)
       if (head === undefined) return version?.value

@@ -110,7 +110,7 @@ export class OverwriteTarget implements RestoreTarget {
       writtenAfter: String(Math.max(0, Date.parse(this.#settings.writtenAfter!))),
     }
     await forEachConcurrently(pages, PRUNES_AT_ONCE, async (page) => {
-      for (let [rows, failures] = [page, 0]; rows.length > 0 && this.#unchecked === undefined; ) {
+      for (let [rows, failures] = [page, 0]; rows.length > 0 && this.#unchecked === undefined;) {
         const asked = rows.map(({ rowKey }) => ({ rowKey, object: NOTHING }))
         const { effects, reason = 'TIMEOUT' } = await this.#ask(asked, query)
         for (const row of rows.filter((_, index) => effects[index] === 'removed')) tally.noteLeft(row)
@@ -214,7 +214,7 @@ export class OverwriteTarget implements RestoreTarget {
     const { bucket, into = bucket!, prefix } = this.#settings
     const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
     const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${Buffer.from(into).toString('base64url')}`
-    for (let cursor: string | null | undefined; cursor !== null; ) {
+    for (let cursor: string | null | undefined; cursor !== null;) {
       const query = {
         prefix: prefix && Buffer.from(prefix).toString('base64url'),
         limit: String(LISTED_KEYS),
@@ -252,7 +252,7 @@ export class OverwriteTarget implements RestoreTarget {
       writtenBefore: beforeMs?.toString(),
       undated: writtenAfter === undefined || revive ? undefined : 'keep',
     }
-    for (let [left, failures] = [rows, 0]; left.length > 0; ) {
+    for (let [left, failures] = [rows, 0]; left.length > 0;) {
       const { effects, reason, code, undated = 0, spared = 0 } = await this.#ask(left, query)
       tally.addAll({ undated, spared })
       for (const [index, effect] of effects.entries()) {

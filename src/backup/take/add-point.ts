@@ -91,7 +91,7 @@ export function addPoint(
       keepSeconds,
       overdueSeconds,
     }
-    for (let dropped = 0; ; ) {
+    for (let dropped = 0; ;) {
       try {
         const manifest = await writePoint(directory, members, output, point)
         if (before() !== KEEP_ALL) dropped += await drop(before())

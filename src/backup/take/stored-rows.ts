@@ -100,7 +100,7 @@ export class StoredRows {
       maxRows: limits.backupPageRows,
       maxBytes: limits.backupPageBytes,
     }
-    for (let from = prefix; ; ) {
+    for (let from = prefix; ;) {
       const page = await toPromise<ScanResult>((done) => this.#engine.scan({ ...bounds, from }, done))
       const rows: CopiedRow[] = []
       for (const row of page.rows) {

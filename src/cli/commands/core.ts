@@ -54,7 +54,7 @@ export async function core(): Promise<number> {
     await setAside(config, Date.now())
     await new Promise((sent) => process.send!('left' satisfies CoreMessage, sent))
   }
-  if (process.connected) process.disconnect()
+  if (process.connected) process.disconnect!()
   return 0
 }
 

@@ -1,7 +1,7 @@
 /**
  * Frees the buffers of large values by minor collections.
  *
- * They lie outside V8's heap, so they do not fill its young generation. After 64 MiB of them Node 24 collects fully,
+ * They lie outside V8's heap, so they do not fill its young generation. After 64 MiB of them Node collects fully,
  * which takes almost half of a node's CPU time for values of 100 kB and more. Most are dead within a request, and a
  * minor collection frees those for much less.
  */
@@ -49,8 +49,6 @@ export class DeadBuffers {
 
 /** Only for a process that runs nothing but the node. */
 export function freeDeadBuffers(gc: (options: object) => void): void {
-  // Node 20 makes these collections by itself, and Node 22 has the same small young generation.
-  if (Number.parseInt(process.versions.v8, 10) < 13) return
   const buffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,
     collectYoung: () => gc({ type: 'minor' }),

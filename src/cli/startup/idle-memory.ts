@@ -20,11 +20,8 @@ const WORKED_MS = 2_000
 /** How long after a load, or after the last collection, the next one is due. */
 const REST_MS = 600_000
 
-/** The arguments with which `gc` also shrinks the heap. On Node 20, any argument makes it a minor collection. */
-const REDUCING_GC =
-  Number.parseInt(process.versions.v8, 10) < 12
-    ? []
-    : [{ type: 'major', execution: 'sync', flavor: 'last-resort' }]
+/** With these options, `gc` also shrinks the heap. */
+const REDUCING_GC = { type: 'major', execution: 'sync', flavor: 'last-resort' }
 
 export interface MemoryPorts {
   /** Collects V8's garbage. */
@@ -90,7 +87,7 @@ export class IdleMemory {
 
 /** Only for a process that runs nothing but the node. */
 export function releaseMemoryWhenIdle(gc: Collector): void {
-  const memory = new IdleMemory({ usedMs, collect: () => gc(...REDUCING_GC), release: releaseMemory })
+  const memory = new IdleMemory({ usedMs, collect: () => gc(REDUCING_GC), release: releaseMemory })
   setInterval(() => memory.look(), POLL_MS).unref()
 }
 

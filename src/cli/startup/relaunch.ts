@@ -11,17 +11,13 @@ const HEAP_OPTION = /^--(max[-_](old|semi)[-_]space[-_]size|heap-growing-percent
 /** They name files that Node reads at its start. */
 const FILE_VARIABLES = ['NODE_EXTRA_CA_CERTS', 'OPENSSL_CONF']
 
-/** From Node 22.15 on. */
-type Execve = (program: string, args: string[], env: NodeJS.ProcessEnv) => never
-
 /**
  * Starts this process anew with a node's V8 flags, under the same process ID. Returns if it has them, or if something
  * could be lost or done twice. Call it before any file or standard stream is opened.
  */
 export function relaunchWithV8Flags(): void {
-  const { execve } = process as { execve?: Execve }
   const options = execArgvWithV8Flags()
-  if (execve === undefined || options.length === process.execArgv.length) return
+  if (options.length === process.execArgv.length) return
   // Only Linux tells which descriptors would be closed.
   if (process.platform !== 'linux' || !isPlainStart()) return
   const [, script = '', ...args] = process.argv
@@ -29,7 +25,7 @@ export function relaunchWithV8Flags(): void {
   if (!existsSync(script) || realpathSync(script) !== LAUNCHER) return
   // Such as `--secret-file /dev/fd/3`, a file lock, or the channel to a process manager.
   if (inheritedDescriptors()().slice(3).some(closesAtExec)) return
-  execve(process.execPath, [process.argv0, ...options, script, ...args], process.env)
+  process.execve!(process.execPath, [process.argv0, ...options, script, ...args], process.env)
 }
 
 /** True if Node's own start can be repeated without effect. */

@@ -66,8 +66,7 @@ interface NoValue {
 }
 
 export type AtomicRead<Value> =
-  | ({ readonly found: true } & AtomicValue<Value>)
-  | ({ readonly found: false } & NoValue)
+  ({ readonly found: true } & AtomicValue<Value>) | ({ readonly found: false } & NoValue)
 
 export interface AtomicWritten extends Versioned {
   readonly written: true

@@ -239,7 +239,7 @@ export class Listing<Value> {
       return part
     }
     try {
-      for (let next = ask(); next !== undefined; ) {
+      for (let next = ask(); next !== undefined;) {
         const part = await next
         listed += part.keys.length
         place = placeAfter(part, place)

@@ -94,7 +94,7 @@ export class CallbackGuard {
 
   /** May be repeated. */
   end(): void {
-    if (this.#token) endCallback(this.#platform, this.#token)
+    if (this.#token) endCallback(this.#token)
     this.#timer?.cancel()
     this.#during = this.#beside = this.#token = this.#timer = this.#writeEarlier = undefined
     this.#passesAll = this.#hasPassedUpdate = false

@@ -17,10 +17,8 @@ export function beginCallback<Result>(
   return asyncContext ? asyncContext.run(token, callback) : callback()
 }
 
-export function endCallback({ asyncContext }: Platform, token: object): void {
+export function endCallback(token: object): void {
   running.delete(token)
-  // Before Node 24, an enabled AsyncLocalStorage slows down every promise of the process.
-  if (running.size === 0) asyncContext?.disable()
 }
 
 /** Without an async context, any call made while such a function is running may be its own. */
@@ -35,7 +33,7 @@ export function asCheck<Result>(platform: Platform, check: () => Promise<Result>
   if (!platform.asyncContext) return check()
   const token = {}
   checks.add(token)
-  return beginCallback(platform, token, check).finally(() => endCallback(platform, token))
+  return beginCallback(platform, token, check).finally(() => endCallback(token))
 }
 
 export function isInCheck(platform: Platform): boolean {

@@ -49,7 +49,7 @@ export class ExpiryQueue {
     const heap = this.#heap
     const first = heap[0]!
     const last = heap.pop()!
-    for (let at = 0; at < heap.length; ) {
+    for (let at = 0; at < heap.length;) {
       const left = 2 * at + 1
       const child = this.#timeAt(left + 1) < this.#timeAt(left) ? left + 1 : left
       const sinks = this.#timeAt(child) < last[0]

@@ -40,8 +40,7 @@ export interface WatchOptions<Key = string> extends CallOptions {
 
 /** `restart`: all that is there follows, and a key that is not shown again before `ready` is gone. `ready`: it has caught up. */
 export type WatchMark =
-  | { readonly type: 'restart'; readonly cursor: string }
-  | { readonly type: 'ready'; readonly cursor: string }
+  { readonly type: 'restart'; readonly cursor: string } | { readonly type: 'ready'; readonly cursor: string }
 
 /** The state of a key, as `get` shows it. */
 export type WatchChange<Value, Key = string> = Read<Value> & {

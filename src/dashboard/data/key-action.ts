@@ -23,8 +23,7 @@ import { type Found, isSame, isSameVersion, read, remove, replace, type Version 
 import { shownValue, textIn } from './value-text.js'
 
 export type Intent =
-  | { readonly to: 'keep' | 'edit' | 'upload'; readonly version: Version }
-  | { readonly to: 'delete' }
+  { readonly to: 'keep' | 'edit' | 'upload'; readonly version: Version } | { readonly to: 'delete' }
 
 interface Listener {
   changed(): void

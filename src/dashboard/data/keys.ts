@@ -156,7 +156,7 @@ async function query(scope: Fields, paged: Fields, range: Range): Promise<Reply>
 
 /** True if the index has a number. */
 async function hasNumbers(scope: Fields): Promise<boolean> {
-  for (let cursor: unknown; cursor !== null; ) {
+  for (let cursor: unknown; cursor !== null;) {
     const page = await callNode({ ...scope, from: `${-Number.MAX_VALUE}`, limit: 1, cursor })
     if ((page.keys as Key[]).length > 0) return true
     cursor = page.cursor

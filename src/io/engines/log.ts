@@ -179,7 +179,7 @@ function native<T>(work: Promise<T>): Promise<T> {
 /** Copies each row, because a view would keep the whole page alive. */
 function rowsOf(page: Buffer): ScanRow[] {
   const rows: ScanRow[] = []
-  for (let at = 0; at < page.length; ) {
+  for (let at = 0; at < page.length;) {
     const keyEnd = at + 8 + page.readUInt32LE(at)
     const end = keyEnd + page.readUInt32LE(at + 4)
     rows.push({

@@ -424,7 +424,7 @@ export class Exchange {
     const leftMs = this.task.answerMs
     const batch: Difference[] = []
     this.#askedRows = batch
-    for (let bytes = 0; bytes < limits.exchangeBytes && this.#storing < limits.exchangeRows; ) {
+    for (let bytes = 0; bytes < limits.exchangeBytes && this.#storing < limits.exchangeRows;) {
       const difference = this.#toPush.shift()
       if (difference === undefined) break
       const { rowKey, object = NOTHING } = difference

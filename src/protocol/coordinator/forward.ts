@@ -46,8 +46,7 @@ type AtomicAnswer = Extract<ForwardAtomicDone['outcome'], { status: 'ok' }>
 
 /** An owner's answer to a forwarded read or write. */
 export type ForwardAnswer<Body> =
-  | (Body extends ForwardedWrite ? Written : Body extends ForwardedAtomic ? AtomicAnswer : Found)
-  | Failure
+  (Body extends ForwardedWrite ? Written : Body extends ForwardedAtomic ? AtomicAnswer : Found) | Failure
 
 /** No owner started the request. */
 export interface Unreached {

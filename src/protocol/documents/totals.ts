@@ -135,7 +135,7 @@ export class Count {
     const stays = (increment: Cell, lacking: Count, hasItsTotal: boolean) =>
       !lacking.#hasSeen(increment) || (!hasItsTotal && lacking.#isInTotal(increment))
     const [a, b] = [this.#increments, other.#increments]
-    for (let left = 0, right = 0; left < a.length || right < b.length; ) {
+    for (let left = 0, right = 0; left < a.length || right < b.length;) {
       const order = left === a.length ? 1 : right === b.length ? -1 : byDot(a[left]!, b[right]!)
       if (order === 0 || (order < 0 && stays(a[left]!, other, !isMine))) cells.push(a[left]!)
       if (order > 0 && stays(b[right]!, this, isMine && mine !== undefined)) cells.push(b[right]!)

@@ -13,15 +13,7 @@ export interface Birth {
 }
 
 export type ChangeKind =
-  | 'join'
-  | 'leave'
-  | 'remove'
-  | 'weight'
-  | 'zone'
-  | 'replace'
-  | 'split'
-  | 'copies'
-  | 'cores'
+  'join' | 'leave' | 'remove' | 'weight' | 'zone' | 'replace' | 'split' | 'copies' | 'cores'
 
 export interface Change {
   readonly stamp: number

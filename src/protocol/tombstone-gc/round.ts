@@ -59,8 +59,7 @@ export interface GcOutcome {
 export type GcRefusal = 'silent' | 'away' | keyof typeof ReplicaStatus
 
 export type GcEffect =
-  | Extract<Effect, { kind: 'send' }>
-  | { readonly kind: 'ended'; readonly outcome: GcOutcome }
+  Extract<Effect, { kind: 'send' }> | { readonly kind: 'ended'; readonly outcome: GcOutcome }
 
 type Phase = 'asking' | 'agreeing' | 'dropping' | 'dropping-own' | 'ended'
 

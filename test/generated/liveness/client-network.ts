@@ -88,7 +88,7 @@ export class ClientNetwork {
     const { timeline } = this.#cluster
     let isOver = false
     work.catch(nothing).then(() => (isOver = true))
-    for (const endMs = timeline.nowMs + 600_000; !isOver; ) {
+    for (const endMs = timeline.nowMs + 600_000; !isOver;) {
       if (timeline.nowMs > endMs) throw new Error('the clients have not finished in ten minutes')
       this.#hasInput = false
       timeline.runUntil(timeline.nowMs + STEP_MS, () => this.#hasInput)

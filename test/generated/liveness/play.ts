@@ -423,7 +423,7 @@ class Scene {
   async #untilBack(ways: readonly Way[], usual: readonly number[]): Promise<number> {
     const isWell = ({ node }: SimHost) =>
       node?.health().ready && node.measurements().get('members_late') === 0
-    for (const sinceMs = this.#nowMs; this.#nowMs - sinceMs <= 57_000; ) {
+    for (const sinceMs = this.#nowMs; this.#nowMs - sinceMs <= 57_000;) {
       await this.network.sleep(3_000)
       for (const { db } of ways) await db.bucket('shares').get('0').catch(String)
       if (!this.#cluster.hosts.every(isWell)) continue

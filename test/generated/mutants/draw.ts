@@ -9,10 +9,10 @@ import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
 import { Prng } from '../sim/prng.js'
 
-/** It brings all of Babel along, so it is installed only for this command. Version 10 needs Node 22. */
+/** It brings all of Babel along, so it is installed only for this command. */
 const INSTRUMENTER = {
   name: '@stryker-mutator/instrumenter',
-  version: '9.6.1',
+  version: '10.3.0',
   prefix: 'target/mutants/stryker',
 }
 /** Stryker's other mutators mostly make code that the compiler refuses. */

@@ -3,8 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { YOUNG } from '../sim/pool.js'
 
 export type Trial =
-  | { readonly seed: number; readonly isSmall: boolean }
-  | { readonly file: string; readonly title: string }
+  { readonly seed: number; readonly isSmall: boolean } | { readonly file: string; readonly title: string }
 
 export type Job =
   | { readonly prepare: Trial | { readonly file: string } }

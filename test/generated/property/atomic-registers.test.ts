@@ -1,6 +1,6 @@
 /** The row of an atomic key: its bytes, and that the kernel's merge and comparison treat it rightly. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeResult } from '../../../src/formats/atomic-result.js'
 import {
   checkObject,
@@ -70,8 +70,8 @@ const row = fc
   .array(piece, { minLength: 1, maxLength: 3 })
   .map((all) => all.reduce((a, b) => joinObjects(a, b)!))
 
-test('an accepted state is a canonical object, and reads back', (t) => {
-  fc.assert(
+test('an accepted state is a canonical object, and reads back', async (t) => {
+  await fc.assert(
     fc.property(ballot, state, (at, given) => {
       const object = encodeAccepted(at, given)
       t.is(checkObject(object), 0)
@@ -81,8 +81,8 @@ test('an accepted state is a canonical object, and reads back', (t) => {
   )
 })
 
-test("the kernel's merge keeps the highest promise and the newest state", (t) => {
-  fc.assert(
+test("the kernel's merge keeps the highest promise and the newest state", async (t) => {
+  await fc.assert(
     fc.property(row, row, (a, b) => {
       t.deepEqual(decodeRegister(joinObjects(a, b)), joinRegisters(decodeRegister(a), decodeRegister(b)))
     }),

@@ -1,6 +1,6 @@
 /** The client's combination of changes, applied by the code of the nodes. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { combine } from '../../../src/client/documents/combined-change.js'
 import { RotundaError } from '../../../src/common/errors.js'
 import { applyChange } from '../../../src/protocol/documents/apply.js'
@@ -47,9 +47,9 @@ function after(texts: readonly string[]): { json: string; isRefused: boolean } {
   return { json: showDocument(document).toString(), isRefused }
 }
 
-test('a combined change equals its parts applied in order, and hides no refusal of a part', (t) => {
+test('a combined change equals its parts applied in order, and hides no refusal of a part', async (t) => {
   let compared = 0
-  fc.assert(
+  await fc.assert(
     fc.property(mirrors(values), fc.array(changes, { minLength: 2, maxLength: 6 }), (fields, parts) => {
       const start = JSON.stringify({ replace: fields })
       const { text, count } = combine(parts)

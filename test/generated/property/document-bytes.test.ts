@@ -1,6 +1,6 @@
 /** A document stays bytes until it is used, and is copied where it can be. None of that may show: it behaves as plain maps do. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Document, EMPTY_DOCUMENT, NEVER_MS } from '../../../src/protocol/documents/document.js'
 import { decodeDocument, encodeDocument } from '../../../src/protocol/documents/encoding/format.js'
 import {
@@ -57,7 +57,7 @@ function edited(document: Document, model: Model, terms: readonly number[]): Doc
   }
 }
 
-test('edits upon stored fields read as a map, before and after they are written, in any order of terms', (t) => {
+test('edits upon stored fields read as a map, before and after they are written, in any order of terms', async (t) => {
   const property = fc.property(
     fc.array(fc.tuple(edits, termOrder), { minLength: 2, maxLength: 4 }),
     (steps) => {
@@ -91,10 +91,10 @@ test('edits upon stored fields read as a map, before and after they are written,
       }
     },
   )
-  fc.assert(property)
+  await fc.assert(property)
 })
 
-test('the differences of two stored objects include every field that differs, and with equal terms no other', (t) => {
+test('the differences of two stored objects include every field that differs, and with equal terms no other', async (t) => {
   const property = fc.property(edits, edits, termOrder, (first, more, terms) => {
     const [a, b] = [
       edited(EMPTY_DOCUMENT, first, [1, 2]),
@@ -111,10 +111,10 @@ test('the differences of two stored objects include every field that differs, an
       differing,
     )
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
-test('all records of a document survive its encoding', (t) => {
+test('all records of a document survive its encoding', async (t) => {
   const few = <Entry>(entry: fc.Arbitrary<Entry>) => fc.array(entry, { maxLength: 2 })
   const [large, writer] = [fc.constantFrom(0, 1, 200, 2 ** 47), fc.constantFrom(7, 8)]
   const writerOf = (id: number) =>
@@ -164,5 +164,5 @@ test('all records of a document survive its encoding', (t) => {
       given,
     )
   })
-  fc.assert(property, { numRuns: cases(60) })
+  await fc.assert(property, { numRuns: cases(60) })
 })

@@ -1,7 +1,7 @@
 /** Every operation on a document beside every other one, against a naive model (docs/develop/documents.md has the table). */
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Change } from '../../../src/protocol/documents/change.js'
 import { isDeleted } from '../../../src/protocol/documents/versions.js'
 import { cases } from '../../support/full-run.js'
@@ -171,7 +171,7 @@ const NAMES = Object.keys(OPERATIONS) as (keyof typeof OPERATIONS)[]
 
 for (const [at, one] of NAMES.entries())
   for (const other of NAMES.slice(at))
-    test(`${one} beside ${other}, before and after each expiry`, (t) => {
+    test(`${one} beside ${other}, before and after each expiry`, async (t) => {
       const property = fc.property(
         start,
         OPERATIONS[one],
@@ -207,7 +207,7 @@ for (const [at, one] of NAMES.entries())
             assert.equal(isDeleted(a.replica.object), expected([a, b], clock.nowMs).length === 0)
         },
       )
-      t.notThrows(() => fc.assert(property, { numRuns: RUNS }))
+      await t.notThrowsAsync(fc.assert(property, { numRuns: RUNS }))
     })
 
 const step = fc.oneof(
@@ -227,7 +227,7 @@ const step = fc.oneof(
 
 // With one name kept, increments go into totals at once.
 for (const keptNames of [1, 256])
-  test(`in any history of three replicas no write is lost and none comes back, with ${keptNames} names kept`, (t) => {
+  test(`in any history of three replicas no write is lost and none comes back, with ${keptNames} names kept`, async (t) => {
     const steps = fc.array(fc.tuple(fc.nat(2), step), { maxLength: 40, size: 'max' })
     const property = fc.property(fc.option(whole), steps, (put, history) => {
       const clock = { nowMs: START_MS }
@@ -244,5 +244,5 @@ for (const keptNames of [1, 256])
           assert(expiryMs >= side.model.expiryMs, 'it expires early')
       }
     })
-    t.notThrows(() => fc.assert(property, { numRuns: RUNS }))
+    await t.notThrowsAsync(fc.assert(property, { numRuns: RUNS }))
   })

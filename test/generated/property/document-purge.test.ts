@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeObject } from '../../../src/kernel/index.js'
 import type { Change, JsonObject } from '../../../src/protocol/documents/change.js'
 import { versionsToPurge } from '../../../src/protocol/documents/deletes/hidden-values.js'
@@ -19,7 +19,7 @@ const act = fc.oneof(
   fc.tuple(fc.constantFrom('add', 'remove', 'update'), objectOf(list)),
 )
 
-test('a purge changes no JSON, and leaves no text that it lacks', (t) => {
+test('a purge changes no JSON, and leaves no text that it lacks', async (t) => {
   const property = fc.property(fc.array(fc.tuple(fc.boolean(), act), { minLength: 4 }), (steps) => {
     const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
     for (const [isA, [does, to]] of steps) {
@@ -37,5 +37,5 @@ test('a purge changes no JSON, and leaves no text that it lacks', (t) => {
     const left = TEXTS.filter((one) => Buffer.from(b.row).includes(one) && !json.includes(one))
     assert.deepEqual([b.texts, left, versionsToPurge(decodeObject(b.object).siblings)], [[json], [], []])
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(300) }))
 })

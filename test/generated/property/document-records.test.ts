@@ -1,6 +1,6 @@
 /** What a join of documents keeps beside their fields. A loss there shows only after further deletes, removals or touches. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   creatorsOf,
   hasMissedDelete,
@@ -55,8 +55,8 @@ function bound(name: string, records: readonly object[]): number {
   return EARLIEST.includes(name) ? Math.min(...values) : Math.max(...values)
 }
 
-test('a join has each put, writer, term and creator of both sides once, as far as either has come', (t) => {
-  fc.assert(
+test('a join has each put, writer, term and creator of both sides once, as far as either has come', async (t) => {
+  await fc.assert(
     fc.property(documents, documents, (a, b) => {
       const joined = joinDocuments(a, b)
       for (const name of ['begunMs', 'time', 'unswept'] as const) t.is(joined[name], bound(name, [a, b]))
@@ -74,9 +74,9 @@ test('a join has each put, writer, term and creator of both sides once, as far a
   )
 })
 
-test('a join has each cut of both sides once', (t) => {
+test('a join has each cut of both sides once', async (t) => {
   const texts = ({ cuts }: Document) => cuts.map((cut) => JSON.stringify(cut))
-  fc.assert(
+  await fc.assert(
     fc.property(documents, documents, (a, b) => {
       t.deepEqual(texts(joinDocuments(a, b)).sort(), [...new Set([...texts(a), ...texts(b)])].sort())
     }),
@@ -84,8 +84,8 @@ test('a join has each cut of both sides once', (t) => {
   )
 })
 
-test('a delete leaves no writer or put live, and only a version from before it has missed it', (t) => {
-  fc.assert(
+test('a delete leaves no writer or put live, and only a version from before it has missed it', async (t) => {
+  await fc.assert(
     fc.property(documents, (drawn) => {
       const document = {
         ...drawn,
@@ -106,8 +106,8 @@ test('a delete leaves no writer or put live, and only a version from before it h
   )
 })
 
-test('an update learns every delete that its read had seen, and the writes that came after one', (t) => {
-  fc.assert(
+test('an update learns every delete that its read had seen, and the writes that came after one', async (t) => {
+  await fc.assert(
     fc.property(creators, creators, (own, read) => {
       const after = creatorsOf(withCreatorsOfRead({ ...EMPTY_DOCUMENT, creators: own }, read))
       const state = (list: typeof after) =>

@@ -1,6 +1,6 @@
 /** Ends in the kernel: a touch and a removal spread like any write, and whatever compares objects sees them. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   compareMetadata,
   decodeObject,
@@ -63,8 +63,8 @@ function treeRootOf(object: Uint8Array): string {
   return root.toString('hex')
 }
 
-test('a touch raises live ends only, wins every merge but with a delete, and shows in metadata and trees', (t) => {
-  fc.assert(
+test('a touch raises live ends only, wins every merge but with a delete, and shows in metadata and trees', async (t) => {
+  await fc.assert(
     fc.property(objects, time, time, (object, nowMs, expiryMs) => {
       const touched = touchObject(object, nowMs, expiryMs)
       const ends = endsOf(object).map((end) => (end > nowMs ? Math.max(end, expiryMs) : end))
@@ -83,8 +83,8 @@ test('a touch raises live ends only, wins every merge but with a delete, and sho
   )
 })
 
-test('removing ended values changes nothing that readers see from then on, and no merge undoes it', (t) => {
-  fc.assert(
+test('removing ended values changes nothing that readers see from then on, and no merge undoes it', async (t) => {
+  await fc.assert(
     fc.property(objects, time, fc.nat(2_000), fc.boolean(), (object, nowMs, laterMs, newest) => {
       const left = withoutExpired(object, nowMs, newest)
       const shown = (of: Uint8Array) => valuesOf(visibleObject(of, nowMs + laterMs, newest))

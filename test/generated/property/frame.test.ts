@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PieceSlabs, SendQueue } from '../../../src/io/network/connection.js'
 import {
   FrameError,
@@ -73,16 +73,16 @@ function carry(frames: readonly Sent[]): { arrived: Buffer[]; queue: SendQueue; 
   return { arrived, queue, largestPiece }
 }
 
-test('what goes through outbox and reassembly arrives whole, once, in pieces of the right size', (t) => {
+test('what goes through outbox and reassembly arrives whole, once, in pieces of the right size', async (t) => {
   const property = fc.property(sending, (frames) => {
     const { arrived, queue, largestPiece } = carry(frames)
     if (arrived.length !== frames.length || queue.bytes !== 0 || largestPiece > PIECE_BYTES) return false
     return arrived.every((frame) => content(frame.readUInt32LE(0), frame.length).equals(frame))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(100) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(100) }))
 })
 
-test('only a large frame is ever overtaken, and never by one that was sent in order', (t) => {
+test('only a large frame is ever overtaken, and never by one that was sent in order', async (t) => {
   const property = fc.property(sending, (frames) => {
     const order = carry(frames).arrived.map((frame) => frame.readUInt32LE(0))
     return order.every((number, at) =>
@@ -92,10 +92,10 @@ test('only a large frame is ever overtaken, and never by one that was sent in or
         .every((overtaken) => frames[overtaken]!.bytes > PIECE_CONTENT_BYTES && !frames[number]!.inOrder),
     )
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(100) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(100) }))
 })
 
-test('a small frame waits for a bounded number of pieces, however much of large ones was sent before it', (t) => {
+test('a small frame waits for a bounded number of pieces, however much of large ones was sent before it', async (t) => {
   const property = fc.property(
     fc.array(fc.integer({ min: 2, max: 7 }), { minLength: 1, maxLength: 12 }),
     (sizes) => {
@@ -108,10 +108,10 @@ test('a small frame waits for a bounded number of pieces, however much of large 
       return next.some((piece) => piece.bytes.length < 100)
     },
   )
-  t.notThrows(() => fc.assert(property))
+  await t.notThrowsAsync(fc.assert(property))
 })
 
-test('any bytes give a frame or a typed error, and hold no more memory than they bring', (t) => {
+test('any bytes give a frame or a typed error, and hold no more memory than they bring', async (t) => {
   const property = fc.property(
     fc.array(fc.record({ bytes: fc.uint8Array({ maxLength: 200 }), sealed: fc.boolean() }), {
       maxLength: 20,
@@ -135,10 +135,10 @@ test('any bytes give a frame or a typed error, and hold no more memory than they
       return allocated === 0 && reassembly.unfinished === 0
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: cases(2000) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(2000) }))
 })
 
-test('one flipped bit anywhere in a piece is noticed', (t) => {
+test('one flipped bit anywhere in a piece is noticed', async (t) => {
   const property = fc.property(fc.uint8Array({ minLength: 13, maxLength: 300 }), fc.nat(), (bytes, place) => {
     sealPiece(bytes, 3, 0, bytes.length - 12, crc32c)
     const bit = place % (bytes.length * 8)
@@ -150,5 +150,5 @@ test('one flipped bit anywhere in a piece is noticed', (t) => {
       return error instanceof FrameError
     }
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(1000) }))
 })

@@ -8,7 +8,7 @@
  */
 
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RowRead, StorageFault } from '../../../src/node/1-base/storage/index.js'
 import { cases } from '../../support/full-run.js'
 import { Disk } from '../../unit/node/storage/scripted-engine.js'
@@ -51,8 +51,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ do: 'stop' as const }) },
 )
 
-test('an acknowledged row survives every history of faults', (t) => {
-  t.notThrows(() => {
+test('an acknowledged row survives every history of faults', async (t) => {
+  await t.notThrowsAsync(
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), fc.boolean(), (steps, eager) => {
         const history = new History(eager)
@@ -61,8 +61,8 @@ test('an acknowledged row survives every history of faults', (t) => {
         return true
       }),
       { numRuns: cases(1000) },
-    )
-  })
+    ),
+  )
 })
 
 class History {

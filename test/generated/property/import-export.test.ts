@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entryIn, lineOf } from '../../../src/cli/commands/import-export/entry.js'
 import { type Column, toColumns, toTable } from '../../../src/cli/commands/import-export/table-sink.js'
 import { isJson } from '../../../src/common/encoding/json-scan.js'
@@ -41,7 +41,7 @@ test('an exported table gives its keys and objects back, and reports other value
     fc.oneof({ arbitrary: record, weight: 9 }, { arbitrary: text, weight: 1 }),
   )
   const buckets = fc.uniqueArray(entry, { selector: ([key]) => key, maxLength: 5 })
-  const property = fc.asyncProperty(buckets, fc.constantFrom(',', '\t'), async (bucket, delimiter) => {
+  const property = fc.property(buckets, fc.constantFrom(',', '\t'), async (bucket, delimiter) => {
     const file = await exported(bucket, delimiter)
     const lines = await read(file, { keyField: [/_*key/.exec(`${file}`)![0]] })
     assert.equal(lines.length, bucket.length, `${lines}`)
@@ -58,7 +58,7 @@ test('an exported table gives its keys and objects back, and reports other value
   await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
-test('JSON with invisible characters is exported as JSON with escapes, and imported byte for byte', (t) => {
+test('JSON with invisible characters is exported as JSON with escapes, and imported byte for byte', async (t) => {
   const pieces = fc.array(fc.constantFrom('a', '\u0085', '\u200e', '\\u200e', '\\u2028', '\\\\', 'u0085'))
   const property = fc.property(pieces, (all) => {
     const json = `{"title":"${all.join('')}"}`
@@ -70,11 +70,11 @@ test('JSON with invisible characters is exported as JSON with escapes, and impor
     const hasBothForms = all.includes('\u200e') && all.includes('\\u200e')
     assert.deepEqual(JSON.parse(line).value, hasBothForms ? json : JSON.parse(json))
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
 test('a JSON array gives its records unchanged, and with a character less is reported if it is no JSON', async (t) => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(record, { maxLength: 4 }),
     fc.nat(2),
     fc.nat(),

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Change } from '../../../src/protocol/documents/change.js'
 import { DOCUMENT_TYPE } from '../../../src/protocol/documents/origins.js'
 import { visibleVersions } from '../../../src/protocol/documents/versions.js'
@@ -35,14 +35,14 @@ const key = fc
   .map((bytes) => Buffer.from(bytes).toString('latin1'))
 const order = <Value>(one: Value, other: Value) => Number(one > other) - Number(one < other)
 
-test('numbers are filed in their order, and texts by their first 256 bytes and then by key', (t) => {
-  fc.assert(
+test('numbers are filed in their order, and texts by their first 256 bytes and then by key', async (t) => {
+  await fc.assert(
     fc.property(number, number, (a, b) => order(termOf(a), termOf(b)) === order(a, b)),
     RUNS,
   )
   t.is(termOf(-0), termOf(0))
   const start = (one: string) => Buffer.from(one).subarray(0, 256)
-  fc.assert(
+  await fc.assert(
     fc.property(text, key, text, key, (a, keyA, b, keyB) => {
       t.is(
         order(filedAs(termOf(a)) + keyA, filedAs(termOf(b)) + keyB),
@@ -53,8 +53,8 @@ test('numbers are filed in their order, and texts by their first 256 bytes and t
   )
 })
 
-test('a position gives its key back', (t) => {
-  fc.assert(
+test('a position gives its key back', async (t) => {
+  await fc.assert(
     fc.property(fc.oneof(text, number, fc.constantFrom(null, true)), key, (value, name) => {
       t.deepEqual(keyAt(Buffer.from(filedAs(termOf(value)) + name, 'latin1')), Buffer.from(name, 'latin1'))
     }),
@@ -62,9 +62,9 @@ test('a position gives its key back', (t) => {
   )
 })
 
-test('a condition holds exactly the texts that match, and its scan reaches each of them', (t) => {
+test('a condition holds exactly the texts that match, and its scan reaches each of them', async (t) => {
   const isBelow = (one: string, other: string) => Buffer.from(one).compare(Buffer.from(other)) < 0
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, key, (value, bound, name) => {
       for (const [range, matches] of [
         [equalTo(bound), value === bound],
@@ -133,8 +133,8 @@ function histories(counts: boolean) {
     })
 }
 
-test('rows that count as filed alike have the same terms', (t) => {
-  fc.assert(
+test('rows that count as filed alike have the same terms', async (t) => {
+  await fc.assert(
     fc.property(histories(true), ({ steps }) => {
       const replica = new DocumentReplica('a')
       replica.change({})
@@ -164,8 +164,8 @@ for (const counts of [false, true])
     counts
       ? 'a row that has all increments is filed under their sum'
       : 'every term that a merge shows is filed at one of the rows',
-    (t) => {
-      fc.assert(
+    async (t) => {
+      await fc.assert(
         fc.property(histories(counts), ({ newest, objects }) => {
           const reader = new DocumentReplica('reader', { newest })
           for (const object of objects) reader.merge(object)
@@ -207,12 +207,12 @@ test('a value that has lost to a concurrent one stays filed, since a removal rev
   t.deepEqual(first.json, { other: 1, v: 'lost' })
 })
 
-test('no bytes under the type of documents make the extraction throw', (t) => {
+test('no bytes under the type of documents make the extraction throw', async (t) => {
   const source = new DocumentReplica('p')
   source.change({ set: nested('text'), add: { s: [1, 'x'] }, increment: { n: 2 } } as Change)
   const whole = source.versions[0]!.value
   const paths = [PATH, ['s'], ['n']]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(whole.length - 1), fc.nat(255), (at, byte) => {
       const replica = new DocumentReplica('q')
       replica.merge(source.object)

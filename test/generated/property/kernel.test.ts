@@ -1,7 +1,7 @@
 /** The TypeScript decoders beside the core's: on any bytes both are total, and on objects they see the same. */
 import { createHash } from 'node:crypto'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   applyWrite,
   applyWriteBound,
@@ -84,8 +84,8 @@ function orRefused(read: () => void): void {
   }
 }
 
-test('any bytes: every decoder gives a value or its own error', (t) => {
-  fc.assert(
+test('any bytes: every decoder gives a value or its own error', async (t) => {
+  await fc.assert(
     fc.property(anyBytes, fc.constantFrom<number[]>([], [1], [1, 0], [1, 0, 1]), (tail, head) => {
       const bytes = Uint8Array.from([...head, ...tail])
       orRefused(() => decodeObject(bytes))
@@ -106,9 +106,9 @@ test('any bytes: every decoder gives a value or its own error', (t) => {
   t.pass()
 })
 
-test('changed objects: what the core accepts, TypeScript reads', (t) => {
+test('changed objects: what the core accepts, TypeScript reads', async (t) => {
   let accepted = 0
-  fc.assert(
+  await fc.assert(
     fc.property(history, fc.nat(), fc.nat({ max: 255 }), (steps, at, byte) => {
       const object = Buffer.from(rowObject(live(steps)))
       object[at % object.length] = byte
@@ -123,8 +123,8 @@ test('changed objects: what the core accepts, TypeScript reads', (t) => {
   t.true(accepted > cases(1_000), `${accepted} accepted`)
 })
 
-test('objects that were written: every sibling is in the clock, live ones are counted', (t) => {
-  fc.assert(
+test('objects that were written: every sibling is in the clock, live ones are counted', async (t) => {
+  await fc.assert(
     fc.property(history, (steps) => {
       const object = rowObject(live(steps))
       const { clock, siblings } = decodeObject(object)
@@ -140,8 +140,8 @@ test('objects that were written: every sibling is in the clock, live ones are co
   t.pass()
 })
 
-test('rows merged either way hold one object, and it is newer than both or equal', (t) => {
-  fc.assert(
+test('rows merged either way hold one object, and it is newer than both or equal', async (t) => {
+  await fc.assert(
     fc.property(history, history, (some, others) => {
       const shifted = others.map((step) => ({ ...step, actor: 2 - step.actor }))
       const [a, b] = [rowObject(live(some)), rowObject(live(shifted))]
@@ -160,8 +160,8 @@ test('rows merged either way hold one object, and it is newer than both or equal
   t.pass()
 })
 
-test('a sealed row is whole for its own key and for no other', (t) => {
-  fc.assert(
+test('a sealed row is whole for its own key and for no other', async (t) => {
+  await fc.assert(
     fc.property(history, anyBytes, anyBytes, fc.maxSafeNat(), (steps, key, other, commit) => {
       const row = live(steps)
       sealRow(key, row, commit)
@@ -173,8 +173,8 @@ test('a sealed row is whole for its own key and for no other', (t) => {
   t.pass()
 })
 
-test('the key hash is the head of MD5, as every standard library has it', (t) => {
-  fc.assert(
+test('the key hash is the head of MD5, as every standard library has it', async (t) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 255 }), fc.uint8Array({ maxLength: 1_024 }), (bucket, key) => {
       const digest = createHash('md5')
         .update(Uint8Array.of(bucket.length))
@@ -191,9 +191,9 @@ test('the key hash is the head of MD5, as every standard library has it', (t) =>
   t.pass()
 })
 
-test('attributes go round trip', (t) => {
+test('attributes go round trip', async (t) => {
   const text = fc.string({ unit: 'grapheme', maxLength: 40 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       text,
       text,

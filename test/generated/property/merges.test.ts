@@ -1,6 +1,6 @@
 /** The laws of the client's ready-made merges: the result does not depend on the order or the number of merges. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Merge, maximum, newest, perField, union } from '../../../src/client/merges.js'
 
 interface Profile {
@@ -32,8 +32,8 @@ function versionsOf<Value>(values: readonly Value[], times: readonly number[] = 
 /** `∨` is the merge of two: a ∨ b = b ∨ a, (a ∨ b) ∨ c = a ∨ (b ∨ c) = merge(a, b, c), and a merged value ∨ itself is that value. */
 function holds<Value>(name: string, values: fc.Arbitrary<Value>, merge: Merge<Value>): void {
   const of = (...all: Value[]): Value => merge(all, versionsOf(all))
-  test(`${name}: commutative, associative, idempotent`, (t) => {
-    fc.assert(
+  test(`${name}: commutative, associative, idempotent`, async (t) => {
+    await fc.assert(
       fc.property(values, values, values, (a, b, c) => {
         t.deepEqual(of(a, b), of(b, a))
         t.deepEqual(of(of(a, b), c), of(a, of(b, c)))
@@ -81,10 +81,10 @@ test('union takes readonly lists', (t) => {
   t.deepEqual(merge([...values], []), { tags: ['a', 'b'] })
 })
 
-test('newest: the same one in whatever order the versions come', (t) => {
+test('newest: the same one in whatever order the versions come', async (t) => {
   const some = fc.array(fc.tuple(profiles, fc.integer({ min: 0, max: 2 })), { minLength: 2, maxLength: 6 })
-  fc.assert(
-    fc.property(some, fc.infiniteStream(fc.nat()), (pairs, order) => {
+  await fc.assert(
+    fc.property(some, fc.iterator(fc.nat()), (pairs, order) => {
       const pick = (all: typeof pairs): Profile =>
         newest(
           [],
@@ -94,7 +94,7 @@ test('newest: the same one in whatever order the versions come', (t) => {
           ),
         )
       const shuffled = pairs
-        .map((pair) => ({ pair, at: order.next().value }))
+        .map((pair) => ({ pair, at: order.next().value! }))
         .sort((one, other) => one.at - other.at)
         .map(({ pair }) => pair)
       t.deepEqual(pick(shuffled), pick(pairs))

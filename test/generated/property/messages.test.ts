@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteReader, ByteWriter, WireError } from '../../../src/formats/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
 import { bytes, message, NOTHING } from '../../support/model/messages.js'
@@ -18,8 +18,8 @@ function decode(frame: Uint8Array): Message[] {
   return messages
 }
 
-test('every batch of messages comes back as it was', (t) => {
-  fc.assert(
+test('every batch of messages comes back as it was', async (t) => {
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 6 }), (messages) => {
       t.deepEqual(decode(encode(messages)), messages)
     }),
@@ -27,7 +27,7 @@ test('every batch of messages comes back as it was', (t) => {
   )
 })
 
-test('arbitrary and damaged bytes give messages or a WireError, nothing else', (t) => {
+test('arbitrary and damaged bytes give messages or a WireError, nothing else', async (t) => {
   let refused = 0
   const attempt = (frame: Uint8Array) => {
     try {
@@ -37,8 +37,8 @@ test('arbitrary and damaged bytes give messages or a WireError, nothing else', (
       refused++
     }
   }
-  fc.assert(fc.property(bytes(300), attempt), runs)
-  fc.assert(
+  await fc.assert(fc.property(bytes(300), attempt), runs)
+  await fc.assert(
     fc.property(message, fc.nat(), fc.nat(255), (one, at, value) => {
       const frame = encode([one])
       frame[at % frame.length] = value

@@ -1,6 +1,6 @@
 /** MessagePack: what is written comes back, in the bytes that others write too, and reading is total. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   MsgpackError,
   MsgpackReader,
@@ -39,8 +39,8 @@ for (const [name, texts] of [
   ['portable', PORTABLE_TEXTS],
   ["Node's own", NODE_TEXTS],
 ] as const) {
-  test(`what is written comes back (${name} texts)`, (t) => {
-    fc.assert(
+  test(`what is written comes back (${name} texts)`, async (t) => {
+    await fc.assert(
       fc.property(anything, (value) => {
         const reader = new MsgpackReader(written(value, texts), texts)
         t.deepEqual(plain(reader.read()), plain(value))
@@ -59,8 +59,8 @@ function plain(value: unknown): unknown {
   return Object.entries(value).map(([name, member]) => [name, plain(member)])
 }
 
-test('any bytes give a value or a MsgpackError', (t) => {
-  fc.assert(
+test('any bytes give a value or a MsgpackError', async (t) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       const reader = new MsgpackReader(bytes)
       try {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   AcceptorHandshake,
   DiallerHandshake,
@@ -60,7 +60,7 @@ const hello: fc.Arbitrary<Hello> = fc
     ...{ storageMin: Math.min(...storage), storageMax: Math.max(...storage) },
   }))
 
-test('any bytes at any step give a message or a typed error', (t) => {
+test('any bytes at any step give a message or a typed error', async (t) => {
   const property = fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
     const steps = [
       () => new AcceptorHandshake(keyring).challenge(bytes, nonce, acceptorId),
@@ -70,10 +70,10 @@ test('any bytes at any step give a message or a typed error', (t) => {
     ]
     return steps.every(typed)
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(1000) }))
 })
 
-test('a proof whose MAC is right and whose content is not gives a typed error', (t) => {
+test('a proof whose MAC is right and whose content is not gives a typed error', async (t) => {
   const opening = fc.constantFrom('52480103', '52480104').map((head) => Buffer.from(head, 'hex'))
   const property = fc.property(opening, fc.uint8Array({ maxLength: 300 }), (head, rest) => {
     const signed = Buffer.concat([head, rest])
@@ -83,10 +83,10 @@ test('a proof whose MAC is right and whose content is not gives a typed error', 
     const answer = seal(signed, keyring.sign('acceptor', [begin, challenge, said, signed]))
     return typed(() => acceptor().proven(proof)) && typed(() => proofOfDialler.answered(answer))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(1000) }))
 })
 
-test('what a node says of itself arrives as it said it', (t) => {
+test('what a node says of itself arrives as it said it', async (t) => {
   const property = fc.property(hello, hexOf(16), fc.option(text), (mine, link, name) => {
     const a = dialler()
     const b = acceptor()
@@ -97,5 +97,5 @@ test('what a node says of itself arrives as it said it', (t) => {
     t.deepEqual(proof, said)
     t.deepEqual(answer, { verdict: 'welcome', hello: theirs })
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(300) }))
 })

@@ -4,7 +4,7 @@
  * it can be. When the faults end, both nodes must come to hold the same link, and keep it.
  */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { mayAccept, mayProve } from '../../../src/io/network/link.js'
 import { cases } from '../../support/full-run.js'
 
@@ -177,7 +177,7 @@ function heal(pair: Pair, choices: readonly number[]): boolean {
   return pair.agreed && pair.nodes[0].held === held
 }
 
-test('whatever happened before, both nodes come to hold the same link and keep it', (t) => {
+test('whatever happened before, both nodes come to hold the same link and keep it', async (t) => {
   const property = fc.property(
     fc.array(step, { maxLength: 60 }),
     fc.array(fc.nat({ max: 9 }), { minLength: 5, maxLength: 40 }),
@@ -193,7 +193,7 @@ test('whatever happened before, both nodes come to hold the same link and keep i
       return heal(pair, choices)
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: cases(20_000) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(20_000) }))
 })
 
 test('a node that lost its link without a word gets it back by its first dial', (t) => {

@@ -1,6 +1,6 @@
 /** The fairness of `nextInTurn`, among items that fail for ever. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { nextInTurn } from '../../../src/protocol/background/next-in-turn.js'
 import { cases } from '../../support/full-run.js'
 
@@ -11,7 +11,7 @@ const item = fc.record({
   isFree: fc.boolean(),
 })
 
-test('no item goes twice while another is overdue, and until then they go in order', (t) => {
+test('no item goes twice while another is overdue, and until then they go in order', async (t) => {
   const property = fc.property(fc.array(item), fc.constantFrom(0, 5_000), (drawn, patienceMs) => {
     const items = drawn.map((one) => ({ ...one, passedBy: new Set<unknown>() }))
     for (let [turn, nowMs] = [0, 0]; turn < 200; turn++) {
@@ -26,5 +26,5 @@ test('no item goes twice while another is overdue, and until then they go in ord
     }
     return true
   })
-  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(300) }))
 })

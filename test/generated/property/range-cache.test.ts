@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
 import { RangeCache, type TextRange } from '../../../src/node/1-base/storage/range-cache.js'
 
@@ -18,11 +18,11 @@ function scan(stored: Set<string>, { from, to, reverse, maxRows }: TextRange) {
   return { keys: (reverse ? all.reverse() : all).slice(0, maxRows), done: all.length <= maxRows }
 }
 
-test('the range cache gives what a scan would, however commits and scans interleave', (t) => {
+test('the range cache gives what a scan would, however commits and scans interleave', async (t) => {
   const { rangeCacheChunkSpans } = limits
   t.teardown(() => void Object.assign(limits, { rangeCacheChunkSpans }))
   let hits = 0
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.constantFrom(700, 1e6), fc.constantFrom(1, 2, 256), (all, budget, spans) => {
       Object.assign(limits, { rangeCacheChunkSpans: spans })
       const [cache, stored] = [new RangeCache(budget), new Set<string>()]
@@ -79,11 +79,12 @@ test('a full range cache drops the ranges that were used least recently', (t) =>
   )
 })
 
-test('pages all over a range that is longer than a span are nearly always known', (t) => {
+test('pages all over a range that is longer than a span are nearly always known', async (t) => {
   const all = Array.from({ length: 5_000 }, (_, at) => `i${10_000 + at}`)
   const cache = new RangeCache(1e6)
   let misses = 0
-  for (const [turn, at] of fc.sample(fc.nat(4_900), { seed: 1, numRuns: 4_000, unbiased: true }).entries()) {
+  const starts = await fc.sample(fc.noBias(fc.nat(4_900)), { seed: 1, numRuns: 4_000 })
+  for (const [turn, at] of starts.entries()) {
     const page = { from: all[at]!, to: 'j', reverse: false, maxRows: 20 }
     if (cache.find(page) === undefined) {
       const part = cache.unknownPart(page)

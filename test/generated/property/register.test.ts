@@ -1,6 +1,6 @@
 /** The laws of the cluster register's merge, also beyond its limit of entries. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
 import { WireError } from '../../../src/formats/bytes.js'
 import { CLUSTER_REGISTER } from '../../../src/protocol/membership/register.js'
@@ -17,8 +17,8 @@ const entry = fc.record(
 )
 const register = fc.array(entry, { maxLength: 100, size: 'max' }).map((entries) => merge([], entries))
 
-test('the merge is commutative, associative and idempotent, and its result can be sent', (t) => {
-  fc.assert(
+test('the merge is commutative, associative and idempotent, and its result can be sent', async (t) => {
+  await fc.assert(
     fc.property(register, register, register, (a, b, c) => {
       const all = encodeRegister(merge(merge(a, b), c))
       t.is(Buffer.compare(all, encodeRegister(merge(a, merge(c, b)))), 0)

@@ -1,7 +1,7 @@
 /** Totals and cuts only save room: a counter shows what it would if every increment were kept (totals.ts). */
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { applyChange } from '../../../src/protocol/documents/apply.js'
 import type { Change } from '../../../src/protocol/documents/change.js'
 import { type Document, EMPTY_DOCUMENT } from '../../../src/protocol/documents/document.js'
@@ -75,7 +75,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ node, hears: node }) },
 )
 
-test('whenever any node makes totals, a counter is the sum of the increments that no removal had seen', (t) => {
+test('whenever any node makes totals, a counter is the sum of the increments that no removal had seen', async (t) => {
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     const nodes = [1, 2, 3].map((id) => ({ version: new Version(id), model: new NaiveDocument() }))
     for (const [atMs, step] of steps.entries()) {
@@ -94,5 +94,5 @@ test('whenever any node makes totals, a counter is the sum of the increments tha
       assert.deepEqual(version.json, model.json ?? {})
     }
   })
-  t.notThrows(() => fc.assert(property, { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(200)) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(200)) }))
 })

@@ -1,6 +1,6 @@
 /** How the client compares values under a schema, and finds the element of an array that an edited one was made from. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   copyOf,
   counterparts,
@@ -100,7 +100,7 @@ for (const [name, elementAt] of Object.entries({
   'the most equal fields': (at: number) => ({ name: `n${at}`, colour: 'red', size: 0 }),
   'nested fields': (at: number) => ({ of: { names: [`n${at}`] }, colour: 'red', size: 0 }),
 }))
-  test(`origins finds moved and edited elements by ${name}`, (t) => {
+  test(`origins finds moved and edited elements by ${name}`, async (t) => {
     const before = Array.from({ length: 12 }, (_, at) => elementAt(at))
     const property = fc.property(moves, (moved) => {
       const after = moved.map(({ from, isEdited }) => ({ ...elementAt(from), size: Number(isEdited) }))
@@ -109,7 +109,7 @@ for (const [name, elementAt] of Object.entries({
         undefined,
       ])
     })
-    fc.assert(property, { numRuns: cases(40) })
+    await fc.assert(property, { numRuns: cases(40) })
   })
 
 test('origins pairs equal elements in their order, and equally alike ones by their distance', (t) => {

@@ -1,6 +1,6 @@
 /** The change log, the index of ranges and cursors, each against a plain model. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteReader, ByteWriter } from '../../../src/formats/bytes.js'
 import type { LogPosition } from '../../../src/formats/record-fields.js'
 import { makeRowKey } from '../../../src/kernel/index.js'
@@ -28,7 +28,7 @@ function contains(range: KeyRange, rowKey: Uint8Array): boolean {
 /** The names of all keys that a replay gives, page by page; undefined if it is refused. */
 function replayed(log: ChangeLog, range: KeyRange, from: LogPosition, maxKeys = 3): Set<string> | undefined {
   const names = new Set<string>()
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const page = log.replay(range, at, maxKeys)
     if (page === undefined) return undefined
     for (const { rowKey } of page.keys) names.add(nameOfRow(rowKey))
@@ -43,13 +43,13 @@ function restarted(log: ChangeLog, maxBytes: number, savedBytes = maxBytes): Cha
   return ChangeLog.resume(log.id + 1, maxBytes, new ByteReader(writer.take()))
 }
 
-test('a replay gives exactly the keys changed since, or is refused; also across clean restarts', (t) => {
+test('a replay gives exactly the keys changed since, or is refused; also across clean restarts', async (t) => {
   const steps = fc.array(fc.oneof({ weight: 30, arbitrary: rowKeys }, fc.constant('restart' as const)), {
     maxLength: 150,
     size: 'max',
   })
   const outcomes = { given: 0, refused: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(
       steps,
       prefixes,
@@ -105,13 +105,13 @@ test('positions of another log, of the future, and of a run that an old copy nev
     t.is(replayed(copy, whole('b'), from), undefined)
 })
 
-test('the index finds exactly the ranges that contain a key', (t) => {
+test('the index finds exactly the ranges that contain a key', async (t) => {
   const ranges = fc.oneof(prefixes, fc.record({ bucket: text(2), prefix: text(2), exact: fc.constant(true) }))
   const items = fc.array(fc.record({ range: ranges, isDeleted: fc.boolean() }), {
     maxLength: 200,
     size: 'max',
   })
-  fc.assert(
+  await fc.assert(
     fc.property(items, rowKeys, (all, rowKey) => {
       const index = new RangeIndex<(typeof all)[number]>()
       for (const item of all) index.add(item)
@@ -127,7 +127,7 @@ test('the index finds exactly the ranges that contain a key', (t) => {
   )
 })
 
-test('a cursor keeps its positions, and is refused if it is cut short or names a stranger', (t) => {
+test('a cursor keeps its positions, and is refused if it is cut short or names a stranger', async (t) => {
   const number = fc.integer({ min: 0, max: 2 ** 48 - 1 })
   const marks = fc.array(
     fc.tuple(fc.uuid(), fc.record({ log: number, seq: number }, { noNullPrototype: true })),
@@ -135,7 +135,7 @@ test('a cursor keeps its positions, and is refused if it is cut short or names a
       minLength: 1,
     },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(marks, fc.option(text(5, 0), { nil: undefined }), (entries, scannedTo) => {
       const progress = {
         rules: { copies: 3, newest: true, formerMembers: 300 },

@@ -100,7 +100,7 @@ async function scanDatabase(engine: Engine, read: (scan: Scan) => Promise<void>)
   try {
     await read(async ({ from, to }) => {
       const all: ScanRow[] = []
-      for (let page: ScanResult | undefined; page?.done !== true; ) {
+      for (let page: ScanResult | undefined; page?.done !== true;) {
         const last = all.at(-1)?.key
         // The next key after the last one.
         const next = last === undefined ? Buffer.from(from) : Buffer.concat([last, Buffer.of(0)])

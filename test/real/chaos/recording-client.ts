@@ -121,7 +121,7 @@ export class RecordingClient {
   ): Promise<Answer> {
     const op = this.#invoke(node, 'list', prefix, final ? { final: true } : {})
     const keys: string[] = []
-    for (let cursor = ''; ; ) {
+    for (let cursor = ''; ;) {
       const page = `?limit=${limit}&timeout=${timeoutMs}&prefix=${prefix}${cursor}`
       const reply = await this.#ask(node, 'GET', page, undefined, {}, timeoutMs)
       if (typeof reply === 'string' || reply.status !== 200) return this.#failed(op, reply)

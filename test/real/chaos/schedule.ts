@@ -59,7 +59,7 @@ export function schedule<F extends Fault>(
   const numbers = Array.from({ length: nodes }, (_, index) => index)
   const episodes: Episode<F>[] = []
   let deck: F[] = []
-  for (let spentMs = 0; spentMs < durationMs && faults.length > 0; ) {
+  for (let spentMs = 0; spentMs < durationMs && faults.length > 0;) {
     if (deck.length === 0) deck = prng.shuffled(faults)
     const fault = deck.pop() as F
     const calmMs = Math.round(prng.between(300, 2_000))

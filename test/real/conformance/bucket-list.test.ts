@@ -1,6 +1,6 @@
 /** The list of buckets, and of keys with conflicts. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
 import { bucketInIndex, indexPrefix } from '../../../src/node/1-base/storage/format.js'
 import { bucketScan } from '../../../src/node/1-base/storage/scan-queue.js'
@@ -10,7 +10,7 @@ import { startTestCluster } from '../../../src/testing/index.js'
 import { rotunda } from '../../support/processes/run.js'
 import { all, connected, opened, urlOf } from './client-world.js'
 
-test('the scan gives any range of names in byte order, with seeks that do not depend on keys', (t) => {
+test('the scan gives any range of names in byte order, with seeks that do not depend on keys', async (t) => {
   const bytes = (minLength: number) =>
     fc.array(fc.constantFrom(0, 1, 97, 255), { minLength, maxLength: 4 }).map((each) => Buffer.from(each))
   const name = fc.oneof(bytes(1), fc.constant(Buffer.alloc(limits.bucketBytes, 255)))
@@ -39,7 +39,7 @@ test('the scan gives any range of names in byte order, with seeks that do not de
       t.true(seeks <= step.value.length + 2 * new Set(names.map(({ length }) => length)).size + 1)
     },
   )
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
 test('a token sees the buckets that it may read, and no cursor holds another name', async (t) => {
@@ -60,7 +60,7 @@ test('a token sees the buckets that it may read, and no cursor holds another nam
     t.deepEqual(await all(client.buckets({ prefix: 'cat-' })), [])
   }
   const pages = []
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const { text } = await server.get(`/v1/buckets?limit=1&cursor=${cursor}`, {
       authorization: `Bearer ${token}`,
     })

@@ -1,7 +1,7 @@
 /** What a mirror makes of a node's answers. The tests play the node. */
 import { inspect } from 'node:util'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type ChangeReply, type Reply, versionsOf } from '../../../src/client/transport/target.js'
 import { ExpiryQueue } from '../../../src/client/watch/expiry-queue.js'
 import { manualClock, openedOn, rejection, until } from './client-world.js'
@@ -216,7 +216,7 @@ test('over HTTP, a cursor that is too long for a proxy leads to a restart', asyn
   )
 })
 
-test('the queue of expiries gives each key once, at its latest time', (t) => {
+test('the queue of expiries gives each key once, at its latest time', async (t) => {
   const step = fc.tuple(fc.nat(20), fc.option(fc.nat(60), { nil: undefined }))
   const property = fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
     const queue = new ExpiryQueue()
@@ -229,5 +229,5 @@ test('the queue of expiries gives each key once, at its latest time', (t) => {
     }
     return true
   })
-  t.notThrows(() => fc.assert(property))
+  await t.notThrowsAsync(fc.assert(property))
 })

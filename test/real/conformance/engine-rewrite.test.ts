@@ -30,7 +30,7 @@ function subject(t: ExecutionContext, make: (path: string) => Engine) {
   }
   const step = (rewrite: Rewrite) => write(['s']).then(() => toPromise<number>((done) => rewrite.step(done)))
   const rewrite = async () => {
-    for (const steps = engine.rewrite!(); (await step(steps)) < 1; );
+    for (const steps = engine.rewrite!(); (await step(steps)) < 1;);
   }
   const matchesModel = async () => {
     const all = { from: Buffer.of(0), maxRows: 1e6, maxBytes: 1e9 }

@@ -208,7 +208,7 @@ function scanPageTests({ opened }: Declare): void {
     const names = Array.from({ length: 3000 }, (_, i) => `key-${(i * 7919) % 3000}`)
     await batch(names.map((key) => put(key, key.repeat(3))))
     const seen: string[] = []
-    for (let from: Uint8Array = NOTHING, done = false; !done; ) {
+    for (let from: Uint8Array = NOTHING, done = false; !done;) {
       const page = await rows({ from, maxRows: 700, maxBytes: 20_000 })
       for (const { key, value } of page.rows) {
         t.is(text(value), text(key).repeat(3))

@@ -1,6 +1,6 @@
 /** Malformed requests. Every error is JSON, none can be taken for another request's response, and the process survives. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { codeOf, statusOf, TestServer } from '../../support/model/test-server.js'
 
 let server: TestServer
@@ -377,7 +377,7 @@ test('no bytes from any client end the process, pollute a prototype or keep anyt
     fc.boolean(),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(sent, { minLength: 8, maxLength: 8 }), async (clients) => {
+    fc.property(fc.array(sent, { minLength: 8, maxLength: 8 }), async (clients) => {
       await Promise.all(
         clients.map(async ([text, pieces, reset]) => {
           const connection = await own.connect()

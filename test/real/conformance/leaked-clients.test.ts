@@ -1,7 +1,7 @@
 /** A caller takes all connections, or all memory for requests. Others, probes and operators must still be served. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { connect } from '../../../src/client/node.js'
 import { TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import { type Caller, hashOf } from '../../../src/server/access.js'
@@ -171,7 +171,7 @@ test('the census levels tokens first, and the hosts of a token within it', (t) =
   t.false(order.includes(all[7]), 'a caller with few keeps them beside one with over half')
 })
 
-test('in any crowd a program takes the place of its subjects, they never take its, and nobody takes one back', (t) => {
+test('in any crowd a program takes the place of its subjects, they never take its, and nobody takes one back', async (t) => {
   const holder = fc
     .tuple(
       fc.constantFrom('a', 'a', 'b'),
@@ -197,7 +197,7 @@ test('in any crowd a program takes the place of its subjects, they never take it
     const back = new ConnectionCensus(after, 1).takeFor(taken, (one) => one === heir)
     return !isSubjectOf(heir, taken) && back !== heir
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })
 
 test('values of WebSocket requests count against the bytes in flight until they are answered', async (t) => {

@@ -1,6 +1,6 @@
 /** The counters of the rate limits, called as express-rate-limit calls them. test/real/ecosystem/adapters runs them in the real packages. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RotundaStore } from '../../../src/adapters/rate-limits/express-rate-limit.js'
 import { Client } from '../../../src/client/client.js'
 import type { RotundaError } from '../../../src/client/errors.js'
@@ -32,7 +32,7 @@ test('calls that are not awaited have the results that they would have one after
   const { store, hit } = await watchedStore()
   const calls = fc.array(fc.constantFrom('hit', 'hit', 'refund', 'refund', 'get', 'reset'), { maxLength: 20 })
   let keys = 0
-  const keepsOrder = fc.asyncProperty(calls, fc.constantFrom('', 'x'.repeat(2_000)), async (names, long) => {
+  const keepsOrder = fc.property(calls, fc.constantFrom('', 'x'.repeat(2_000)), async (names, long) => {
     const key = long + keys++
     const get = async () => (await store.get(key))?.totalHits ?? 0
     let count = 0

@@ -47,7 +47,7 @@ test('what many deletions leave on the disk goes, while nothing is written', asy
   t.true(full > 16 * 1024 * 1024, `${full}`)
   await write((key) => ({ type: 'del', key }))
   let left = full
-  for (const endMs = Date.now() + 60_000; Date.now() < endMs && left > full / 10; ) {
+  for (const endMs = Date.now() + 60_000; Date.now() < endMs && left > full / 10;) {
     await new Promise((resolve) => setTimeout(resolve, 100))
     left = await tableBytes()
   }

@@ -173,7 +173,7 @@ test('records of a log are read back as they were written, wherever they begin',
       const contents = randomBytes(length)
       const log = Buffer.concat([Buffer.alloc(at), recordsOf(contents, at)])
       const parts: Buffer[] = []
-      for (let from = at; from < log.length; ) {
+      for (let from = at; from < log.length;) {
         const room = LOG_BLOCK_BYTES - (from % LOG_BLOCK_BYTES)
         if (room < RECORD_HEAD_BYTES) from += room
         const end = endOfRecord(log, from)

@@ -243,7 +243,7 @@ test.serial(
       [holder, false],
       [0, true],
     ] as const) {
-      for (let after = from; after < last; )
+      for (let after = from; after < last;)
         after = (await toPromise<ScrubStep>((done) => engine.scrub({ after, last }, done))).finished ?? after
       t.like(engine.health(), { isDamaged })
     }

@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import test from 'ava'
-import { transform } from 'esbuild'
 import { z } from 'zod'
 import { connect, type Database } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
@@ -311,8 +310,7 @@ for (const { calls, framed, prepare, check } of RECIPES)
     const sample = pagesIn('docs/recipes')
       .flatMap(recipeCodeOf)
       .find((one) => one.includes(mark))!
-    // Node 20 lacks `await using`.
-    const code = frame ? (await transform(frame(sample), { target: 'node20' })).code : sample
+    const code = frame ? frame(sample) : sample
     const faults: string[] = []
     for (const [name, ordinary] of Object.entries(calls))
       for (const [at, given] of [ordinary, ...variants(ordinary)].entries())

@@ -64,7 +64,7 @@ function programOf(
     }
   }`
   return compileFunction(
-    `${transformSync(source, { loader: 'ts', target: 'node20' }).code}\nreturn program`,
+    `${transformSync(source, { loader: 'ts', target: 'node26' }).code}\nreturn program`,
   )()
 }
 

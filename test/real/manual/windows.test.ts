@@ -17,7 +17,7 @@ interface Source {
 const keysOf = (mirror: Mirror<unknown>) => [...mirror.keys()].join(' ')
 
 async function until(isSo: () => unknown): Promise<void> {
-  for (const endMs = Date.now() + 20_000; !isSo() && Date.now() < endMs; ) await sleep(5)
+  for (const endMs = Date.now() + 20_000; !isSo() && Date.now() < endMs;) await sleep(5)
 }
 
 async function opened(t: ExecutionContext, source: Source, query: object) {

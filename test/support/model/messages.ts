@@ -1,5 +1,5 @@
 /** Generators for every type of peer message. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ANY } from '../../../src/common/values/atomic-operation.js'
 import { FITNESS, SYMPTOMS } from '../../../src/wire/health.js'
 import { type Message, ReplicaStatus } from '../../../src/wire/messages.js'

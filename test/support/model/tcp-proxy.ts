@@ -71,7 +71,7 @@ export class TcpProxy {
     ] as const) {
       this.#sockets.add(from)
       const slowly = slowLine(to)
-      from.on('data', (bytes) => {
+      from.on('data', (bytes: Buffer) => {
         this.passed++
         if (Number.isFinite(this.bytesPerMs)) slowly(bytes, this.bytesPerMs)
         else if (this.delayMs === 0) to.write(bytes)

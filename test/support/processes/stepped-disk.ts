@@ -101,7 +101,7 @@ export class SteppedDisk {
   /** Waits until the nodes can do nothing without a step. Gives the most reads that one holds, or 0 once `isOver`. */
   async held(isOver: () => boolean): Promise<number> {
     // It looks twice, and lets the clients of this process work in between.
-    for (let before = 0; ; ) {
+    for (let before = 0; ;) {
       await (before > 0 ? nextTurn().then(() => nextTurn()) : sleep(1))
       if (isOver()) return 0
       const pids = this.nodes.filter(({ isRunning }) => isRunning).map(({ pid }) => pid)

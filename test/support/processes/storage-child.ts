@@ -186,7 +186,7 @@ class Worker {
       tell({ opened: await this.#node.open(), pid: process.pid })
     } catch (error) {
       tell({ failed: (error as Error).message })
-      process.disconnect()
+      process.disconnect!()
     }
   }
 
@@ -226,7 +226,7 @@ class Worker {
     const { damaged } = await this.#node.scan()
     await this.#node.close()
     process.exitCode = rows[0] === 'unreadable' && fault?.kind === 'closed' && damaged ? 0 : 3
-    process.disconnect()
+    process.disconnect!()
   }
 }
 

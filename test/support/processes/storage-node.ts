@@ -118,7 +118,7 @@ export class StorageNode {
   async scan(): Promise<{ rows: Map<string, RowRead>; damaged: boolean }> {
     const rows = new Map<string, RowRead>()
     let damaged = false
-    for (let from: Uint8Array | undefined = new Uint8Array(0); from !== undefined; ) {
+    for (let from: Uint8Array | undefined = new Uint8Array(0); from !== undefined;) {
       const start: Uint8Array = from
       const page = await new Promise<Parameters<Parameters<StorageGuard['scan']>[1]>[0]>((resolve) =>
         this.guard.scan({ from: start, maxRows: 500, maxBytes: MiB }, resolve),

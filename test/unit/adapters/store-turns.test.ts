@@ -2,15 +2,15 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { sha256 } from '../../../src/adapters/sha-256.js'
 import { Turns } from '../../../src/adapters/turns.js'
 import { limits } from '../../../src/common/limits.js'
 
-test("the hash of long keys is Node's SHA-256", (t) => {
+test("the hash of long keys is Node's SHA-256", async (t) => {
   const agrees = (bytes: Uint8Array) => t.is(sha256(bytes), createHash('sha256').update(bytes).digest('hex'))
   for (let length = 0; length <= 130; length++) agrees(new Uint8Array(length).fill(255))
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 3_000, size: 'max' }), agrees))
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 3_000, size: 'max' }), agrees))
 })
 
 test('only adjacent calls of one kind share a turn, and a failure does not stop later ones', async (t) => {

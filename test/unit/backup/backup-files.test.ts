@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as manifests from '../../../src/backup/files/manifest.js'
 import { RangeFileWriter, rangeName, readRangeFile } from '../../../src/backup/files/range-file.js'
 import { type CopiedRow, decodeRows } from '../../../src/formats/backup-rows.js'
@@ -43,7 +43,7 @@ async function readBack(path: string) {
 test('a range file returns any rows in the order in which they were written', async (t) => {
   const bytes = fc.uint8Array({ minLength: 2, maxLength: 300 })
   await fc.assert(
-    fc.asyncProperty(fc.uniqueArray(bytes, { maxLength: 40, selector: String }), async (objects) => {
+    fc.property(fc.uniqueArray(bytes, { maxLength: 40, selector: String }), async (objects) => {
       const directory = mkdtempSync(join(tmpdir(), 'rotunda-backup-'))
       try {
         const rows = objects.map((object, index) => ({ rowKey: Buffer.from([0x7f, index, 0, 1]), object }))

@@ -13,7 +13,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { earlierKeepSeconds } from '../../../src/backup/files/retention.js'
 import { loadPoint, pointAt, pointsIn } from '../../../src/backup/files/series.js'
 import { StoredBackup } from '../../../src/backup/files/stored-backup.js'
@@ -376,7 +376,7 @@ test.serial(
 
 test('the sorter gives all rows in order, over any number of files', async (t) => {
   const keys = fc.uniqueArray(fc.stringMatching(/^[ab]{1,7}$/), { maxLength: 60, size: 'max' })
-  const property = fc.asyncProperty(keys, fc.boolean(), async (all, isReversed) => {
+  const property = fc.property(keys, fc.boolean(), async (all, isReversed) => {
     const sorter = new RowSorter(isReversed, { rows: 3, bytes: 1_000, files: 3 })
     for (const key of all) await sorter.add([{ rowKey: Buffer.from(key), object: Buffer.from(`of ${key}`) }])
     const found: string[] = []

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeFrame, encodeFrame, type Message } from '../../../bench/requests/baseline/frames.js'
 import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../../bench/support/load/connection.js'
 import {
@@ -22,7 +22,7 @@ function turnOf(seed = 1): Turn {
   return { host: 'h', random: new XorShift(seed), out, key: 0, version: 0, writing: false }
 }
 
-test('answers are read whole however the bytes are cut', (t) => {
+test('answers are read whole however the bytes are cut', async (t) => {
   const body = Buffer.from('\r\n\r\nHTTP/1.1 500 no\r\n\r\n')
   const one = Buffer.from(
     `HTTP/1.1 200 OK\r\nRotunda-Context: abc\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
@@ -45,7 +45,7 @@ test('answers are read whole however the bytes are cut', (t) => {
     const next = reader.push(two)
     return whole && next?.status === 204 && next.context === '' && next.body.length === 0
   })
-  t.notThrows(() => fc.assert(law))
+  await t.notThrowsAsync(fc.assert(law))
 })
 
 test('what is no answer of HTTP/1.1 with a length is an error, never a wait without end', (t) => {
@@ -58,7 +58,7 @@ test('what is no answer of HTTP/1.1 with a length is an error, never a wait with
   t.throws(read('x'.repeat(200_000)), { message: /no end/ })
 })
 
-test('a value tells its key and version, and nothing else passes for it', (t) => {
+test('a value tells its key and version, and nothing else passes for it', async (t) => {
   const values = new Values(64)
   const law = fc.property(fc.nat(0xffffffff), fc.nat(0xffffffff), fc.nat(63), (key, version, damagedAt) => {
     const bytes = Buffer.alloc(64)
@@ -69,7 +69,7 @@ test('a value tells its key and version, and nothing else passes for it', (t) =>
     bytes[damagedAt]! ^= 0x80
     return known && foreign && short && values.versionOf(key, bytes) !== version
   })
-  t.notThrows(() => fc.assert(law, { numRuns: 1000 }))
+  await t.notThrowsAsync(fc.assert(law, { numRuns: 1000 }))
 })
 
 test('no key is in two hands at a time', (t) => {
@@ -133,7 +133,7 @@ test('a key gets exactly its share of blind puts before it is left', (t) => {
   t.is(workload.nextKey, 100 + workload.finishedKeys.length + 3)
 })
 
-test("the baseline's frames come out as they went in, and a cut one is an error", (t) => {
+test("the baseline's frames come out as they went in, and a cut one is an error", async (t) => {
   const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array))
   const message = fc.record({
     kind: fc.integer({ min: 1, max: 4 }),
@@ -146,7 +146,7 @@ test("the baseline's frames come out as they went in, and a cut one is an error"
     decodeFrame(encodeFrame(messages), (one) => found.push(one))
     t.deepEqual(found, messages)
   })
-  fc.assert(law)
+  await fc.assert(law)
   const frame = encodeFrame([{ kind: 1, id: 1, key: Buffer.from('k'), value: Buffer.from('v') }])
   t.throws(() => decodeFrame(frame.subarray(0, -1), () => t.fail()), { message: /longer than its frame/ })
 })

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { daysIn } from '../../../bench/cluster/paper/days.js'
 import { busyness, DAY, figure6 } from '../../../bench/cluster/paper/figure6.js'
 import {
@@ -113,14 +113,14 @@ test('efficiency and balance of loads', (t) => {
   t.is(outOfBalance(Float64Array.of(84, 100, 116), 0.15), 2 / 3)
 })
 
-test('no load is lost on the way from keys to nodes', (t) => {
+test('no load is lost on the way from keys to nodes', async (t) => {
   const law = fc.property(fc.integer({ min: 1, max: 500 }), fc.constantFrom(...NAMES), (keys, name) => {
     const before = loadBefore(keys, 'even', seeded(keys))
     const made = partitioningOf(name, SIZES[0]!, seeded(keys))
     const loads = nodeLoads(made, arcLoads(made.ends, before), RING.nodes)
     return loads.reduce((sum, load) => sum + load, 0) === RING.copies * keys
   })
-  t.notThrows(() => fc.assert(law, { numRuns: cases(25) }))
+  await t.notThrowsAsync(fc.assert(law, { numRuns: cases(25) }))
 })
 
 test('the day is quietest at four in the morning, at an eighth of its peak', (t) => {

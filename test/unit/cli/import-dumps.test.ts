@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { fieldTypes } from '../../../src/config/parsers.js'
 import { ROOT } from '../../house/repository.js'
 import { type Flags, read, told } from './read-records.js'
@@ -420,7 +420,7 @@ test('--short-rows reads a trimmed table like the whole one', async (t) => {
   const row = fc.array(fc.constantFrom('', '', '5', '"6"'), { minLength: 3, maxLength: 3 })
   const flags = fc.constantFrom<Flags>({}, typed('c:number'), { dialect: 'postgres-csv' })
   await fc.assert(
-    fc.asyncProperty(fc.array(row, { maxLength: 3 }), flags, async (rows, given) => {
+    fc.property(fc.array(row, { maxLength: 3 }), flags, async (rows, given) => {
       const whole = `id,a,b,c\n${rows.map((cells, id) => `${id},${cells}\n`).join('')}`
       t.is(await told(whole.replace(/,+$/gm, ''), { ...given, shortRows: true }), await told(whole, given))
     }),

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { JsonSyntaxError, parseJsonObject } from '../../../src/cli/json-object.js'
 
 /** The result of JSON.parse; undefined if it throws or gives no object. */
@@ -21,9 +21,9 @@ function byUs(text: string): unknown {
   }
 }
 
-test('it takes what JSON.parse takes, and makes the same of it', (t) => {
+test('it takes what JSON.parse takes, and makes the same of it', async (t) => {
   const object = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 5 }))
-  fc.assert(
+  await fc.assert(
     fc.property(object, fc.constantFrom('', ' ', '\t', '  \r\n'), (value, indent) => {
       const text = JSON.stringify(value, undefined, indent)
       t.deepEqual(byUs(text), byNode(text))
@@ -31,10 +31,10 @@ test('it takes what JSON.parse takes, and makes the same of it', (t) => {
   )
 })
 
-test('it refuses what JSON.parse refuses', (t) => {
+test('it refuses what JSON.parse refuses', async (t) => {
   const pieces = ['{', '}', '[', ']', ',', ':', '"', '"a"', '"\\u00e4"', '"\\x"', "'", '1', '-', '01', '1.', '1e5', ' ', '\n', 'true', 'nul', '\u0001', '\u007f', '\ud800', '/'] // biome-ignore format: one row
   const wellFormed = fc.constantFrom('{"a":1', '{"a":[', '{', '')
-  fc.assert(
+  await fc.assert(
     fc.property(wellFormed, fc.array(fc.constantFrom(...pieces), { maxLength: 8 }), (start, rest) => {
       const text = start + rest.join('')
       t.deepEqual(byUs(text), byNode(text), text)

@@ -2,14 +2,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Node } from 'typescript/unstable/ast'
-import {
-  API,
-  type Checker,
-  type Symbol as Declared,
-  type InterfaceType,
-  SymbolFlags,
-} from 'typescript/unstable/sync'
+import type { Node } from 'typescript/ast'
+import { API, type Checker, type Symbol as Declared, type InterfaceType, SymbolFlags } from 'typescript/sync'
 import { ROOT } from '../../house/repository.js'
 
 export interface Declaration {
@@ -47,7 +41,7 @@ export function clientDeclarations(): ClientDeclarations {
   writeFileSync(config, JSON.stringify({ compilerOptions, files: [entry] }))
   const api = new API({ cwd: folder })
   try {
-    const { checker, program } = api.updateSnapshot({ openProjects: [config] }).getProjects()[0]!
+    const { checker, program } = api.createSnapshot({ openProjects: [config] }).getProjects()[0]!
     const exported = checker
       .getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(entry)!)!)
       .map((symbol) => (symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol))

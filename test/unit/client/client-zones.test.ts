@@ -47,7 +47,7 @@ async function threeZones(options: ClientOptions, othersMs = 1) {
       terminate() {},
       unsentBytes: 0,
       send(pieces) {
-        for (const reader = new MsgpackReader(Buffer.concat(pieces)); !reader.done; ) {
+        for (const reader = new MsgpackReader(Buffer.concat(pieces)); !reader.done;) {
           const { id, op } = reader.read() as Fields
           if (op === 'ping') tell({ id, status: 'pong' })
           else if (op === 'topology') tell({ id, status: 'ok', ...TOPOLOGY })

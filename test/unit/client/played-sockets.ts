@@ -39,7 +39,7 @@ export class PlayedSocket implements PlatformSocket {
 
   send(pieces: readonly Uint8Array[]): void {
     const frame: Fields[] = []
-    for (const reader = new MsgpackReader(Buffer.concat(pieces)); !reader.done; )
+    for (const reader = new MsgpackReader(Buffer.concat(pieces)); !reader.done;)
       frame.push(reader.read() as Fields)
     this.frames.push(frame)
   }

@@ -1,7 +1,7 @@
 /** The format of connection strings, and that no error shows the token of a damaged one. */
 import { inspect } from 'node:util'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { resolve } from '../../../src/cli/resolve.js'
 import { open as openInBrowser } from '../../../src/client/browser.js'
@@ -46,8 +46,8 @@ const contents = fc
     token: `rotunda_${Buffer.from(random).toString('base64url')}`,
   }))
 
-test('a connection string gives back what was put in, and needs no quotes', (t) => {
-  fc.assert(
+test('a connection string gives back what was put in, and needs no quotes', async (t) => {
+  await fc.assert(
     fc.property(contents, (content) => {
       const text = formatConnectionString(content)
       t.deepEqual(parseConnectionString(`${text}\r\n`), content)
@@ -105,14 +105,14 @@ test('a string that is cut off at either end is refused, and its token is not sh
   }
 })
 
-test('no damage to a string shows its token in an error or a URL, or takes its CA away', (t) => {
+test('no damage to a string shows its token in an error or a URL, or takes its CA away', async (t) => {
   const junk = fc.oneof(fc.constantFrom('', '\n', ' ', '"', ',', '/', '+', '%', '@', '#'), fc.string())
   const near = fc.oneof(
     fc.nat(30),
     fc.nat(STRING.length),
     fc.nat(60).map((back) => STRING.length - back),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(near, fc.nat(3), junk, fc.constantFrom('', '"', "'"), (at, removed, added, quote) => {
       const text = `${quote}${STRING.slice(0, at)}${added}${STRING.slice(at + removed)}${quote}`
       t.false(showsToken(outcomes(text).shown))

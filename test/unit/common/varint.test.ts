@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeVarint, varintLength, writeVarint } from '../../../src/common/encoding/varint.js'
 import { Reader } from '../../../src/kernel/index.js'
 
@@ -10,9 +10,9 @@ test('a varint is LEB128', (t) => {
   t.deepEqual([...encodeVarint(624_485)], [0xe5, 0x8e, 0x26])
 })
 
-test('every safe whole number is read back as written, and its length is known beforehand', (t) => {
+test('every safe whole number is read back as written, and its length is known beforehand', async (t) => {
   const numbers = fc.oneof(fc.maxSafeNat(), fc.constantFrom(0, Number.MAX_SAFE_INTEGER, ...EDGES))
-  fc.assert(
+  await fc.assert(
     fc.property(numbers, (number) => {
       const out = [255]
       t.is(writeVarint(out, 1, number), 1 + varintLength(number))

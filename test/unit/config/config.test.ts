@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { commandHelp, flagText, overview } from '../../../src/cli/help.js'
 import { NARROWED_BY } from '../../../src/cli/ignored-settings.js'
@@ -775,20 +775,20 @@ test('loopback is what nobody else can reach, whatever it is called', (t) => {
   for (const host of ['127.0.0.1', '::1', 'localhost']) t.false(isWildcard(host), host)
 })
 
-test('sizes take units', (t) => {
+test('sizes take units', async (t) => {
   const size = bytes(0, 1024 ** 4)
   t.deepEqual(['4096', '64KiB', '1MiB', '2 GiB', '7b'].map(size), [4096, 65_536, 1_048_576, 2 * 1024 ** 3, 7])
   for (const text of ['', 'x', '1.5', '-1', '1iB', '2000000GiB'])
     t.throws(() => size(text), { instanceOf: UsageError })
-  fc.assert(fc.property(fc.nat(2 ** 31), (value) => size(bytesText(value)) === value))
+  await fc.assert(fc.property(fc.nat(2 ** 31), (value) => size(bytesText(value)) === value))
 })
 
-test('whatever the words are, they are understood or refused in one line', (t) => {
+test('whatever the words are, they are understood or refused in one line', async (t) => {
   const word = fc.oneof(
     fc.string(),
     fc.constantFrom('--', '-', '--name', '--name=', '--json', '--json=maybe', '--join=a', '=', '--='),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...COMMANDS), fc.array(word, { maxLength: 6 }), (each, args) => {
       try {
         resolve(each, args, { env: {}, readBytes: () => Buffer.from('{}') })
@@ -801,13 +801,13 @@ test('whatever the words are, they are understood or refused in one line', (t) =
   t.pass()
 })
 
-test('the nearest name: fewest edits, swapped letters count once', (t) => {
+test('the nearest name: fewest edits, swapped letters count once', async (t) => {
   t.is(editDistance('abc', 'acb'), 1)
   t.is(editDistance('', 'abc'), 3)
   t.is(editDistance('kitten', 'sitting'), 3)
   t.is(nearest('strat', ['status', 'start', 'ring']), 'start')
   t.is(nearest('peerlisten', ['listen', 'peer-listen']), 'peer-listen')
-  fc.assert(fc.property(fc.string(), fc.string(), (a, b) => editDistance(a, b) === editDistance(b, a)))
+  await fc.assert(fc.property(fc.string(), fc.string(), (a, b) => editDistance(a, b) === editDistance(b, a)))
 })
 
 test('help fits a terminal of 80 columns', (t) => {

@@ -1,9 +1,9 @@
 /** Where two siblings differ. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { differences } from '../../../src/dashboard/data/differences.js'
 
-test('differences finds some exactly if the texts differ', (t) => {
+test('differences finds some exactly if the texts differ', async (t) => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', 'c\n', 'd\n', '\n', '😀', '😁') })
   const property = fc.property(text, text, text, text, (head, one, other, tail) => {
     const found = [...differences(head + one + tail, head + other + tail)]
@@ -12,7 +12,7 @@ test('differences finds some exactly if the texts differ', (t) => {
       found.every(({ own, other }) => own !== other && own.isWellFormed())
     )
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })
 
 test('differences names each changed place with its line, also after an insertion', (t) => {

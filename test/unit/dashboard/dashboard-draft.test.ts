@@ -1,7 +1,7 @@
 /** An edit in the dashboard changes only what was typed, also when it is moved to a newer value. */
 
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { changedFields, editable, rebased } from '../../../src/dashboard/data/draft.js'
 
 const text = fc.string({
@@ -9,7 +9,7 @@ const text = fc.string({
 })
 const space = fc.constantFrom('', '', '', ' ', '\t', '\n', '\r\n')
 
-test('editable keeps every byte that was not typed', (t) => {
+test('editable keeps every byte that was not typed', async (t) => {
   const plain = fc.tuple(text, text).map((parts) => parts.join('twise'))
   const json = fc
     .tuple(fc.json(), space, space)
@@ -19,12 +19,12 @@ test('editable keeps every byte that was not typed', (t) => {
     const inTextArea = shown.replace(/\r\n?/g, '\n')
     return toStored(inTextArea.replace('twise', 'twice')) === stored.replace('twise', 'twice')
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })
 
-test('editable shows the invisible characters of JSON as escapes, and stores them as they were', (t) => {
+test('editable shows the invisible characters of JSON as escapes, and stores them as they were', async (t) => {
   const pieces = fc.array(fc.constantFrom('a', '\u0085', '\u200e', '\\u200e', '\\u200E', '\\\\', 'u0085'))
-  fc.assert(
+  await fc.assert(
     fc.property(pieces, (all) => {
       const stored = `{"a":"${all.join('')}"}`
       const { shown, toStored } = editable(stored)
@@ -48,7 +48,7 @@ test('editable ends a new line as the others end', (t) => {
   t.is(editable('a\r\nb\n').shown, 'a␍\nb\n')
 })
 
-test('rebased keeps the fields that either side changed, and refuses those that both did', (t) => {
+test('rebased keeps the fields that either side changed, and refuses those that both did', async (t) => {
   const field = fc.constantFrom(undefined, 1, '', [1])
   const fields = fc.array(fc.tuple(field, field, field), { maxLength: 4 })
   const json = (values: unknown[]) => JSON.stringify({ nested: { ...values } })
@@ -61,7 +61,7 @@ test('rebased keeps the fields that either side changed, and refuses those that 
       json(all.map(([base, mine, theirs]) => (mine === base ? theirs : mine)))
     )
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })
 
 test('rebased keeps the spelling of JSON, and drops no repeated name', (t) => {
@@ -69,7 +69,7 @@ test('rebased keeps the spelling of JSON, and drops no repeated name', (t) => {
   t.is(rebased('{"a":1}', '{"a":2}', '{"a":1,"b":1,"b":2}'), undefined)
 })
 
-test('rebased keeps the lines that either side added or removed, or refuses', (t) => {
+test('rebased keeps the lines that either side added or removed, or refuses', async (t) => {
   const base = [...'abcdefgh']
   const change = fc.tuple(fc.nat(8), fc.nat(2), fc.boolean())
   const changed = ([at, removed, adds]: [number, number, boolean], line: string) =>
@@ -83,5 +83,5 @@ test('rebased keeps the lines that either side added or removed, or refuses', (t
       `${side.filter((line) => rival.includes(line) || !base.includes(line))}`
     return shows(mine, theirs, 'theirs') && shows(theirs, mine, 'mine')
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })

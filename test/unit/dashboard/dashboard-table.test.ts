@@ -1,7 +1,7 @@
 /** The table of the view Data: its columns, and the names of its keys. */
 
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { columnsOf } from '../../../src/dashboard/data/columns.js'
 import { nameOf, visible } from '../../../src/dashboard/data/names.js'
 
@@ -24,7 +24,7 @@ test('columnsOf gives no fields to siblings and to values that are no objects', 
   t.deepEqual(columnsOf(values), { rows: values.map(() => undefined), offered: [], usual: [] })
 })
 
-test('different names look different in a browser', (t) => {
+test('different names look different in a browser', async (t) => {
   const units = ['e', 'é', '\u0301', ' ', '\n', '\u00a0', '\u200b', '\u200e', '\ufe0f', '\u{e0041}']
   const name = fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength: 3 })
   const look = (text: string) =>
@@ -33,7 +33,7 @@ test('different names look different in a browser', (t) => {
       .replace(/\s+/g, ' ')
       .trim()
       .normalize()
-  const names = new Set(fc.sample(name, 2_000))
+  const names = new Set(await fc.sample(name, { numRuns: 2_000 }))
   t.is(new Set([...names].map((one) => look(nameOf(one)))).size, names.size)
   t.deepEqual(['a b', 'é', 'a ', 'a\u00a0b', 'e\u0301'].map(visible), [
     'a b',

@@ -1,7 +1,7 @@
 /** The dashboard's formatting must not change a value that is written back. */
 
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { withoutSpaces } from '../../../src/common/encoding/json-scan.js'
 import { readable, reindented } from '../../../src/dashboard/data/value-text.js'
 
@@ -24,8 +24,8 @@ test('JSON gets a line for each member, and keeps numbers and names as they are'
   t.is(reindented('{"a":'), undefined)
 })
 
-test('any JSON comes back from it as it was', (t) => {
-  fc.assert(
+test('any JSON comes back from it as it was', async (t) => {
+  await fc.assert(
     fc.property(fc.json(), (json) => withoutSpaces(reindented(json)!) === JSON.stringify(JSON.parse(json))),
   )
   t.is(reindented('"{,"'), '"{,"')

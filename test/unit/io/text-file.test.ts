@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeText, placeText, readTextFile, TextFileError } from '../../../src/io/text-file.js'
 
 const text = '{"zone": "Größe 😀"}\r\n'
@@ -9,7 +9,7 @@ function bigEndian(content: string): Buffer {
   return Buffer.from(content, 'utf16le').swap16()
 }
 
-test('UTF-8 with and without a mark, and UTF-16 with one in either order, are the same text', (t) => {
+test('UTF-8 with and without a mark, and UTF-16 with one in either order, are the same text', async (t) => {
   for (const bytes of [
     Buffer.from(text),
     Buffer.from(mark + text),
@@ -19,7 +19,7 @@ test('UTF-8 with and without a mark, and UTF-16 with one in either order, are th
     t.is(decodeText(bytes), text)
   t.is(decodeText(Buffer.alloc(0)), '')
   const anyText = fc.string({ unit: 'grapheme' }).filter((content) => !/[\0\uFEFF]/.test(content))
-  fc.assert(
+  await fc.assert(
     fc.property(anyText, (content) => {
       t.is(decodeText(Buffer.from(content)), content)
       t.is(decodeText(Buffer.from(mark + content, 'utf16le')), content)

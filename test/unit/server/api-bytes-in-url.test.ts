@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RotundaError } from '../../../src/common/errors.js'
 import {
   decodeBase64url,
@@ -24,8 +24,8 @@ function codeOf(work: () => unknown): string {
   }
 }
 
-test('any UTF-8 text survives percent-encoding of every byte, of some, and of none', (t) => {
-  fc.assert(
+test('any UTF-8 text survives percent-encoding of every byte, of some, and of none', async (t) => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', minLength: 1, maxLength: 15 }), (text) => {
       const all = [...Buffer.from(text, 'utf8')].map((byte) => `%${byte.toString(16).padStart(2, '0')}`)
       t.is(decode(all.join('')), Buffer.from(text, 'utf8').toString('utf8'))
@@ -109,8 +109,8 @@ test('a piece ends where it is told to, within an escape as well', (t) => {
   )
 })
 
-test('base64url takes any bytes in their one spelling', (t) => {
-  fc.assert(
+test('base64url takes any bytes in their one spelling', async (t) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (bytes) => {
       const text = Buffer.from(bytes).toString('base64url')
       t.deepEqual([...decodeBase64urlComponent(text, 0, text.length, KEY)], [...bytes])
@@ -142,8 +142,8 @@ test('base64url lengths, at each bound', (t) => {
   )
 })
 
-test('any text at all gives bytes or BAD_KEY', (t) => {
-  fc.assert(
+test('any text at all gives bytes or BAD_KEY', async (t) => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 80 }), (text) => {
       t.true(['none', 'BAD_KEY'].includes(codeOf(() => decode(text))))
       t.true(['none', 'BAD_KEY'].includes(codeOf(() => decodeBase64urlComponent(text, 0, text.length, KEY))))

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type Attributes,
   applyWrite,
@@ -59,8 +59,8 @@ test('multipart keeps every byte of every value, also of one that tries to end i
   )
 })
 
-test('multipart of any values', (t) => {
-  fc.assert(
+test('multipart of any values', async (t) => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 6 }), (values) => {
       const { contentType, body } = multipart(
         'd',
@@ -195,10 +195,10 @@ test('texts of headers: latin1 in, latin1 out, UTF-8 for people', (t) => {
   t.is(asText('Ž'), 'Ž')
 })
 
-test('a date is what JavaScript makes of it, whichever was written before', (t) => {
+test('a date is what JavaScript makes of it, whichever was written before', async (t) => {
   t.is(httpDate(0), 'Thu, 01 Jan 1970 00:00:00 GMT')
   const times = fc.array(fc.integer({ min: 0, max: 2 ** 48 - 1 }), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(times, fc.integer({ min: 0, max: 200_000_000 }), (wallMs, later) => {
       for (const ms of wallMs.flatMap((at) => [at, at + later])) {
         t.is(httpDate(ms), new Date(ms).toUTCString())

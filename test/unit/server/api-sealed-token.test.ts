@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../src/common/limits.js'
 import {
   applyWrite,
@@ -22,11 +22,11 @@ const BUCKET = bytes('carts')
 const KEY = bytes('alice')
 const CLOCK = Uint8Array.of(1, 2, 3)
 
-test('a token gives back what was sealed, whatever it is', (t) => {
+test('a token gives back what was sealed, whatever it is', async (t) => {
   const sealer = new TokenSealer([OLD], cluster)
   const part = fc.uint8Array({ maxLength: 255 })
   const hints = fc.oneof(fc.constant(''), fc.constant(NODE_ID), fc.string({ maxLength: 60 }))
-  fc.assert(
+  await fc.assert(
     fc.property(
       part,
       fc.uint8Array({ maxLength: 1024 }),
@@ -230,14 +230,14 @@ test('the longest token is taken, one more character is not looked at', (t) => {
   t.is(sealer.open('context', BUCKET, KEY, longer), undefined)
 })
 
-test('any text at all is opened or refused', (t) => {
+test('any text at all is opened or refused', async (t) => {
   const sealer = new TokenSealer([OLD], cluster)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (text) =>
       t.is(sealer.open('context', BUCKET, KEY, text), undefined),
     ),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (raw) =>
       t.is(sealer.open('context', BUCKET, KEY, Buffer.from(raw).toString('base64url')), undefined),
     ),

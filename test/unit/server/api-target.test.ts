@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RotundaError } from '../../../src/common/errors.js'
 import { bucketOf, classify, keyOf } from '../../../src/server/http/url.js'
 
@@ -62,8 +62,8 @@ test('a target in absolute form has its authority taken off', (t) => {
   t.is(classify('/v1/kv/b/http://x').authority, undefined)
 })
 
-test('any text is sorted without an exception, and only decoding refuses', (t) => {
-  fc.assert(
+test('any text is sorted without an exception, and only decoding refuses', async (t) => {
+  await fc.assert(
     fc.property(
       fc.constantFrom('/v1/kv/', '/v1/kv64/', '/v1/explain/', '/', '', 'http://'),
       fc.string({ unit: 'binary' }),

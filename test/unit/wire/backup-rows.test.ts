@@ -1,6 +1,6 @@
 /** Rows between nodes and backups as bytes: what goes in comes out, and nothing else is taken for it. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type CopiedPage,
   decodePage,
@@ -31,8 +31,8 @@ function plain(value: CopiedPage): unknown {
   return { ...value, next: [...value.next], rows: listed }
 }
 
-test('pages and rows come back as they were', (t) => {
-  fc.assert(
+test('pages and rows come back as they were', async (t) => {
+  await fc.assert(
     fc.property(page, (whole) => {
       t.deepEqual(plain(decodePage(encodePage(whole))), plain(whole))
       t.is(decodeRows(encodeRows(whole.rows)).length, whole.rows.length)
@@ -41,8 +41,8 @@ test('pages and rows come back as they were', (t) => {
   )
 })
 
-test('whatever is decoded gives a page or a WireError', (t) => {
-  fc.assert(
+test('whatever is decoded gives a page or a WireError', async (t) => {
+  await fc.assert(
     fc.property(page, fc.nat(), fc.integer({ min: 1, max: 255 }), (whole, at, change) => {
       const changed = Buffer.from(encodePage(whole))
       changed[at % changed.length]! ^= change

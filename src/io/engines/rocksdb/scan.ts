@@ -64,7 +64,7 @@ export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<Sc
       if (result === undefined) break
       if (isPage(cut, result)) return result
     }
-  for (const cuts = cutsOf(deps, range, isTrusted ? edgesFrom : stopsFrom); ; ) {
+  for (const cuts = cutsOf(deps, range, isTrusted ? edgesFrom : stopsFrom); ;) {
     const { value: cut } = await cuts.next()
     const result = isTrusted
       ? await readTrusted(deps, cut)
@@ -83,7 +83,7 @@ interface Cut extends ScanRange {
 async function* cutsOf(deps: ScanDeps, range: ScanRange, find: typeof stopsFrom): AsyncGenerator<Cut, never> {
   const { from, to, reverse, maxBytes, maxRows, quick } = range
   const reach = 2 * Math.min(maxBytes, (maxRows + 1) * (quick ? ENTRY_BYTES : BLOCK_BYTES))
-  for (const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach); ; ) {
+  for (const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach); ;) {
     const { value: stop } = await stops.next()
     const cut = shortened(range, stop)
     yield { ...cut, stop, isWhole: cut === range }

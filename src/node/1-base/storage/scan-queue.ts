@@ -450,7 +450,7 @@ type Seeks<Result> = Generator<Uint8Array, Result, Uint8Array | undefined>
  */
 export function* bucketScan({ from, to, limit }: BucketRange): Seeks<Uint8Array[]> {
   const heads: Uint8Array[] = []
-  for (let length = 1; length <= limits.bucketBytes; ) {
+  for (let length = 1; length <= limits.bucketBytes;) {
     const name = yield startOf(length, from)
     if (name === undefined) break
     if (name.length === length) heads.push(name)

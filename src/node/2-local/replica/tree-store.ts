@@ -217,7 +217,7 @@ export class TreeStore {
   #write(pages: Iterator<TreePage>, base: number, written: number, done: () => void): void {
     const { guard } = this.#deps
     const batch: WriteOperation[] = []
-    for (let bytes = 0; bytes < BATCH_BYTES && batch.length < BATCH_PAGES; ) {
+    for (let bytes = 0; bytes < BATCH_BYTES && batch.length < BATCH_PAGES;) {
       const { value: page, done: ended } = pages.next()
       if (ended === true) break
       const value = encodePage(page, base)

@@ -143,7 +143,7 @@ function earlier(one: Uint8Array | undefined, other: Uint8Array): Uint8Array | u
 function runsOf(segments: ReadonlySet<number>, skippable: (range: number) => number): Run[] {
   const ranges = [...new Set([...segments].map(rangeOfSegment))].sort((left, right) => left - right)
   const runs: Run[] = []
-  for (let first = 0; first < ranges.length; ) {
+  for (let first = 0; first < ranges.length;) {
     let last = first
     while (last + 1 < ranges.length && ranges[last + 1]! - ranges[last]! - 1 <= skippable(ranges[last]!))
       last++

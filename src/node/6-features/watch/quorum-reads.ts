@@ -436,7 +436,7 @@ class Jobs {
     this.#scheduler.afterTurn(() => {
       this.#isScheduled = false
       // Counted first, because a job may finish at once.
-      for (let left = this.#free; left > 0 && this.#waiting.length > 0; ) {
+      for (let left = this.#free; left > 0 && this.#waiting.length > 0;) {
         const { begins, run } = this.#waiting.shift()!
         if (!begins()) continue
         left--

@@ -1,6 +1,6 @@
 /**
  * GET /metrics, in Prometheus' text format. Requests only add to plain arrays (request-metrics.ts, and the node's
- * own), which a scrape turns into metrics. prom-client keeps nothing between scrapes and is loaded at the first.
+ * own), which a scrape turns into metrics. The library keeps nothing between scrapes and is loaded at the first.
  */
 
 import { GOAL_MS } from '../../../common/status/terms.js'
@@ -256,7 +256,7 @@ async function allFamilies(server: ServerState): Promise<readonly MetricFamily[]
 
 /** All metrics in Prometheus' text form, but for those of buckets that the caller may not list. */
 async function metricsText(exchange: Exchange): Promise<{ text: string; contentType: string }> {
-  const { Registry } = await import('prom-client')
+  const { Registry } = await import('@prometheus-io/client')
   const registry = new Registry()
   const mayList = mayListBucket(exchange)
   for (const family of await allFamilies(exchange.server)) {

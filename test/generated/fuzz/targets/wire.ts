@@ -1,5 +1,5 @@
 /** Fuzzes the decoders of the peer protocol. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
 import {
   type CopiedRow,
@@ -30,9 +30,11 @@ function messagesIn(frame: Uint8Array): Message[] {
   return messages
 }
 
+const SAMPLES = await fc.sample(message, { seed: 1, numRuns: 400 })
+
 const messages: Target = {
   name: 'messages',
-  seeds: () => fc.sample(message, { seed: 1, numRuns: 400 }).map((one) => encoded([one])),
+  seeds: () => SAMPLES.map((one) => encoded([one])),
   run: (bytes) => roundTrip(bytes, messagesIn, encoded, WireError),
 }
 
@@ -45,7 +47,7 @@ const frames: Target = {
   run(bytes) {
     const reassembly = new Reassembly(LIMITS, crc32c)
     decoded(() => {
-      for (let at = 0; at + 2 <= bytes.length; ) {
+      for (let at = 0; at + 2 <= bytes.length;) {
         const end = at + 2 + bytes.readUInt16LE(at)
         const piece = Buffer.from(bytes.subarray(at + 2, end))
         if (piece.length > PIECE_HEADER_BYTES && piece[0] !== 0)

@@ -54,7 +54,7 @@ onLinux('listings, entries and clear stay within a container that is smaller tha
 
 async function listAll(node: TestNode, query: string): Promise<number> {
   let count = 0
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const path: string = `/v1/kv/files?limit=1000&timeout=60000${query}${cursor && `&cursor=${cursor}`}`
     const page = JSON.parse((await node.request('GET', path, { timeoutMs: 60_000 })).body.toString())
     count += page.keys.length

@@ -131,7 +131,7 @@ async function listAll(guard: StorageGuard, trees: Trees, watch: SliceWatch): Pr
   const segments = Array.from({ length: limits.exchangeSegments }, (_, index) => index)
   for (let first = 0; first < 2 ** RING_BITS; first += 16 * segments.length) {
     const wanted = segments.map((segment) => first + 16 * segment)
-    for (let from: Uint8Array = new Uint8Array(0); ; ) {
+    for (let from: Uint8Array = new Uint8Array(0); ;) {
       const wish = { kind: 'list-segments', segments: wanted, from, to: new Uint8Array(0) } as const
       const { rows: listed, next } = await new Promise<Parameters<Parameters<SegmentLister['list']>[1]>[0]>(
         (resolve) =>

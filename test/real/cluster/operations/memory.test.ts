@@ -66,7 +66,7 @@ async function isFilledAndEmptied(t: ExecutionContext, node: TestNode): Promise<
   t.is((await node.request('PUT', path('more'), { body: valueUnder('more') })).status, 503)
 
   const listed: string[] = []
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const page: { keys: string[]; cursor: string | null } = await node.json(
       `/v1/kv/full?limit=1000${cursor && `&cursor=${cursor}`}`,
     )

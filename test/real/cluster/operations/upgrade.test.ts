@@ -317,7 +317,7 @@ testWith(
     const check = async (wire: number, plain: string, atomic: string) => {
       await mixed.untilInUse(wire, 1)
       const { value } = await balance.increment('k')
-      for (let seen: unknown; seen !== value; ) {
+      for (let seen: unknown; seen !== value;) {
         const step = await watch.next()
         if (step.done) throw new Error('the watch has ended')
         if (step.value.type === 'change') seen = step.value.value

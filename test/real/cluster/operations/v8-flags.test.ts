@@ -12,7 +12,6 @@ import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
 const onLinux = process.platform === 'linux' ? test.serial : test.skip
-const RELAUNCHED = 'execve' in process ? V8_FLAGS : []
 
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8')
 
@@ -58,7 +57,7 @@ async function started(t: ExecutionContext, line: string, count = 1) {
 onLinux('start relaunches itself where Node can, and its workers always get the flags', async (t) => {
   const own = '--heap-growing-percent=50'
   const { pid, pids, stop } = await started(t, `node ${own} bin/rotunda start $SETTINGS`, 2)
-  t.deepEqual(optionsOf(pid), [...RELAUNCHED, own])
+  t.deepEqual(optionsOf(pid), [...V8_FLAGS, own])
   t.deepEqual(pids.filter((other) => other !== pid).map(optionsOf), [[...V8_FLAGS, own]])
   t.deepEqual(await stop(), [0, null])
 })
@@ -67,7 +66,7 @@ onLinux('start keeps the descriptors that it has inherited', async (t) => {
   const low = await started(t, 'rotunda start $SETTINGS --secret-file /dev/fd/3 3< secret')
   t.deepEqual(optionsOf(low.pid), [])
   const high = await started(t, 'rotunda start $SETTINGS --secret-file /dev/fd/63 63< secret')
-  t.deepEqual(optionsOf(high.pid), RELAUNCHED)
+  t.deepEqual(optionsOf(high.pid), V8_FLAGS)
 })
 
 onLinux('a program that loads the launcher is not run twice', async (t) => {

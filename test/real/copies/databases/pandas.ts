@@ -66,7 +66,7 @@ export async function startPandas(): Promise<shared.Database> {
       python.stdin.write(`${JSON.stringify([frame, form])}\n`)
       return {
         form,
-        bytes: Buffer.from(JSON.parse((await answers.next()).value)),
+        bytes: Buffer.from(JSON.parse((await answers.next()).value!)),
         dialect: undefined,
         flags: [],
         nullText: form.includes('to_csv') ? '' : undefined,

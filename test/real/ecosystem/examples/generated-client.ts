@@ -19,7 +19,7 @@ import { ROOT } from '../../../house/repository.js'
 import { IS_FULL } from '../../../support/full-run.js'
 
 const GO_GENERATOR = 'github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0'
-const GO_RUNTIME = 'github.com/oapi-codegen/runtime v1.9.1'
+const GO_RUNTIME = 'github.com/oapi-codegen/runtime v1.11.1'
 const JAVA_GENERATOR = 'org.openapitools:openapi-generator-cli:7.27.0'
 const PYTHON_GENERATOR = 'openapi-python-client==0.29.1'
 
@@ -66,7 +66,7 @@ async function go({ folder, run }: Project): Promise<void> {
   // All operations make 100,000 lines.
   const only = IS_FULL ? [] : [`-include-operation-ids=${used}`]
   const unoptimised = ['run', '-gcflags=all=-N -l -dwarf=false']
-  writeFileSync(join(folder, 'go.mod'), `module uses\ngo 1.26.0\nrequire ${GO_RUNTIME}\n`)
+  writeFileSync(join(folder, 'go.mod'), `module uses\ngo 1.27.0\nrequire ${GO_RUNTIME}\n`)
   await run('go', ...unoptimised, GO_GENERATOR, ...only, ...argumentsOf('oapi-codegen'))
   await run('go', ...unoptimised, '-mod=mod', '.')
 }

@@ -31,7 +31,7 @@ function blockAfter(heading: string, language: string, page = PAGE): string {
 /** The functions of a recipe, as three processes have them that each ask another node. */
 async function recipe(heading: string, names: string, wrap = (code: string) => code) {
   const program = `export default (db) => {\n${wrap(blockAfter(heading, 'js'))}\nreturn { ${names} } }`
-  const { code } = await transform(program, { target: 'node20' })
+  const { code } = await transform(program, { target: 'node26' })
   const { default: make } = await import(`data:text/javascript,${encodeURIComponent(code)}`)
   return nodes.map(make) as Record<string, (...given: unknown[]) => Promise<unknown>>[]
 }

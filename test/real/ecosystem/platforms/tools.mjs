@@ -7,7 +7,7 @@ import { ROOT, readIfThere, run, say } from '../../../../native/prepare/run.mjs'
 export const WORK = path.join(ROOT, 'target', 'platforms')
 
 /** The major version of each platform's Node. */
-export const NODE_VERSION = '22'
+export const NODE_VERSION = '26'
 
 /** This host lacks the means for a platform. That says nothing about Rotunda. */
 export class NotRun extends Error {}

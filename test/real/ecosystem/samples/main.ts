@@ -25,8 +25,8 @@ const { npmScript } = await script('native/packaging/npm.mjs')
 const { versionOf } = await script('test/real/ecosystem/adapters/versions.mjs')
 
 const PEERS = '@fastify/rate-limit @fastify/session better-auth express-rate-limit express-session unstorage'
-const OTHERS = `@fastify/cookie@11 @nestjs/throttler@6 @opentelemetry/api@1 @types/express-session@1 @types/node@20
-  cacheable@2 eventsource@4 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
+const OTHERS = `@fastify/cookie@11 @nestjs/throttler@6 @opentelemetry/api@1 @types/express-session@1 @types/node@26
+  cacheable@3 eventsource@5 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
 const LIBRARIES: string[] = [
   ...PEERS.split(' ').map((name) => versionOf(name, 'newest')),
   versionOf('keyv', 'newest', 5),
@@ -165,7 +165,7 @@ async function runnable(sample: Sample, urls: readonly string[]): Promise<string
   const source = `${isEndless ? `console.log = () => process.exit(${DONE})` : ''}
     ${program.replace(/\b(connect|open)\((?:\[.*?\]|'.*?')/g, `$1(${JSON.stringify(urls)}`)}
     ${endsByItself ? `process.exitCode ??= ${DONE}` : `process.exit(${DONE})`}`
-  return (await transform(source, { loader: 'ts', target: 'node20' })).code
+  return (await transform(source, { loader: 'ts', target: 'node26' })).code
 }
 
 for (const page of new Set(SAMPLES.map((sample) => sample.page))) {

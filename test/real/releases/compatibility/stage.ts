@@ -45,7 +45,7 @@ async function compileTests(folder: string, moved: ReadonlyMap<string, string>):
     entryPoints: ['test/**/*.ts', 'bench/**/*.ts'],
     outbase: '.',
     outdir,
-    target: 'node20',
+    target: 'node26',
     write: false,
     logLevel: 'error',
   })

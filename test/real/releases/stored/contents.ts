@@ -150,7 +150,7 @@ async function propertiesOf(node: TestNode, bucket: string): Promise<object> {
 
 async function keysOf(node: TestNode, path: string): Promise<(string | { key64: string })[]> {
   const keys = []
-  for (let next = ''; ; ) {
+  for (let next = ''; ;) {
     const page = JSON.parse(`${(await ask(node, 'GET', `${path}&timeout=30000${next}`)).body}`)
     keys.push(...page.keys)
     if (page.cursor === null) return keys

@@ -52,7 +52,7 @@ function byImports(sources: readonly Source[], changes: readonly ChangedFile[]):
   for (const change of changes) {
     const seen = new Set([change.path])
     let reached = 0
-    for (let files = [change.path]; files.length > 0; ) {
+    for (let files = [change.path]; files.length > 0;) {
       files = [...new Set(files.flatMap((file) => importers.get(file) ?? []))].filter(
         (file) => !seen.has(file),
       )

@@ -1,7 +1,7 @@
 /**
  * Makes the `rotunda` command cheap to start, for runs that start it a thousand times.
  *
- * Most of a start goes to finding, reading and compiling 300 files, and Node 20 caches none of that. So the files that
+ * Most of a start goes to finding, reading and compiling 300 files, and Node caches none of that by default. So the files that
  * are shipped (launcher, bundle and packages) are linked into one script, whose modules are evaluated in the same order.
  * A short rehearsal leaves V8's code cache for it. Users do not get this, because their packages must stay replaceable.
  */

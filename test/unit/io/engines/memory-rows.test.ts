@@ -1,6 +1,6 @@
 /** The parts of the memory engine: the row arena and the sorted offsets. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RowArena, SortedOffsets } from '../../../../src/io/engines/memory.js'
 import { cases } from '../../../support/full-run.js'
 
@@ -37,7 +37,7 @@ class Rows {
   }
 }
 
-test('rows in order, whatever is put in, replaced and taken out', (t) => {
+test('rows in order, whatever is put in, replaced and taken out', async (t) => {
   const step = fc.record({
     key: fc.nat(3000),
     bytes: fc.oneof(
@@ -45,7 +45,7 @@ test('rows in order, whatever is put in, replaced and taken out', (t) => {
       fc.integer({ min: 0, max: 90_000 }),
     ),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 4000, size: 'max' }), fc.nat(3000), (steps, start) => {
       const rows = new Rows(1024 * MiB)
       const model = new Map<string, string>()

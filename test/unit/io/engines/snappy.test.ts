@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { snappyDecompress } from '../../../../src/io/engines/rocksdb/repair/snappy.js'
 
 type Piece = { readonly literal: Uint8Array } | { readonly back: number; readonly length: number }
@@ -9,8 +9,8 @@ const piece: fc.Arbitrary<Piece> = fc.oneof(
   fc.record({ back: fc.integer({ min: 1, max: 70_000 }), length: fc.integer({ min: 1, max: 64 }) }),
 )
 
-test('streams of literals and copies give what they were made from', (t) => {
-  fc.assert(
+test('streams of literals and copies give what they were made from', async (t) => {
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 40 }), (pieces) => {
       const { stream, plain } = compressed(pieces)
       return snappyDecompress(stream, plain.length)?.equals(plain) === true
@@ -19,8 +19,8 @@ test('streams of literals and copies give what they were made from', (t) => {
   t.pass()
 })
 
-test('any bytes give a result or undefined, never more than allowed', (t) => {
-  fc.assert(
+test('any bytes give a result or undefined, never more than allowed', async (t) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(1000), (bytes, maxBytes) => {
       const plain = snappyDecompress(bytes, maxBytes)
       return plain === undefined || plain.length <= maxBytes

@@ -131,7 +131,7 @@ test.serial('a handshake that was recorded proves nothing when it is played agai
     const recorded: Buffer[] = []
     const wiretap = createServer((near) => {
       const far = connectTcp(port, '127.0.0.1')
-      near.on('data', (bytes) => recorded.push(bytes))
+      near.on('data', (bytes: Buffer) => recorded.push(bytes))
       near.on('error', () => {}).pipe(far)
       far.on('error', () => {}).pipe(near)
     })

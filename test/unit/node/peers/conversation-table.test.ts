@@ -1,6 +1,6 @@
 /** Compares the table with a Map under inserts and deletes. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ConversationTable } from '../../../../src/node/2-local/peers/conversations.js'
 
 type Step = { readonly do: 'begin' | 'end' | 'get' | 'skip'; readonly which: number }
@@ -13,8 +13,8 @@ const steps = fc.array(
   { maxLength: 2_000 },
 )
 
-test('the table behaves like a Map', (t) => {
-  fc.assert(
+test('the table behaves like a Map', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 0x7fff_fff0 }), steps, (firstId, run) => {
       const table = new ConversationTable<object>(firstId)
       const model = new Map<number, object>()

@@ -1,7 +1,7 @@
 /** Admitted writes count against free space until they reach the disk, wherever they are queued. */
 
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
 import { CODES } from '../../../../src/kernel/index.js'
 import { Replica, type ReplicaListener } from '../../../../src/node/2-local/replica/replica.js'
@@ -183,7 +183,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('wait'), ms: fc.nat(500) }) },
 )
 
-test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
+test('no bytes stay reserved once idle, whatever failed on the way', async (t) => {
   const ends = new Set<string>()
   const durability = fc.constantFrom('fsync', 'buffered')
   const history = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), durability, (steps, mode) => {
@@ -206,7 +206,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
     }
     return replica.isIdle && world.guard.reservedBytes === 0
   })
-  t.notThrows(() => fc.assert(history, { numRuns: cases(300) }))
+  await t.notThrowsAsync(fc.assert(history, { numRuns: cases(300) }))
   // The run has covered the cases that matter.
   const met = ['write undefined', 'write unavailable', 'merge undefined', 'keep undefined', 'drop refused']
   for (const end of [...met, `applied ${CODES.ALREADY}`, `applied ${CODES.BAD_CONTEXT}`])

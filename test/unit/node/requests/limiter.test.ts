@@ -43,12 +43,12 @@ class Loop {
   }
 }
 
-test('the limit is always an integer between its minimum and maximum, and at least 1', (t) => {
+test('the limit is always an integer between its minimum and maximum, and at least 1', async (t) => {
   const waits = fc.array(
     fc.tuple(fc.oneof(fc.constant(0), fc.double({ min: 0, max: 1e6, noNaN: true })), fc.nat(20_000)),
     { maxLength: 200 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(waits, fc.integer({ min: -3, max: 40 }), (looks, least) => {
       const limiter = new Limiter(0, { ...OPTIONS, least })
       looks.forEach(([waitedMs, inProgress], i) => {
@@ -75,8 +75,8 @@ test('a standing queue is reduced to the target delay without losing throughput'
   t.true(loop.served - served >= 0.99 * 2 * 5_000, `served ${loop.served - served}`)
 })
 
-test('a burst that is worked off within the target causes no refusal, however large', (t) => {
-  fc.assert(
+test('a burst that is worked off within the target causes no refusal, however large', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 100, max: 3_000 }), (perMs, everyMs) => {
       const loop = new Loop(perMs)
       loop.run(20_000, (nowMs) => (nowMs % everyMs === 0 ? perMs * OPTIONS.targetMs : 0))

@@ -38,7 +38,7 @@ test('pages of rows and of keys go on where the last ended', (t) => {
   for (let i = 0; i < 25; i++) world.put(`k${i}`, 'v')
   world.timeline.run()
   const rows: string[] = []
-  for (let from: Uint8Array<ArrayBufferLike> | undefined = new Uint8Array(0); from !== undefined; ) {
+  for (let from: Uint8Array<ArrayBufferLike> | undefined = new Uint8Array(0); from !== undefined;) {
     const page = world.scan({ ...ALL_ROWS, from, maxRows: 7 })()
     rows.push(...page.rows.map(({ rowKey }) => Buffer.from(rowKey).toString('hex')))
     from = page.next

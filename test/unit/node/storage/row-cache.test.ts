@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { hashOf, RowCache, RowIndex } from '../../../../src/node/1-base/storage/row-cache.js'
 
 const BUDGET_BYTES = 64_000
@@ -19,8 +19,8 @@ const step: fc.Arbitrary<Step> = fc.record({
   bytes: fc.nat(700),
 })
 
-test('the cache always holds the last row of a key or nothing, and stays within its budget', (t) => {
-  fc.assert(
+test('the cache always holds the last row of a key or nothing, and stays within its budget', async (t) => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const cache = new RowCache(BUDGET_BYTES)
       const last = new Map<string, Uint8Array | 'absent'>()
@@ -210,10 +210,10 @@ function collidingKeys(): readonly [Buffer, Buffer] {
   }
 }
 
-test('the index behaves like a Map over many inserts and deletes', (t) => {
+test('the index behaves like a Map over many inserts and deletes', async (t) => {
   const hash = fc.nat(7).map((low) => (low * 0x9e3779b9) | 0)
   const step = fc.record({ hash, place: fc.nat(40), adds: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const index = new RowIndex()
       const expected = new Map<number, number>()

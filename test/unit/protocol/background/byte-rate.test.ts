@@ -31,7 +31,7 @@ class World {
   }
 
   run(seconds: number, each: () => void = () => {}): void {
-    for (const endMs = this.nowMs + seconds * 1_000; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + seconds * 1_000; this.nowMs < endMs;) {
       this.nowMs += TICK_MS
       this.rate.tick(this.nowMs)
       each()

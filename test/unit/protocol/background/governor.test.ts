@@ -212,7 +212,7 @@ class BusyNode {
   }
 
   pass(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       if (this.latencyMs !== undefined) this.governor.served(this.latencyMs)
       if (++this.nowMs % TICK_MS === 0) this.governor.tick(this.nowMs)
     }

@@ -1,6 +1,6 @@
 /** The send window keeps to its limit per peer, preserves order, and sends everything in the end. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SendWindow } from '../../../../src/protocol/background/send-window.js'
 
 function harbour(mostBytes: number) {
@@ -49,9 +49,9 @@ test('what is given up before it left makes way, and a lost link forgets all', (
   t.deepEqual(left, ['a1', 'a3', 'a5'])
 })
 
-test('whatever comes and goes: bounded, in order, and all of it leaves in the end', (t) => {
+test('whatever comes and goes: bounded, in order, and all of it leaves in the end', async (t) => {
   const step = fc.record({ bytes: fc.nat(150), arrives: fc.nat(5) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const sendWindow = new SendWindow(100)
       const onWay = new Map<number, number>()

@@ -1,6 +1,6 @@
 /** Properties of buckets as part of the membership state: merging, encoding, and being in force only once they are on the disk. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
 import { WireError } from '../../../../src/formats/bytes.js'
 import { bucketProperties, mergeBuckets, nextRegister } from '../../../../src/protocol/buckets/buckets.js'
@@ -56,8 +56,8 @@ function stateWith(buckets: readonly BucketRegister[]): ClusterState {
   }
 }
 
-test('merging bucket settings is commutative, associative and idempotent', (t) => {
-  t.notThrows(() => {
+test('merging bucket settings is commutative, associative and idempotent', async (t) => {
+  await t.notThrowsAsync(
     fc.assert(
       fc.property(registers, registers, registers, (a, b, c) => {
         const merged = encodeState(stateWith(mergeBuckets(mergeBuckets(a, b), c)))
@@ -69,12 +69,12 @@ test('merging bucket settings is commutative, associative and idempotent', (t) =
           if (Buffer.compare(encodeState(stateWith(other)), merged) !== 0) throw new Error('they differ')
       }),
       { numRuns: cases(2000) },
-    )
-  })
+    ),
+  )
 })
 
-test('a state with bucket settings survives encoding, and other bytes do not decode to it', (t) => {
-  t.notThrows(() => {
+test('a state with bucket settings survives encoding, and other bytes do not decode to it', async (t) => {
+  await t.notThrowsAsync(
     fc.assert(
       fc.property(registers, fc.nat(), fc.nat(255), (buckets, at, byte) => {
         const bytes = encodeState(stateWith(buckets))
@@ -91,8 +91,8 @@ test('a state with bucket settings survives encoding, and other bytes do not dec
         }
       }),
       { numRuns: cases(5000) },
-    )
-  })
+    ),
+  )
 })
 
 test('a state from a build without bucket settings has none', (t) => {

@@ -1,6 +1,6 @@
 /** Freeing the properties of buckets that were dropped. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../../../src/common/limits.js'
 import type { BucketSet, BucketView } from '../../../../src/node/1-base/api/administration.js'
 import type { Failure } from '../../../../src/node/1-base/api/requests.js'
@@ -36,7 +36,7 @@ const histories = fc
     }),
   )
 
-test('freeing changes no property, whatever old states and other horizons are merged, in any order', (t) => {
+test('freeing changes no property, whatever old states and other horizons are merged, in any order', async (t) => {
   const property = fc.property(
     histories,
     fc.array(fc.nat(), { minLength: 5, maxLength: 5 }),
@@ -60,7 +60,7 @@ test('freeing changes no property, whatever old states and other horizons are me
       t.is(countSettings(freedUpTo(newest, history.length)).dropped, 0)
     },
   )
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
 test('the floor of atomic keys outlasts the horizon', (t) => {

@@ -1,7 +1,7 @@
 /** The laws of join, apply and show, as properties of random histories on three replicas. */
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Change } from '../../../../src/protocol/documents/change.js'
 import type { Document } from '../../../../src/protocol/documents/document.js'
 import { decodeDocument, encodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
@@ -63,7 +63,7 @@ function meaning({ root, terms, writers, cuts, ...rest }: Document): unknown {
 
 const shown = (document: Document) => showDocument(withoutRepeats(document)).toString()
 
-test('the join is commutative, associative and idempotent, and a change is above what it was applied to', (t) => {
+test('the join is commutative, associative and idempotent, and a change is above what it was applied to', async (t) => {
   const picks = fc.array(fc.tuple(fc.nat(), fc.nat(), fc.nat()), { minLength: 8, maxLength: 8 })
   const property = fc.property(history(anyChange, 30), picks, (steps, triples) => {
     const replicas = ['a', 'b', 'c'].map((node) => new DocumentReplica(node))
@@ -95,10 +95,10 @@ test('the join is commutative, associative and idempotent, and a change is above
       assert.deepEqual(meaning(decodeDocument(encodeDocument(join(a, b)).value)), meaning(join(a, b)))
     }
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
-test('on one replica, set is the MergePatch of RFC 7396', (t) => {
+test('on one replica, set is the MergePatch of RFC 7396', async (t) => {
   type Plain = Record<string, unknown>
   const isPlain = (json: unknown): json is Plain => json?.constructor === Object
   const mergePatch = (target: unknown, given: unknown): unknown => {
@@ -116,7 +116,7 @@ test('on one replica, set is the MergePatch of RFC 7396', (t) => {
     for (const set of patches) own.change({ set } as Change)
     assert.deepEqual(own.json, patches.reduce(mergePatch, original))
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
 /** The model keeps every change for ever: an increment or an add counts unless a removal had seen it. */
@@ -192,10 +192,10 @@ function play(steps: readonly Step[], keptNames: number): void {
 
 // With few names, increments go into totals at once, as they do in a long partition.
 for (const keptNames of [1, ...inFullRun(2, 4), 256]) {
-  test(`counters and sets show exactly what no removal had seen, with ${keptNames} names kept`, (t) => {
+  test(`counters and sets show exactly what no removal had seen, with ${keptNames} names kept`, async (t) => {
     const made = fc.record({ field: name, amount: fc.option(fc.integer({ min: -2, max: 9 }), { freq: 8 }) })
     const property = fc.property(history(made, 120), (steps) => play(steps, keptNames))
-    t.notThrows(() => fc.assert(property, RUNS))
+    await t.notThrowsAsync(fc.assert(property, RUNS))
   })
 }
 

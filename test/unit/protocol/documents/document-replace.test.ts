@@ -1,7 +1,7 @@
 /** The operators replace, replaceAll and update, and numbers that a float cannot hold. */
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { updateText } from '../../../../src/client/documents/document-update.js'
 import { md5Hex } from '../../../../src/common/encoding/md5.js'
 import {
@@ -43,7 +43,7 @@ test('replace gives a field exactly its value, stores null, and comes before the
   t.deepEqual(a.json, { address: { city: 'Bonn', floor: null }, items: { eggs: 3 }, kept: 1, note: null })
 })
 
-test('an update alone gives what it wrote, whatever its defaults are', (t) => {
+test('an update alone gives what it wrote, whatever its defaults are', async (t) => {
   const objectOf = (field: fc.Arbitrary<Json>) =>
     fc.dictionary(fc.constantFrom('a', 'b'), field, { noNullPrototype: true })
   const leaf = fc.oneof(fc.constantFrom(null, 1, 2, 'x'), fc.array(fc.nat(2), { maxLength: 3 }))
@@ -53,10 +53,10 @@ test('an update alone gives what it wrote, whatever its defaults are', (t) => {
     a.change({ update: { from, to, defaults } })
     assert.deepEqual(joined(), to)
   }
-  t.notThrows(() => fc.assert(fc.property(json, json, json, holds), RUNS))
+  await t.notThrowsAsync(fc.assert(fc.property(json, json, json, holds), RUNS))
 })
 
-test('the brief text of an update gives what its client wrote', (t) => {
+test('the brief text of an update gives what its client wrote', async (t) => {
   const leaf = fc.oneof(fc.constantFrom(null, 1, '', 'x', 'y'), fc.array(fc.nat(3), { maxLength: 4 }))
   const objectOf = (field: fc.Arbitrary<Json>) => fc.record({ a: field, b: field }, { noNullPrototype: true })
   const json = objectOf(fc.oneof(leaf, objectOf(leaf)))
@@ -67,10 +67,10 @@ test('the brief text of an update gives what its client wrote', (t) => {
     assert.deepEqual(a.json, to)
   }
   const examples: [JsonObject, JsonObject][] = [[{ a: 'x' }, { a: '' }]]
-  t.notThrows(() => fc.assert(fc.property(json, json, holds), { ...RUNS, examples }))
+  await t.notThrowsAsync(fc.assert(fc.property(json, json, holds), { ...RUNS, examples }))
 })
 
-test('beside a digest, the brief text of an update stores the same bytes as the full one', (t) => {
+test('beside a digest, the brief text of an update stores the same bytes as the full one', async (t) => {
   const element = fc.constantFrom<Json>(
     1,
     2,
@@ -97,7 +97,7 @@ test('beside a digest, the brief text of an update stores the same bytes as the 
     assert.equal(brief!.removes, full!.removes)
   }
   const [drops, tail] = [fc.array(fc.boolean(), { maxLength: 4 }), fc.array(element, { maxLength: 2 })]
-  t.notThrows(() => fc.assert(fc.property(list, list, drops, tail, holds), RUNS))
+  await t.notThrowsAsync(fc.assert(fc.property(list, list, drops, tail, holds), RUNS))
 })
 
 test('the brief text of an update has no long array twice, and none for an append or a removal', (t) => {
@@ -401,7 +401,7 @@ test('appends and removals of two updates merge, and of other edits of an array 
     }
 })
 
-test('an update without a rival gives exactly its array', (t) => {
+test('an update without a rival gives exactly its array', async (t) => {
   const step = fc.tuple(
     fc.constantFrom('append', 'append', 'remove', 'rewrite'),
     fc.array(fc.nat(4), { maxLength: 3 }),
@@ -419,10 +419,10 @@ test('an update without a rival gives exactly its array', (t) => {
       assert.deepEqual(a.json, { list })
     }
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
-test('on three replicas an array holds what updates have appended and not removed', (t) => {
+test('on three replicas an array holds what updates have appended and not removed', async (t) => {
   const step = fc.tuple(fc.nat(2), fc.constantFrom('append', 'append', 'remove', 'hear'), fc.nat(8))
   const property = fc.property(fc.array(step, { maxLength: 25, size: 'max' }), (steps) => {
     const replicas = ['a', 'b', 'c'].map((name) => new DocumentReplica(name))
@@ -443,7 +443,7 @@ test('on three replicas an array holds what updates have appended and not remove
     exchange(...replicas)
     assert.deepEqual((replicas[0]!.json as { list: Json[] }).list.sort(), [...expected].sort())
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
 /** As the node that took the request forwards it. */

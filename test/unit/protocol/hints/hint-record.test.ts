@@ -1,6 +1,6 @@
 /** Hints on the disk: bytes that must never change their meaning. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WireError } from '../../../../src/formats/bytes.js'
 import {
   decodeFallback,
@@ -28,29 +28,29 @@ test('a record and a hint have these bytes', (t) => {
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => hex(bytes))
 const bytes = fc.uint8Array({ maxLength: 80 }).map((some) => Buffer.from(some))
 
-test('what is written is read', (t) => {
-  fc.assert(
+test('what is written is read', async (t) => {
+  await fc.assert(
     fc.property(fc.maxSafeNat(), fc.array(id, { maxLength: 15 }), bytes, (number, targets, row) => {
       const record = { number, targets, row }
       t.deepEqual(decodeFallback(encodeFallback(record)), record)
       t.is(encodeFallback(record).length, fallbackBytes(record))
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(id, fc.uint8Array({ minLength: 1, maxLength: 40 }), (target, rowKey) => {
       const split = splitHintKey(hintKey(target, rowKey))
       t.is(split.target, target)
       t.is(hex(split.rowKey), hex(rowKey))
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), fc.nat(0xffff_ffff), (holdsRow, size) => {
       t.deepEqual(decodeHint(encodeHint({ holdsRow, bytes: size })), { holdsRow, bytes: size })
     }),
   )
 })
 
-test('any bytes give a record or a WireError', (t) => {
+test('any bytes give a record or a WireError', async (t) => {
   let refused = 0
   const attempt = (decode: () => unknown) => {
     try {
@@ -60,7 +60,7 @@ test('any bytes give a record or a WireError', (t) => {
       refused++
     }
   }
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (some) => {
       attempt(() => decodeFallback(some))
       attempt(() => decodeHint(some))

@@ -1,6 +1,6 @@
 /** Nodes that exchange summaries and deltas converge to the same state as a merge of whole states. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WireError } from '../../../../src/formats/bytes.js'
 import {
   applyDelta,
@@ -116,7 +116,7 @@ class GossipPair {
   }
 }
 
-test('two copies that went apart end as one merges whole states, in summaries and news alone', (t) => {
+test('two copies that went apart end as one merges whole states, in summaries and news alone', async (t) => {
   const property = fc.property(
     fc.array(act, { maxLength: 8 }),
     fc.array(act, { maxLength: 8 }),
@@ -136,7 +136,7 @@ test('two copies that went apart end as one merges whole states, in summaries an
       )
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: cases(300) }))
 })
 
 test('a member that lost its directory and recorded a change once more, at the same stamp, keeps nobody apart', (t) => {

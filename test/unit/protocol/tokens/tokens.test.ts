@@ -1,6 +1,6 @@
 /** Token sets merge in any order, and revoked tokens never return. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { scopesInWords } from '../../../../src/cli/commands/token.js'
 import { WireError } from '../../../../src/formats/bytes.js'
 import {
@@ -36,26 +36,26 @@ const record: fc.Arbitrary<TokenRecord> = fc
   .chain((live) => fc.constantFrom(live, { ...live, byCertificate: true as const }, revoked(live)))
 const records = fc.array(record, { maxLength: 8 }).map((all) => mergeTokens([], all))
 
-test('merging is commutative, associative and idempotent', (t) => {
+test('merging is commutative, associative and idempotent', async (t) => {
   const law = fc.property(records, records, records, (a, b, c) => {
     t.deepEqual(mergeTokens(a, b), mergeTokens(b, a))
     t.deepEqual(mergeTokens(mergeTokens(a, b), c), mergeTokens(a, mergeTokens(b, c)))
     t.is(mergeTokens(a, a), a)
     t.is(mergeTokens(mergeTokens(a, b), b).length, mergeTokens(a, b).length)
   })
-  t.notThrows(() => fc.assert(law))
+  await t.notThrowsAsync(fc.assert(law))
 })
 
-test('merging an old state never brings back a revoked token', (t) => {
+test('merging an old state never brings back a revoked token', async (t) => {
   const law = fc.property(records, record, (old, one) => {
     const now = mergeTokens(mergeTokens(old, [one]), [revoked(one)])
     for (const merged of [mergeTokens(now, old), mergeTokens(old, now), mergeTokens(now, [one])])
       t.is(new TokenSet(merged).find(one.hash, 0), undefined)
   })
-  t.notThrows(() => fc.assert(law))
+  await t.notThrowsAsync(fc.assert(law))
 })
 
-test('every set of tokens survives encoding, and invalid bytes throw WireError', (t) => {
+test('every set of tokens survives encoding, and invalid bytes throw WireError', async (t) => {
   const law = fc.property(records, fc.nat(), fc.nat(255), (all, at, byte) => {
     const bytes = encodeTokens(all)
     t.deepEqual(decodeTokens(bytes), all)
@@ -66,7 +66,7 @@ test('every set of tokens survives encoding, and invalid bytes throw WireError',
       if (!(error instanceof WireError)) throw error
     }
   })
-  t.notThrows(() => fc.assert(law))
+  await t.notThrowsAsync(fc.assert(law))
 })
 
 test('an expired token grants nothing, and is retired a day later', (t) => {

@@ -1,6 +1,6 @@
 /** The GC history reports a key as untouched only if no round can have collected it. */
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WireError } from '../../../../src/formats/bytes.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 
@@ -31,9 +31,9 @@ test('with a mark of another history nothing is certain, unless this one goes ba
   t.true(first.hasGone(key(2, 2), first.since(undefined)))
 })
 
-test('it comes back from its record as it was', (t) => {
+test('it comes back from its record as it was', async (t) => {
   const rounds = fc.array(fc.array(fc.tuple(fc.nat(255), fc.nat(255)), { maxLength: 5 }), { maxLength: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(rounds, fc.boolean(), (all, founded) => {
       const history = new GcHistory(NAME, founded, 4)
       for (const keys of all) history.recordRound(keys.map(([one, other]) => key(one, other)))

@@ -57,7 +57,7 @@ class Cutter {
   }
 
   *cut(text: string) {
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       if (this.#begun === undefined && !this.#begins(text[at]!)) {
         at++
         continue

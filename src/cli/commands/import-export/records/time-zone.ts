@@ -12,14 +12,12 @@ export function offsetIn(text: string): number {
 
 export class TimeZone {
   /** Formats a moment with its offset. */
-  readonly #format: Pick<Intl.DateTimeFormat, 'format'>
+  readonly #format: Intl.DateTimeFormat
   readonly #offsets = new Map<number, number>()
 
-  /** A name, or an offset such as `+01:00`, which Intl takes only from Node 22 on. */
+  /** A name, or an offset such as `+01:00`. */
   constructor(timeZone: string) {
-    this.#format = /^[-+]/.test(timeZone)
-      ? { format: () => timeZone }
-      : new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
+    this.#format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
   }
 
   /** `clockMs` is the time as if it were UTC. There is no moment if the clocks skip it, and two if they repeat it. */

@@ -46,7 +46,7 @@ export function recordsOf(contents: Buffer, at: number): Buffer {
   const pieces: Buffer[] = []
   const { full, first, middle, last } = RECORD_KIND
   let from = 0
-  for (let isFirst = true; isFirst || from < contents.length; ) {
+  for (let isFirst = true; isFirst || from < contents.length;) {
     const left = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES)
     if (left < RECORD_HEAD_BYTES) {
       pieces.push(Buffer.alloc(left))
@@ -155,7 +155,7 @@ class LogReader {
   }
 
   #block(block: Buffer): void {
-    for (let at = 0; at + RECORD_HEAD_BYTES <= block.length; ) {
+    for (let at = 0; at + RECORD_HEAD_BYTES <= block.length;) {
       const end = endOfRecord(block, at)
       const kind = block[at + 6]
       const begins = kind === RECORD_KIND.full || kind === RECORD_KIND.first

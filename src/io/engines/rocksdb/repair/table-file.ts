@@ -79,7 +79,7 @@ export class TableFile {
   /** A read that reaches a bad sector is cut short, and only the next one fails. */
   async #read(offset: number, length: number): Promise<Buffer> {
     const bytes = Buffer.allocUnsafe(length)
-    for (let filled = 0; filled < length; ) {
+    for (let filled = 0; filled < length;) {
       const more = await this.#readSome(bytes.subarray(filled), offset + filled)
       if (more === 0) throw new Damage('too short')
       filled += more

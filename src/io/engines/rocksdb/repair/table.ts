@@ -362,7 +362,7 @@ export function rowsOf(block: Buffer): TableRow[] {
 export function* entries(block: Buffer, hasLength: boolean): Generator<Entry> {
   const end = endOfEntries(block)
   let before: Buffer = Buffer.alloc(0)
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     const shared = number(block, at)
     const unshared = number(block, shared.next)
     const length = hasLength ? number(block, unshared.next) : undefined

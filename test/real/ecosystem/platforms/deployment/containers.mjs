@@ -105,13 +105,13 @@ function standIns(base) {
     cp -a ${quoted(base)}/. "$m"; chroot "$m" useradd --create-home --uid 1000 node
     buildah config --env PATH=/usr/local/bin:/usr/sbin:/usr/bin --env NODE_EXTRA_CA_CERTS=${CA_BUNDLE} \
       --env npm_config_registry="$(npm config get registry)" $c
-    buildah commit --quiet --rm $c docker.io/library/node:24-bookworm-slim
-    c=$(buildah from --pull-never node:24-bookworm-slim)
+    buildah commit --quiet --rm $c docker.io/library/node:26-bookworm-slim
+    c=$(buildah from --pull-never node:26-bookworm-slim)
     buildah copy --quiet $c native/kernel/build /source/native/kernel/build
-    buildah commit --quiet --rm $c docker.io/library/node:24-bookworm
+    buildah commit --quiet --rm $c docker.io/library/node:26-bookworm
     c=$(buildah from scratch); m=$(buildah mount $c)/usr/local; rust=$(rustc --print sysroot)
     mkdir -p "$m/rustup" "$m/cargo/bin" "$m/cargo/lib"
     cp "$rust/bin/cargo" "$rust/bin/rustc" "$m/cargo/bin"; cp "$rust"/lib/lib* "$m/cargo/lib"
-    buildah commit --quiet --rm $c docker.io/library/rust:1-slim-bookworm`
+    buildah commit --quiet --rm $c docker.io/library/rust:1.100-slim-bookworm`
   return shell(script, { cwd: ROOT, env })
 }
