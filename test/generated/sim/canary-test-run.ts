@@ -25,7 +25,7 @@ function has(lines: readonly string[], result: string, { test }: TestCanary): bo
 
 /** Ava's report in TAP, with the bug `planted` if there is one. */
 function results(canaries: readonly TestCanary[], planted?: string): Promise<string[]> {
-  const ava = ['node_modules/ava/entrypoints/cli.mjs', '--tap', `--node-arguments=--import=${PLANTER}`]
+  const ava = ['node_modules/ava/entrypoints/cli.js', '--tap', `--node-arguments=--import=${PLANTER}`]
   // In CI they have the lowest priority, and may wait long for a core.
   ava.push('--timeout=10m')
   const titles = canaries.map(({ test }) => `--match=${test.title}`)

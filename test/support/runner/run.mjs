@@ -100,7 +100,7 @@ function passes(program, args, env = process.env) {
 }
 
 function ava(args, timesFile) {
-  const cli = path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs')
+  const cli = path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.js')
   // With extra CAs, each process parses all root certificates as it starts. No test calls another machine.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, TEST_TIMES: timesFile }
   return passes(process.execPath, [cli, ...args], env)

@@ -2,4 +2,4 @@
 import v8 from 'node:v8'
 
 v8.takeCoverage = () => {}
-await import('../../../../node_modules/ava/entrypoints/cli.mjs')
+await import('../../../../node_modules/ava/entrypoints/cli.js')

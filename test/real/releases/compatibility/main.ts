@@ -17,7 +17,7 @@ const FOLDER = join(ROOT, 'target', 'compatibility')
 
 function tapOf(file: string, leftOut: readonly string[]): Promise<string> {
   const matches = leftOut.map((title) => `--match=!${title}`)
-  const args = ['node_modules/ava/entrypoints/cli.mjs', '--tap', ...matches, `dist/test/${file}.test.js`]
+  const args = ['node_modules/ava/entrypoints/cli.js', '--tap', ...matches, `dist/test/${file}.test.js`]
   // The usual sizes and seeds, with which these tests passed at the release.
   const env = { ...process.env, FULL: undefined, PROPERTY_SEED: undefined, NODE_EXTRA_CA_CERTS: undefined }
   // At SIGINT ava ends its worker too.
