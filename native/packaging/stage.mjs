@@ -23,7 +23,7 @@ export const AS_IT_IS = [
 ]
 
 /** Manifest fields that users do not need, or that would run code on install. */
-const NOT_PUBLISHED = ['private', 'scripts', 'devDependencies', 'overrides', 'allowScripts', 'ava', 'files']
+const NOT_PUBLISHED = ['private', 'scripts', 'devDependencies', 'allowScripts', 'ava', 'files']
 
 /** The licences in rocksdb's deps/ are kept, because that code is compiled into the binding. */
 const LICENCES = [

@@ -157,7 +157,7 @@ assert.ok((await db.atomic('better-auth').get(token)).found)`,
   },
   {
     page: 'docs/integrations/keyv.md',
-    text: 'new Keyv(',
+    text: 'const cache = new Keyv(',
     around: (code) => `${code}
 await cache.set('tea', 3)
 assert.deepEqual([await cache.get('tea'), await db.bucket('keyv').count()], [3, 1])`,

@@ -29,7 +29,7 @@ const OTHERS = `@fastify/cookie@11 @nestjs/throttler@6 @opentelemetry/api@1 @typ
   cacheable@3 eventsource@5 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
 const LIBRARIES: string[] = [
   ...PEERS.split(' ').map((name) => versionOf(name, 'newest')),
-  versionOf('keyv', 'newest', 5),
+  versionOf('keyv', 'newest', 6),
   ...OTHERS.split(/\s+/),
 ]
 
