@@ -7,14 +7,11 @@ const OUTPUTS = [1, 2]
 /** A reader that exits this soon after a hangup has died of it. */
 const READER_EXIT_MS = 5_000
 
-/** Read at the start, because a closed terminal no longer counts as one. */
-const TERMINAL_STREAMS = [0, 1, 2].filter(isatty)
-
 /**
  * Node forgets that `nohup` has told it to ignore SIGHUP, but `nohup` also takes the output off the terminal. Windows
- * ends all processes of a closed console.
+ * ends all processes of a closed console. Read at the start, because a closed terminal no longer counts as one.
  */
-let isTiedToTerminal = process.platform === 'win32' || TERMINAL_STREAMS.some((stream) => stream > 0)
+let isTiedToTerminal = process.platform === 'win32' || OUTPUTS.some(isatty)
 
 /** Ask when the signal arrives: it is raised a second time once a pipe has closed. */
 export function endsAtHangup(): boolean {
@@ -41,8 +38,4 @@ async function followPipes(): Promise<void> {
 export function prepareForHangup(): void {
   if (!isTiedToTerminal)
     process.on('SIGHUP', OUTPUTS.some(isPipe) && hasControllingTerminal() ? followPipes : () => {})
-  // At its exit Node restores the terminal of each open stream. Node 20 aborts if that terminal is gone.
-  process.on('exit', () => {
-    for (const stream of TERMINAL_STREAMS) if (!isatty(stream)) closeSync(stream)
-  })
 }
