@@ -7,6 +7,8 @@ import { build } from 'esbuild'
 import { extract } from '../build.js'
 import { ROOT } from '../table.js'
 
+const { npmScript } = await import(pathToFileURL(join(ROOT, 'native/packaging/npm.mjs')).href)
+
 /** Copied, since Node follows links and tests compare paths. */
 const PRODUCT = ['src', 'native', 'dist/src']
 
@@ -23,9 +25,18 @@ export async function stage(ref: string, folder: string): Promise<string> {
   fs.symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   await compileTests(folder, movedModules(ref))
   const manifestOf = (root: string) => JSON.parse(fs.readFileSync(join(root, 'package.json'), 'utf8'))
-  const { version, ava } = manifestOf(folder)
+  const { version, ava, devDependencies } = manifestOf(folder)
+  installForTests(folder, `fast-check@${devDependencies['fast-check']}`)
   fs.writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifestOf(ROOT), ava }))
   return version
+}
+
+/** The release's tests get the version of a tool that they were written for. The product does not see it. */
+function installForTests(folder: string, tool: string): void {
+  const tests = join(folder, 'test')
+  const flags = ['--no-save', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error']
+  execFileSync(process.execPath, [npmScript(), 'install', '--prefix', tests, ...flags, tool])
+  fs.symlinkSync(join(tests, 'node_modules'), join(folder, 'dist/test/node_modules'), 'junction')
 }
 
 /** Today's path of each module that git takes for renamed since the release. */
