@@ -4,9 +4,9 @@
  * new process would spend more time on warming up than on the few seeds that catch a canary.
  */
 import { readFileSync } from 'node:fs'
-import * as modules from 'node:module'
+import { type LoadHookSync, type ResolveHookSync, registerHooks } from 'node:module'
 import { canaryNamed } from './canaries/index.js'
-import { loadPatched, type Next } from './canary-hooks.js'
+import { loadPatched } from './canary-hooks.js'
 
 /** Compiled, this file is in dist/test/generated/sim. */
 const DIST = new URL('../../../', import.meta.url).href
@@ -20,17 +20,13 @@ const copiesByCanary = new Map<string, ReadonlySet<string>>()
 let isHooked = false
 
 export function simulatorWith(canary: string): Promise<Simulator> {
-  if (!isHooked) {
-    const { registerHooks } = modules as { registerHooks?: (hooks: object) => void }
-    if (registerHooks === undefined) modules.register(import.meta.url)
-    else registerHooks({ resolve, load })
-    isHooked = true
-  }
+  if (!isHooked) registerHooks({ resolve, load })
+  isHooked = true
   return import(`./run-seed.js${MARK}${canary}`)
 }
 
 /** Node's hook: a copy imports copies, where there are any. */
-export function resolve(specifier: string, context: { parentURL?: string }, next: Next): unknown {
+const resolve: ResolveHookSync = (specifier, context, next) => {
   const canary = context.parentURL?.split(MARK)[1]
   if (canary === undefined || !specifier.startsWith('.')) return next(specifier, context)
   const { href } = new URL(specifier, context.parentURL)
@@ -38,7 +34,7 @@ export function resolve(specifier: string, context: { parentURL?: string }, next
 }
 
 /** Node's hook: copies get the patches of their canary. */
-export function load(url: string, context: unknown, next: Next): unknown {
+const load: LoadHookSync = (url, context, next) => {
   const canary = url.split(MARK)[1]
   return loadPatched(canary === undefined ? [] : canaryNamed(canary).patches, url, next(url, context))
 }

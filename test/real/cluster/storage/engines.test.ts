@@ -66,12 +66,11 @@ test.serial(
   async (t) => {
     const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
     const { port, peerPort } = nodes[0]!.setup
-    const resolve = `export function resolve(name, context, next) {
+    const resolve = `function resolve(name, context, next) {
     if (name === 'lmdb' || name === 'mysql2') throw Object.assign(new Error(name), { code: 'ERR_MODULE_NOT_FOUND' })
     return next(name, context)
   }`
-    const hooks = JSON.stringify(`data:text/javascript,${encodeURIComponent(resolve)}`)
-    const register = `import { register } from 'node:module'; register(${hooks})`
+    const register = `import { registerHooks } from 'node:module'; registerHooks({ resolve: ${resolve} })`
     const data = join(directory, 'new')
     const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(register)}`
     const common = ['start', '--name', 'a', '--data', data, '--listen', `127.0.0.1:${port}`]
