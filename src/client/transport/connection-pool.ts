@@ -259,11 +259,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     const endpoint = this.#endpointOf(connection)
     if (endpoint !== undefined) Object.assign(endpoint, { failures: 0, lastError: '' })
     connection.standing.reached()
-    this.#options.emit({ type: 'connected', address: connection.address, node: connection.hello!.name })
-    for (const other of endpoint?.connections ?? []) if (other !== connection) other.retire()
     this.#homeDueMs ??= this.#platform.monotonicMs() + this.#options.timeoutMs * HOME_WAIT_SHARE
     connection.locate(connection.hello!.zone ?? this.#topology?.zoneOf(connection.hello!.node))
     this.#topologySource ??= this.#askTopology(connection)
+    // Both can make calls choose, so they come last: a connection whose zone is unknown counts as near.
+    this.#options.emit({ type: 'connected', address: connection.address, node: connection.hello!.name })
+    for (const other of endpoint?.connections ?? []) if (other !== connection) other.retire()
     this.capacityChanged()
   }
 

@@ -320,3 +320,21 @@ test('refused requests share one call of the token function, unless they were se
   })
   t.deepEqual(counts, [1, 1, 2])
 })
+
+test('a call that waits for its zone does not take a far connection as that replaces another', (t) => {
+  const { sockets, time, pool, choose, dialled } = dialling('ab', { zone: 'home', direct: false })
+  time.advance(2_000)
+  choose()
+  t.is(dialled(), 'abab')
+  const taken: (string | undefined)[] = []
+  const ask = () => {
+    const connection = choose(PUT)
+    if (connection === undefined) pool.wait(ask)
+    else taken.push(connection.hello!.zone)
+  }
+  ask()
+  sockets[2]!.greet({ zone: 'far' })
+  t.deepEqual(taken, [])
+  sockets[1]!.greet({ zone: 'home' })
+  t.deepEqual(taken, ['home'])
+})
