@@ -15,8 +15,8 @@ async function run({ urls }: TestCluster, ...args: string[]) {
 }
 
 test.serial('change counts once under its name, and says why it is refused', async (t) => {
-  await using cluster = await startTestCluster()
   const file = join(application(t, { 'change.json': '{"set":{"note":"a"}}' }), 'change.json')
+  await using cluster = await startTestCluster()
   for (const given of [
     [ONE, '--operation', 'a'],
     [ONE, '--operation', 'a'],
@@ -37,8 +37,8 @@ test.serial('change counts once under its name, and says why it is refused', asy
 })
 
 test.serial('change reads files and standard input as Windows saves them', async (t) => {
-  await using cluster = await startTestCluster()
   const file = join(application(t), 'change.json')
+  await using cluster = await startTestCluster()
   const text = '{"increment":{"größe":1}}\r\n'
   const change = (input: Buffer, ...args: string[]) =>
     rotunda(['change', 'b', 'k', ...args, '--url', cluster.urls[0]!], { input, timeoutMs: 110_000 })
@@ -57,8 +57,8 @@ test.serial('change reads files and standard input as Windows saves them', async
 test.serial(
   'a document of two sides is no conflict, an export has its JSON, and a backup its bookkeeping',
   async (t) => {
-    await using cluster = await startTestCluster()
     const backup = join(application(t), 'backup')
+    await using cluster = await startTestCluster()
     const named = async ({ urls }: TestCluster) => {
       const headers = { 'Content-Type': 'application/json', 'Rotunda-Operation': 'first' }
       let status = 0

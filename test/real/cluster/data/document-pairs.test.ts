@@ -78,8 +78,8 @@ test.serial(
 )
 
 test.serial('a document that a partition has grown past the limit is exported and imported', async (t) => {
-  await using cluster = await startTestCluster({ valueBytes: 100_000 })
   const file = join(application(t), 'lists.ndjson')
+  await using cluster = await startTestCluster({ valueBytes: 100_000 })
   cluster.cut('n3')
   for (const [side, lists] of sides(cluster, 'lists').entries()) {
     const entries = Array.from({ length: 70 }, (_, at) => `${side} ${at} ${'x'.repeat(1_000)}`)

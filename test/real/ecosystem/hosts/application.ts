@@ -9,7 +9,7 @@ import { ROOT } from '../../../house/repository.js'
 
 const { stageClient } = await import(pathToFileURL(join(ROOT, 'native/packaging/client.mjs')).href)
 
-/** Makes the folder with these files in it, and removes it after the test. */
+/** Makes the folder with these files in it, and removes it after the test. It blocks, so call it before nodes start in this process. */
 export function application(t: ExecutionContext, files: Readonly<Record<string, string>> = {}): string {
   const folder = mkdtempSync(join(tmpdir(), 'rotunda-application-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
