@@ -2,11 +2,9 @@
 import { cpSync, symlinkSync } from 'node:fs'
 import path from 'node:path'
 import { npmScript } from '../../../../../native/packaging/npm.mjs'
-import { cached, debianPackages, NotRun, npmPackage, provide } from '../tools.mjs'
+import { cached, debianPackages, NODE_VERSION, NotRun, npmPackage, provide } from '../tools.mjs'
 
-/** That of the image. */
-const NODE_VERSION = '24'
-const PACKAGES = 'systemd,dbus,libstdc++6,rclone,curl'
+const PACKAGES = 'systemd,dbus,libatomic1,libstdc++6,rclone,curl'
 export const CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt'
 
 /** Returns its folder. It has Node.js and npm in /usr/local, and nothing of Rotunda. */
