@@ -90,6 +90,13 @@ export class Page {
     return value!.value
   }
 
+  /** Like `run`, for an expression that loads another document. The browser may do that before it answers. */
+  async leave(expression: string): Promise<void> {
+    await this.run(expression).catch((error: Error) => {
+      if (!NAVIGATED.test(error.message)) throw error
+    })
+  }
+
   /** Like `run`, for an expression without effects in a page that may load another document meanwhile. */
   async read<Value>(expression: string): Promise<Value> {
     let value: Value

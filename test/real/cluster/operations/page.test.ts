@@ -308,7 +308,7 @@ async function outlastToken(
 /** A reload keeps the session. A visit to another origin ends it, with or without the browser's cache for Back. */
 async function leaveAndReturn(t: ExecutionContext, page: Page, node: TestNode, token: string): Promise<void> {
   const stored = () => page.read<string>('JSON.stringify(sessionStorage)')
-  await page.run(
+  await page.leave(
     `sessionStorage.setItem('rotunda-token', '${token}'); window.isOld = true; location.reload()`,
   )
   await until('it has reloaded', () => page.read('window.isOld === undefined'))
@@ -343,13 +343,13 @@ async function leaveAndReturn(t: ExecutionContext, page: Page, node: TestNode, t
   }
   await signIn()
   const uncached = 'addEventListener("unload", () => {})'
-  const back = () => page.run('history.back()')
+  const back = () => page.leave('history.back()')
   // A page without scripts shows what the origin has stored.
   const lookAndBack = async () => {
-    await page.run(`location.assign('${node.url}/health/live')`)
+    await page.leave(`location.assign('${node.url}/health/live')`)
     await until('it has come', () => page.read("location.pathname === '/health/live'"))
     t.is(await stored(), '{}')
-    await page.run('history.go(-2)')
+    await page.leave('history.go(-2)')
   }
   const untold = `${uncached}; addEventListener('pageswap', (event) => event.stopImmediatePropagation(), true)`
   for (const [prepare, goBack] of [
@@ -358,7 +358,7 @@ async function leaveAndReturn(t: ExecutionContext, page: Page, node: TestNode, t
     ['', lookAndBack],
     [uncached, lookAndBack],
   ] as const) {
-    await page.run(`${prepare}; location.assign('${node.url.replace('127.0.0.1', 'localhost')}')`)
+    await page.leave(`${prepare}; location.assign('${node.url.replace('127.0.0.1', 'localhost')}')`)
     await until('it has left', () => page.read("location.hostname === 'localhost'"))
     await untilText(page, 'h1', /^Sign in/)
     await sleep(300)
