@@ -77,7 +77,7 @@ export const LOG_EVENTS = {
   'ring-changed': 'the ring has changed: members, owners or the replication factor',
   'repaired-without-quorum':
     'a quorum of the owners had lost rows: writes that the other owners had missed are gone',
-  'row-given-up': 'a damaged row was removed, because the only other owner does not have its key',
+  'row-given-up': 'a damaged row is given up, because the only other owner does not have its key',
   'rows-left-behind':
     'partition transfer: a partition moved without unreadable rows that no other member has',
   'set-aside':

@@ -472,10 +472,9 @@ export class Rebuilder implements Service {
   #drop(name: string, rowKey: Uint8Array): void {
     const { replica, log, membership, losses } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)
-    const done = (fault: unknown): void => {
-      this.#nowhere.delete(name)
-      if (fault === undefined) log.warn('row-given-up', { partition, ...keyFields(rowKey) })
-    }
+    const done = (): void => void this.#nowhere.delete(name)
+    // Each report names its key, also if a write replaces the row before it is dropped.
+    log.warn('row-given-up', { partition, ...keyFields(rowKey) })
     losses.found('damage', [partition])
     losses.whenSaved(() =>
       replica.submit(rowKey, { kind: 'drop', digest: NO_DIGEST, ticket: 0, ifDamaged: true, done }),

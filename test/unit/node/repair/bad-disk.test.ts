@@ -194,6 +194,25 @@ test('with two owners, a row that both have lost is given up after the refill, n
   t.deepEqual(lossesAt(b), ['damage'])
 })
 
+test('a row that is reported as lost is named, also if a write replaces it before it is dropped', (t) => {
+  const cluster = ScriptedCluster.formed(2, { n: 2 })
+  const [a, b] = cluster.hosts as [SimHost, SimHost]
+  cluster.write(a, 'put', 'k')
+  for (const host of [a, b]) stop(cluster, host)
+  const row = rowsOn(a)[0]!
+  a.disk.damaged.set(row, 'checksum')
+  b.disk.write([{ key: row, value: undefined }])
+  // The drop waits until the report is on the disk.
+  a.disk.slowSyncMs = 300
+  cluster.start([a, b])
+  cluster.until('reported', () => a.node?.health().ready === true && lossesAt(a).length > 0)
+  t.true(a.disk.damaged.has(row))
+  cluster.write(a, 'put', 'k')
+  cluster.wait(10_000)
+  t.true(cluster.has(a, 'k', 'quorum'))
+  t.like(cluster.linesOf('row-given-up'), [{ fields: { bucket: 'b', key: 'k' } }])
+})
+
 test('a damaged row is no loss if its key moves away and is deleted while its recovery waits', (t) => {
   t.plan(1)
   for (const at of [0, 1, 2]) {
