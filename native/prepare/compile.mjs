@@ -29,9 +29,9 @@ export async function compile() {
   if (readIfThere(STAMP) === UNCHECKED) await compileUnchecked()
   const { code } = await tsc('tsconfig.json')
   if (code !== 0) throw new Impossible('The TypeScript sources do not compile; the errors are above.')
-  // Only these sources are type-checked against the DOM.
+  // What runs in browsers, the page and the client's core, is checked against the DOM and ES2023.
   if ((await tsc('src/dashboard')).code !== 0)
-    throw new Impossible('The sources of the page do not compile; the errors are above.')
+    throw new Impossible('The sources for browsers do not compile; the errors are above.')
   await bundle()
   writeFileSync(STAMP, wanted)
 }
