@@ -3,7 +3,6 @@
  *
  *   node native/prepare.mjs              the native core, and RocksDB's binding where its stock one does not run
  *   node native/prepare.mjs --compile    that, and dist/ where the TypeScript sources are newer
- *   node native/prepare.mjs --ship       the native parts as a package needs them: fit for every supported Node, not only for this one
  *
  * `npm start` and `npm test` run the second. npm runs the first, as the `prepare` script, when it installs Rotunda from a git URL: then
  * the clone becomes a package. When all is there it takes a fraction of a second. No shell, so it runs on Windows too.
@@ -24,7 +23,7 @@ if (toPack) showProgressOnTerminal()
 
 try {
   await prepareKernel()
-  await prepareRocksdb({ toShip: flags.has('--ship') })
+  await prepareRocksdb({ toShip: false })
   if (flags.has('--compile') || toPack) await compile()
   if (toPack) (await import('./packaging/clone.mjs')).becomePackage()
 } catch (error) {

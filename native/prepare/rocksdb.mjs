@@ -29,7 +29,7 @@ const RELEASE = path.join(FOLDER, 'build', 'Release')
 /** Beside the binary: the version of the package whose source it was made from. */
 export const STAMP = 'built-from'
 
-/** `toShip`: the binary must run on every supported Node, which rules out the stock ones on Linux. */
+/** `toShip` rules out the stock binary for musl, which a second worker thread cannot load (`exportEntryPoint`). */
 export async function prepareRocksdb({ toShip }) {
   const source = packageFolder()
   if (await hasOwn(source)) return
@@ -88,7 +88,7 @@ async function hideSymbols(source) {
 async function compile(folder) {
   const here = `Node ${process.versions.node} (${loader.targetName(loader.thisRuntime())})`
   const why = (await stockRuns(folder))
-    ? "RocksDB's prebuilt binding runs here, but not on every Node that a package is for"
+    ? "RocksDB's prebuilt binding runs here, but not in the worker threads that a package must support"
     : `There is no prebuilt RocksDB binding that runs on ${here}`
   say(`${why}: compiling it from its source. This happens once and takes about five minutes.`)
   await compileRocksdb(folder, path.join(FOLDER, 'build', 'compile.log'))
