@@ -18,7 +18,7 @@ import { versionOf } from '../adapters/versions.mjs'
 const APPLICATIONS = {
   'better-auth': ['better-auth', versionOf('better-auth', 'newest')],
   'better-auth-oldest': ['better-auth', versionOf('better-auth', 'oldest')],
-  nest: ['nest', '@nestjs/core@11 @nestjs/common@11 @nestjs/platform-express@11 @nestjs/throttler@6'],
+  nest: ['nest', '@nestjs/core@12 @nestjs/common@12 @nestjs/platform-express@12 @nestjs/throttler@6'],
   nitro: ['nitro', 'nitropack@2'],
   'next-16': ['next', `${versionOf('next', 'newest', 16)} react@19 react-dom@19`],
   'next-16-oldest': ['next', `${versionOf('next', 'oldest', 16)} react@19 react-dom@19`],

@@ -11,7 +11,7 @@ import { ROOT } from '../../../house/repository.js'
 import { TYPED_PROGRAM, withMaskedFrames } from './application.js'
 
 const PACKAGES =
-  'jest@30 jest-environment-jsdom@30 vitest@4 jsdom@26 next@15 react@19 react-dom@19 typescript@5 @types/node@26 @yarnpkg/cli-dist@4'
+  'jest@30 jest-environment-jsdom@30 vitest@5 jsdom@31 next@16 react@19 react-dom@19 typescript@5 @types/node@26 @yarnpkg/cli-dist@4'
 
 const scratch = mkdtempSync(join(tmpdir(), 'rotunda-hosts-'))
 const tarball = join(scratch, 'packed', `rotunda-${VERSION}.tgz`)
