@@ -2,8 +2,8 @@
  * Stages the package in a folder: compiled JavaScript and types, the loader, the command, a core and a RocksDB binding
  * for each available platform, the JavaScript of `rocksdb`, the manual and the third-party notices.
  *
- * `rocksdb` is bundled because its own tarball brings an install script, 36 MB of C++ and a binary that aborts newer
- * versions of Node. The bundled copy has none of these, and uses the binding in native/rocksdb/prebuilds.
+ * `rocksdb` is bundled because its own tarball brings an install script, 36 MB of C++ and a binary that aborts
+ * Node. The bundled copy has none of these, and uses the binding in native/rocksdb/prebuilds.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * Provides a RocksDB binding that loads on every supported Node.
+ * Provides a RocksDB binding that Node can load.
  *
  * The stock glibc binary aborts Node, so a copy with hidden symbols is made, which is quick. Without a
  * working stock binary (Linux on ARM) the package's source is compiled once, in about five minutes on two cores. The

@@ -24,7 +24,7 @@ const NOT_FOUND = new Uint8Array(DIGEST_BYTES)
 /** All states without a value have the same cursor. */
 export function keyCursor(visible: Uint8Array | undefined): Buffer {
   const digest = visible === undefined || liveCount(visible) === 0 ? NOT_FOUND : digestOf(visible)
-  // Not from Buffer's pool: a watch keeps it, and would keep 8 KiB alive with it.
+  // Not from Buffer's pool: a watch keeps it, and would keep 64 KiB alive with it.
   const cursor = Buffer.alloc(1 + DIGEST_BYTES, OF_KEY)
   cursor.set(digest, 1)
   return cursor

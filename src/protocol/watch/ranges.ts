@@ -30,7 +30,7 @@ export function slotOfRange({ bucket }: KeyRange): number {
   return bucketSlot(Uint8Array.of(bucket.length, ...bucket), 0)
 }
 
-/** A copy to keep. One from Buffer's pool would keep 8 KiB alive, and a view its whole frame. */
+/** A copy to keep. One from Buffer's pool would keep 64 KiB alive, and a view its whole frame. */
 export function keptRange({ bucket, prefix, exact }: KeyRange): KeyRange & { readonly bucket: Buffer } {
   const [keptBucket, keptPrefix] = [Buffer.alloc(bucket.length), Buffer.alloc(prefix.length)]
   keptBucket.set(bucket)

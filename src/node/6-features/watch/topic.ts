@@ -215,7 +215,7 @@ export class Topic {
     const { bucket, prefix, exact } = this.range
     const wasInGroup = this.isInGroup
     this.scope = scopeOf(membership, this.range)
-    // The placement of an empty bucket can change. The copy is not from Buffer's pool, of which it would keep 8 KiB alive.
+    // The placement of an empty bucket can change. The copy is not from Buffer's pool, of which it would keep 64 KiB alive.
     const isPlacedAnew = this.#rowKey === undefined || this.isInGroup !== wasInGroup
     if (exact && isPlacedAnew) {
       this.#rowKey = new Uint8Array(rowKeyIn(membership, bucket, prefix))
