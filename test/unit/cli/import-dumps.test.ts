@@ -250,6 +250,11 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     'id,v,n\na,3.10,1\nb,3.11,2',
     /^to convert text, give --types n:number\|"v" stays text, since 3.10 would read as 3.1; only if/,
   ],
+  ['a decimal comma is advised a type', 'id;v\na;3,5\nb;4', /^to convert text, give --types v:number/],
+  ['prices with a comma get a note of their own', 'id;v\na;3,50\nb;4,25', /since 3,50 would read as 3.5;/],
+  ['a comma that may mark thousands is advised no type', 'id;v\na;1,234\nb;15', /^a /],
+  ['a column with both decimal marks is advised no type', 'id;v\na;1,5\nb;2.5', /^a /],
+  ['a comma in a dump is no decimal mark', 'id,v\na,"1,5"', /^a /, { dialect: 'postgres-csv' }],
   [
     'versions in a dump get a note of their own',
     'id,v\na,3.10\nb,3.9',

@@ -81,7 +81,7 @@ export async function importEntries(invocation: Invocation): Promise<number> {
     if (!writer.hasFailed) writer.leftOut.printError()
     if (!(error instanceof Fault) || writer.keys === 0) throw error
     throw new Fault(
-      `${error.message}; ${count(writer.keys, 'key')} stored before: run it again to store the rest`,
+      `${error.message}; ${count(writer.keys, 'key')} stored before: remove the cause, and run it again to store the rest`,
     )
   } finally {
     process.off('SIGINT', stopped)

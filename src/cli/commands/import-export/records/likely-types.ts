@@ -19,6 +19,7 @@ const isExactNumber = (text: string): boolean => PLAIN_NUMBER.test(text) && !isR
 
 /** As a number, 3.10 reads as 3.1, and the code 12E3 as 12000. */
 const RESPELLED = /\.\d+0$|^\d+e\d+$/i
+const WITH_DECIMAL_COMMA = /^-?(0|[1-9]\d*),\d+$/
 const MAY_BE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/
 
 export class LikelyType {
@@ -31,6 +32,8 @@ export class LikelyType {
   /** Many programs write a whole float as 5.0, but then none as 5. */
   #wholeFloat: string | undefined
   #hasInteger = false
+  /** The first decimal mark. A column with both is left alone. */
+  #mark: string | undefined
   /** Undefined until a cell has a point. */
   #mayBeThousands: boolean | undefined
   #fitting: number
@@ -62,18 +65,24 @@ export class LikelyType {
   }
 
   #numberTypesOf(cell: string): number {
-    const point = cell.indexOf('.')
+    const number = cell.replace(',', '.')
+    const point = number.indexOf('.')
     this.#places.add(point < 0 ? 0 : cell.length - point - 1)
-    if (point >= 0) this.#mayBeThousands = this.#mayBeThousands !== false && MAY_BE_THOUSANDS.test(cell)
-    if (RESPELLED.test(cell)) this.respelled ??= cell
-    if (cell.endsWith('.0')) this.#wholeFloat ??= cell
+    if (point >= 0) {
+      this.#mark ??= cell[point]
+      if (this.#mark !== cell[point]) return 0
+      this.#mayBeThousands = this.#mayBeThousands !== false && MAY_BE_THOUSANDS.test(number)
+    }
+    if (RESPELLED.test(number)) this.respelled ??= cell
+    if (number.endsWith('.0')) this.#wholeFloat ??= cell
     if (/^-?\d+$/.test(cell)) this.#hasInteger = true
     if (this.#hasInteger) this.respelled ??= this.#wholeFloat
-    return isRounded(cell) ? 0 : NUMBER | JSON_VALUE
+    return isRounded(number) ? 0 : NUMBER | (number === cell ? JSON_VALUE : 0)
   }
 
   #typesOf(cell: string): number {
-    if (PLAIN_NUMBER.test(cell)) return this.#numberTypesOf(cell)
+    if (PLAIN_NUMBER.test(cell) || (!this.#isOfDatabase && WITH_DECIMAL_COMMA.test(cell)))
+      return this.#numberTypesOf(cell)
     if (TIME_TEXT.test(cell)) return TIME
     const asJson = this.#fitting & (JSON_VALUE | bit('json[]')) && isJson(cell) ? JSON_VALUE : 0
     // MySQL writes a BIT(1) as a byte.
