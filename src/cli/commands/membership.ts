@@ -9,7 +9,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { isAway, isUp, joinNames, urlOf } from '../../diagnostics/members.js'
-import { lossText, majorityLossForecast, wayBackText } from '../../diagnostics/storage/losses.js'
+import { lossText, majorityRiskText, wayBackText } from '../../diagnostics/storage/losses.js'
 import { ask, errorBody, type HttpRequest, json, postJson, refusal } from '../remote/http.js'
 import { isFromMember } from '../remote/member-routes.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
@@ -71,6 +71,9 @@ export async function record(
     await sleep(POLL_MS)
     answer = await post()
   }
+  // The refusal ends with a command, and the node has not been told of this flag yet.
+  if (settings.loseData && errorBody(answer)?.reason === 'needs-force')
+    throw new Fault(`${refusal(answer, url).message} --lose-data`)
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
   if (changed.loss !== undefined && changed.loss.partitions > 0) {
@@ -132,14 +135,15 @@ async function planRemoval(
     return undefined
   }
   if (settings.force && plan.majorityLoss?.joining === false)
-    printError(`warning: ${majorityLossForecast(member, plan.majorityLoss)}`)
+    printError(`warning: ${majorityRiskText(member, plan.majorityLoss)}`)
   if (plan.loss === undefined) return plan
   if (!settings.loseData) {
     const { members = [] } = (await statusOf(settings)) ?? {}
-    const isAlive = members.some((one) => isUp(one) && member.split(',').includes(one.name))
-    const better = isAlive ? `${member} is alive: "rotunda leave ${member}" keeps its keys. ` : ''
+    const { name } = members.find((one) => isUp(one) && member.split(',').includes(one.name)) ?? {}
+    if (name)
+      throw new Fault(`${name} is alive: "rotunda leave ${name}" keeps its keys. Nothing was changed.`)
     const command = [query.change, ...operands, ...(settings.force ? ['--force'] : [])].join(' ')
-    throw new Fault(better + lastCopyText(member, plan.loss, command))
+    throw new Fault(lastCopyText(member, plan.loss, command))
   }
   printError(`warning: ${forecastText(member, plan.loss)}`)
   return plan

@@ -13,9 +13,14 @@ import type { Survey } from '../survey.js'
 import { timeText } from './replicas.js'
 
 /** What removing or replacing `name` would cost atomic keys. */
-export function majorityLossForecast(name: string, { partitions, of, joining }: MajorityLossJson): string {
-  if (joining) return `No partition has moved to ${name} yet, so no write is lost. This needs --force.`
-  return `Without ${name}, the atomic keys of ${share(partitions, of)} lose the majority of their owners: their latest writes may be lost, and a lock may be granted twice. This needs --force.`
+export function majorityRiskText(name: string, { partitions, of, joining }: MajorityLossJson): string {
+  if (joining) return `No partition has moved to ${name} yet, so no write is lost.`
+  return `Without ${name}, the atomic keys of ${share(partitions, of)} lose the majority of their owners: their latest writes may be lost, and a lock may be granted twice.`
+}
+
+/** The same for a plan. */
+export function majorityLossForecast(name: string, loss: MajorityLossJson): string {
+  return `${majorityRiskText(name, loss)} This needs --force.`
 }
 
 /** The answer to a removal has neither a cause nor members. */

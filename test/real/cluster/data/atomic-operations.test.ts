@@ -103,7 +103,7 @@ test('the doctor says which atomic keys lack a majority, and their owner is remo
   t.regex(refused.said, /^rotunda: QUORUM_UNMET: Without n3, the atomic keys .* rotunda remove n3 --force\n$/)
   const forced = await run(n1, 'remove', 'n3', '--force', '--wait')
   t.is(forced.code, 0)
-  t.regex(forced.said, /warning: Without n3, the atomic keys/)
+  t.regex(forced.said, /warning: Without n3, the atomic keys .* granted twice\.$/m)
   await untilBlocked('')
   t.deepEqual(await Promise.all(keys.map(async (key) => (await key.get())?.version)), versions)
 })

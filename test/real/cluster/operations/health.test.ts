@@ -74,7 +74,10 @@ test('a removal that loses partitions says so, and every member repeats it until
   for (const key of keys) await http('PUT', kv(n1.url, 'b', key), { body: key })
   const backup = join(cluster.directory, 'backup')
   t.is((await run(n1, 'backup', backup)).code, 0)
-  t.regex((await run(n1, 'remove', 'n3')).stderr, /n3 is alive: "rotunda leave n3" keeps its keys/)
+  t.regex(
+    (await run(n1, 'remove', 'n3')).stderr,
+    /n3 is alive: "rotunda leave n3" keeps its keys\. Nothing was changed\.\n$/,
+  )
   // n2 misses the removal.
   await Promise.all([n2.stop(), n3.kill()])
   await until('n1 is alone', async () => (await n1.metric('peers_connected')) === 0)
@@ -86,6 +89,7 @@ test('a removal that loses partitions says so, and every member repeats it until
     t.is(code, 1)
     t.regex(stderr, /n3 has the last copy of 8\d of 256 partitions \(about 3\d % .* --lose-data\n$/)
   }
+  t.regex((await run(n1, 'remove', 'n3', '--lose-data')).stderr, /: rotunda remove n3 --force --lose-data\n$/)
   const overHttp = await n1.request('POST', '/v1/cluster/remove', { body: '{"member":"n3","force":true}' })
   t.like(JSON.parse(`${overHttp.body}`).error, { code: 'QUORUM_UNMET', reason: 'last-copy' })
   const removal = await run(n1, 'remove', 'n3', '--force', '--lose-data')
