@@ -62,7 +62,7 @@ export const METRICS = {
   request_p99_seconds: 'p99 latency of client requests now, and without background work (quiet)',
   requests_in_flight: 'Operations that this node coordinates now, for clients or in the background',
   replica_operations: 'Reads and writes in progress on this replica',
-  peers_connected: 'Members that this node is connected to',
+  peers_connected: 'Processes of members that this process is connected to',
   cluster_split: '1 while this node meets a second cluster that has its id or its addresses',
   clones_refused: 'Members of which a second process was refused in the last ten minutes',
   tokens_expiring: 'API tokens in use that expire soon, or just have',
@@ -83,7 +83,7 @@ export const METRICS = {
   requests_stood_in_total:
     'Sloppy-quorum fallback: requests coordinated here because no owner of the key could be reached',
   requests_hedged_total: 'Requests sent to another replica because one was late (speculative retry)',
-  members: 'Members of the ring',
+  members: 'Members of the ring, each counted once for each of its processes',
   members_lacking: 'How many members fewer than N the cluster has, after leaves or removals',
   rebuilding: '1 while this replica fetches lost rows from others and does not count for reads',
   refill_done_ratio: 'Refill: the estimated share that is done; 1 while this replica is complete',
