@@ -134,10 +134,14 @@ async function operate(cluster, manual, paste, order) {
       await run('sleep 5')
     }
     await order('stop')
-    await paste('kubectl delete pods --selector app=rotunda', ALL_READY)
-    assert.match(await askSettled(run, 'rotunda-0'), /waits for writes that it has missed/)
     const uids = () =>
       run("kubectl get pods --selector app=rotunda --output 'jsonpath={.items[*].metadata.uid}'")
+    const deleted = new RegExp((await uids()).trim().replaceAll(' ', '|'))
+    // kubectl's own wait can miss a deletion if a pod of that name is made at once, and then never ends.
+    await paste('kubectl delete pods --selector app=rotunda --wait=false')
+    await eventually(async () => assert.doesNotMatch(await uids(), deleted))
+    await paste(ALL_READY)
+    assert.match(await askSettled(run, 'rotunda-0'), /waits for writes that it has missed/)
     const before = await uids()
     await paste(manual.enlargeClaims)
     // As the storage driver would.
