@@ -19,7 +19,7 @@ export interface SimulatedNode extends Database {
   readonly clock: ClusterClock
   /** The root of each partition's hash tree, '' while it is being built. */
   treeRoots(): string[]
-  readonly supervisor: Pick<Supervisor, 'start' | 'stop' | 'onFatal'>
+  readonly supervisor: Pick<Supervisor, 'start' | 'stop' | 'onFatal' | 'running'>
 }
 
 export interface Identity {

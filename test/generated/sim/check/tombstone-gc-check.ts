@@ -17,9 +17,12 @@ import type { Violations } from './violation.js'
 /** A replica must not accept a state that it collected for this long by its own clock, unless it has restarted. */
 const NOT_BACK_MS = 20_000
 
+/** A node that has lost rows restarts within its process, and then too forgets what it has collected. */
+const lifeOf = ({ node }: SimHost) => node?.supervisor.running
+
 interface CollectedRow {
   readonly bytes: Uint8Array
-  readonly life: number
+  readonly life: ReturnType<typeof lifeOf>
   readonly timeMs: number
 }
 
@@ -47,16 +50,12 @@ export class TombstoneGcCheck {
   }
 
   /** A row became visible on the host's disk where there was none. */
-  appeared(
-    { name: holder, ups: life, clock }: SimHost,
-    engineKey: string,
-    key: string,
-    row: Uint8Array,
-  ): void {
+  appeared(host: SimHost, engineKey: string, key: string, row: Uint8Array): void {
+    const { name: holder, clock } = host
     const collectedRow = this.#collectedRows.get(`${holder} ${engineKey}`)
     if (
       collectedRow === undefined ||
-      collectedRow.life !== life ||
+      collectedRow.life !== lifeOf(host) ||
       clock.monotonicMs() - collectedRow.timeMs > NOT_BACK_MS
     )
       return
@@ -67,7 +66,7 @@ export class TombstoneGcCheck {
 
   /** A batch without a row for this key became visible on the host's disk, where there was one. */
   dropped(host: SimHost, engineKey: string, key: string, before: Uint8Array): void {
-    const { name: holder, ups: life } = host
+    const holder = host.name
     const { object, objectBytes } = this.#book.parse(before)
     if (this.#isElsewhere(host, engineKey, object)) {
       this.passedOn += 1
@@ -75,7 +74,7 @@ export class TombstoneGcCheck {
     }
     this.#collectedRows.set(`${holder} ${engineKey}`, {
       bytes: objectBytes,
-      life,
+      life: lifeOf(host),
       timeMs: host.clock.monotonicMs(),
     })
     this.collected += 1
