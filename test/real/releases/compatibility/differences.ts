@@ -83,9 +83,6 @@ const UNCHECKED_CHANGES = {
   'real/conformance/client-order': [
     "atomic keys with an asynchronous schema: an update's function can await a call of its own key, whatever is queued",
   ],
-  'real/manual/client-model': [
-    'with ordinary schemas, at least half of the calls that warn would have surprised their caller',
-  ],
 }
 
 /** By version. Only that of the previous release is needed. */
@@ -108,11 +105,6 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
     {
       file: 'real/conformance/client-atomic-faults',
       title: "one client's updates of a key do not refuse each other",
-      announced: TOGETHER,
-    },
-    {
-      file: 'real/manual/client-model',
-      title: 'the client does what the manual says, also with generated schemas',
       announced: TOGETHER,
     },
     {
@@ -263,11 +255,6 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       announced: OPTIONS,
     },
     {
-      file: 'real/manual/client-model',
-      title: 'the client does what the manual says, also with generated schemas',
-      announced: '`clear` refuses a `prefix` that is empty or `undefined`',
-    },
-    {
       file: 'real/conformance/client',
       title: 'merges: newest, maximum and per field',
       announced: PER_FIELD,
@@ -341,11 +328,6 @@ export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
       file: 'real/conformance/tokens',
       title: 'rotunda lock ends with 1 for a token that is refused, like other commands',
       internal: OLD_MOCK,
-    },
-    {
-      file: 'real/manual/client-model',
-      title: 'a case that was exact with the client of 0.9.0 is exact, and takes no more requests',
-      internal: 'It reads the history, and its folder here is no repository.',
     },
     {
       file: 'unit/cli/cli',

@@ -5,7 +5,8 @@ import { join, sep } from 'node:path'
 const PUBLIC = [
   /^real\/conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
   /^real\/conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
-  /^real\/manual\//,
+  // The model hooks into private parts of its own client. Today's model plays its cases on that client instead.
+  /^real\/manual\/(?!client-model)/,
   /^real\/ecosystem\/hosts\/(.*manual|test-cluster)/,
   /^unit\/(cli\/(cli|import-)|config\/quantities)/,
   /^real\/cluster\/(.*\/)?(cli|.*-commands?|backup.*|dev|doctor|entries|tokens|top)$/,
