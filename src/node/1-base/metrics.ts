@@ -83,7 +83,7 @@ export const METRICS = {
   requests_stood_in_total:
     'Sloppy-quorum fallback: requests coordinated here because no owner of the key could be reached',
   requests_hedged_total: 'Requests sent to another replica because one was late (speculative retry)',
-  members: 'Members of the ring, each counted once for each of its processes',
+  members: 'Members of the ring',
   members_lacking: 'How many members fewer than N the cluster has, after leaves or removals',
   rebuilding: '1 while this replica fetches lost rows from others and does not count for reads',
   refill_done_ratio: 'Refill: the estimated share that is done; 1 while this replica is complete',

@@ -90,7 +90,7 @@ test('metrics are in Prometheus’ form and count what was asked', async (t) => 
     'rotunda_http_request_duration_seconds_bucket{le="+Inf",operation="get"} 2',
     '# TYPE rotunda_http_request_duration_seconds histogram',
     'rotunda_members 1',
-    '# HELP rotunda_members Members of the ring, each counted once for each of its processes',
+    '# HELP rotunda_members Members of the ring',
     '# TYPE rotunda_members gauge',
     'rotunda_exchanges_total{result="same"} 2',
     '# TYPE rotunda_exchanges_total counter',
