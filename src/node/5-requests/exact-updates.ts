@@ -119,6 +119,12 @@ export class ExactUpdates {
       const result = round.refusal ?? outcome
       const lacksVotes = result.status === 'error' && /^(TIMEOUT|QUORUM_UNMET)$/.test(result.code)
       if (isOutbid && lacksVotes) return this.#again(run)
+      // What has changed under the round may be this very update, so its client could not run it again.
+      const mayBeStored = run.applied.length > 0 || write.isRepeat === true
+      if (mayBeStored && !round.isJudged && result.status === 'error' && result.code === 'STALE_READ') {
+        run.settled = undefined
+        return this.#again(run)
+      }
       end(run, result, round.isJudged ? update : undefined)
     })
     conversations.begin(round, nowMs, answer)

@@ -206,6 +206,24 @@ test('a repeat that finds its first attempt resolves, and no ballot between the 
   }
 })
 
+test('a repeat resolves if its first attempt arrives between its read and its write', (t) => {
+  for (const kind of KINDS) {
+    const { cluster, a, b, get, update, values } = world(kind)
+    const how = { name: 'once', read: get(a, 1) }
+    const [writes, reads]: [(() => void)[], (() => void)[]] = [[], []]
+    cluster.filter(({ type }, _, to, send) => type === 'replicaWrite' && (to !== b || writes.push(send) > 0))
+    t.is(update(a, { n: 1 }, { ...how, isRepeat: true, withinMs: 200 }), IN_DOUBT)
+    cluster.filter(({ type }, _, to, send) => type === 'replicaRead' && (to === a || reads.push(send) > 0))
+    cluster.timeline.after(10, 'first attempt', () => writes.forEach((send) => void send()))
+    cluster.timeline.after(50, 'read', () => {
+      cluster.filter()
+      for (const send of reads) send()
+    })
+    t.is(update(b, { n: 1 }, { ...how, isRepeat: true }), 'ok', kind)
+    t.deepEqual(values(get(b, 'all').object), [{ n: 1 }])
+  }
+})
+
 test('a late first attempt leaves the version of its retry, through any node', (t) => {
   const { cluster, a, b, c, get, update } = world('plain', 5)
   const read = get(a, 'all')
