@@ -525,12 +525,15 @@ inChromium(
     await last.send('Page.bringToFront')
     await untilText(last, '.members', /weight 2/)
 
+    const line = "document.querySelector('.line.is-first')?.getAttribute('d') ?? ''"
+    await press(first, 'Activity')
+    await until('the line of the reads has begun', async () => /L/.test(await first.run(line)))
+    await press(first, 'Cluster')
     process.kill(node.pid, 'SIGSTOP')
     await untilText(first, 'h1', /^n1 has not answered since/)
     process.kill(node.pid, 'SIGCONT')
     await untilText(first, 'h1', /^All is well/)
     await press(first, 'Activity')
-    const line = "document.querySelector('.line.is-first')?.getAttribute('d') ?? ''"
     await until('the line of the reads has a gap', async () => /L.*M/.test(await first.run(line)))
   },
 )
