@@ -56,11 +56,15 @@ interface Run<Made> {
   readonly applied: Applied<Made>[]
   settled: Uint8Array | undefined
   outbids: number
+  stales: number
 }
 
 /** One refusal tells the ballot to beat, so the next round follows at once. Further ones mean a rival, or a disk to wait for. */
 const FIRST_PAUSE_MS = 10
 const LONGEST_PAUSE_MS = 200
+
+/** An update's own attempts change its row only a few times. Other writes may never stop, and its key's queue waits. */
+const MOST_STALES = 4
 
 const OUT_OF_TIME: Failure = { status: 'error', code: 'TIMEOUT' }
 const IN_DOUBT: Failure = {
@@ -86,7 +90,7 @@ export class ExactUpdates {
     make: Run<Made>['make'],
     ended: Run<Made>['ended'],
   ): void {
-    this.#round({ write, make, ended, applied: [], settled: undefined, outbids: 0 })
+    this.#round({ write, make, ended, applied: [], settled: undefined, outbids: 0, stales: 0 })
   }
 
   #round<Made extends Update>(run: Run<Made>): void {
@@ -121,7 +125,8 @@ export class ExactUpdates {
       if (isOutbid && lacksVotes) return this.#again(run)
       // What has changed under the round may be this very update, so its client could not run it again.
       const mayBeStored = run.applied.length > 0 || write.isRepeat === true
-      if (mayBeStored && !round.isJudged && result.status === 'error' && result.code === 'STALE_READ') {
+      const hasChanged = !round.isJudged && result.status === 'error' && result.code === 'STALE_READ'
+      if (mayBeStored && hasChanged && run.stales++ < MOST_STALES) {
         run.settled = undefined
         return this.#again(run)
       }

@@ -103,7 +103,7 @@ export class ChangeWriter extends ChangeQueue {
   #beginExact(write: CoordinatedWrite, changes: readonly QueuedChange[], ended: Ended): void {
     const { rowKey } = write
     this.#exact.run<DocumentWrite>(
-      write,
+      { ...write, isRepeat: changes.some((change) => change.write.isRepeat) },
       (ballot, before) => {
         const earlier = before && { dot: before.dot, orders: before.update.written }
         const placement = this.#deps.membership.ring.placementOf(rowKey)
