@@ -1,38 +1,31 @@
 /** Measures all tables of docs/reference/performance.md, one benchmark after the other. One that fails does not stop the rest. */
-import { once } from 'node:events'
-import { mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { BENCHMARKS, manualArguments } from './benchmarks.js'
+import { runChild } from './support/harness/child.js'
 import * as option from './support/harness/options.js'
-import { fail, launch, options } from './support/harness/run.js'
+import { fail, freshDirectory, isSmoke, missGoal, options } from './support/harness/run.js'
 
-/** The arguments of each benchmark. Pictures go beside the logs. */
-const TABLES: Readonly<Record<string, string>> = {
-  requests: '--rounds 12 --settle 45',
-  uses: '--rounds 6',
-  capacity: '--plot scale-out.svg',
-  moving: '--only refill,nats,gentle,normal,urgent',
-  'cloud-disk': '--keys 150000 --rounds 6',
-  tails: '--seconds 20 --picture faults.svg',
-  databases: '--keys 10000 --seconds 1 --rounds 8 --max-warmup 240',
-}
-const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
+const NAMES = Object.keys(BENCHMARKS).filter((name) => BENCHMARKS[name]!.forManual !== undefined)
 
-const { only, out, dir } = options({
-  only: option.someOf(Object.keys(TABLES), Object.keys(TABLES), 'benchmarks'),
-  out: option.text('target/performance', 'the folder for their output and pictures'),
-})
+const given = options(
+  {
+    only: option.someOf(NAMES, NAMES, 'benchmarks'),
+    out: option.text('target/performance', 'the folder for their output and pictures'),
+  },
+  { only: ['requests'] },
+)
+const out = isSmoke ? freshDirectory() : given.out
 
 mkdirSync(out, { recursive: true })
-for (const name of only) {
-  const args = TABLES[name]!.split(' ').map((word) => (word.endsWith('.svg') ? join(out, word) : word))
-  if (dir !== undefined) args.push('--dir', dir)
+for (const name of given.only) {
+  const args = manualArguments(name, out)
+  if (given.dir !== undefined) args.push('--dir', given.dir)
+  if (isSmoke) args.push('--smoke')
   const log = join(out, `${name}.log`)
-  rmSync(log, { force: true })
   console.log(`\n=== ${name} ${args.join(' ')} (Node.js ${process.versions.node}, output in ${log})`)
-  const [code] = await once(launch(process.execPath, [MAIN, name, ...args], log), 'exit')
-  const output = readFileSync(log, 'utf8')
+  const { output, notRun, fault } = await runChild(name, args, log)
   console.log(output)
-  if (code !== 0) fail(`${name} has failed.`)
-  else if (/ is left out: |not run: /.test(output)) fail(`The table of ${name} lacks a system.`)
+  if (fault !== undefined) fail(`${name} ${fault}.`)
+  else if (notRun.length > 0) missGoal(`The table of ${name} is not complete.`)
 }

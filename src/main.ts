@@ -1,7 +1,7 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
 import { prepareForHangup } from './cli/hangup.js'
-import { markAsVerdict, print, printError, syncOutput } from './cli/terminal.js'
+import { hideSecrets, markAsVerdict, print, printError, syncOutput } from './cli/terminal.js'
 import { hideTokens } from './common/network/connection-string.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
@@ -84,7 +84,11 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
     (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
   // The secret takes the place of a token, whose file may be lost or not made yet.
   if (command.settings.includes('tokenFile') && !invocation.given.has('secretFile'))
-    (await import('./cli/remote/credentials.js')).useToken(tokenFile, invocation.token)
+    (await import('./cli/remote/credentials.js')).useToken(
+      tokenFile,
+      invocation.token,
+      invocation.ofString?.token !== undefined,
+    )
   if (command.isVerdict) markAsVerdict()
   const run = await command.load()
   const readsFiles = invocation.given.has('data') || invocation.given.has('from')
@@ -112,11 +116,11 @@ const EXPECTED_ERRORS = new Set(['Fault', 'SecretError', 'CertificateError', 'Au
 /** Prints one line for an expected error, and the stack for a bug. */
 function report(error: unknown): number {
   if (error instanceof UsageError) {
-    printError(error.message)
+    printError(hideSecrets(error.message))
     return UNUSABLE
   }
   const refused = systemErrorText(error)
-  if (error instanceof Error && EXPECTED_ERRORS.has(error.name)) printError(error.message)
+  if (error instanceof Error && EXPECTED_ERRORS.has(error.name)) printError(hideSecrets(error.message))
   else if (refused !== undefined) printError(refused)
   else
     process.stderr.write(

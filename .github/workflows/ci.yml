@@ -1,4 +1,4 @@
-# Runners are named by their version: the tools behind a label such as `latest` change under us. CONTRIBUTING.md says
+# Runners are named by their version: the tools behind a label such as `latest` change under us. docs/internals/releasing.md says
 # what a newer one needs.
 name: CI
 
@@ -47,7 +47,7 @@ jobs:
           key: native-${{ matrix.os }}-${{ hashFiles('Cargo.lock', '.ci/rust-version') }}
       - run: npm ci
       - name: npm start, put and get a value, stop
-        run: npm run try
+        run: npm run part -- start
       - run: npm run test:all
 
   # Installed by whoever has nothing but the repository's address.
@@ -169,7 +169,7 @@ jobs:
             fi
             curl --proto "=https" --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain "$(cat .ci/rust-version)"
             export PATH="$HOME/.cargo/bin:$PATH"
-            npm run make-prebuild
+            npm run part -- prebuild
           '
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
@@ -199,8 +199,8 @@ jobs:
       # npm takes a proof of origin only for a package that names the repository that it was built in.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm run pack
-      - run: npm run check-client -- dist/package/client/*.tgz
-      - run: npm run check-publish -- dist/package
+      - run: npm run part -- client-package dist/package/client/*.tgz
+      - run: npm run part -- publish dist/package
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: tarball
@@ -230,7 +230,7 @@ jobs:
         with:
           name: tarball
           path: package
-      - run: npm run check-tarball -- package/*.tgz
+      - run: npm run part -- tarball package/*.tgz
 
   # The same tour on Alpine. Actions do not run in its containers on ARM, so the runner starts one.
   try-tarball-musl:

@@ -39,6 +39,7 @@ jobs:
           - slow-rest
           - compatibility
           - life
+          - bench
           - sim-seeds
           - sim-small sim-chains
           - accidents

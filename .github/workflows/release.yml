@@ -1,5 +1,5 @@
 # A tag such as v0.2.0 publishes both packages, once everything in ci.yml and full.yml has passed. In ci.yml the tarball was made once, and tried on each platform (Windows on ARM may be left out).
-# What is published are those very files. On npm both packages have to name this workflow as their trusted publisher; there is no token. CONTRIBUTING.md says how to publish them the first time.
+# What is published are those very files. On npm both packages have to name this workflow as their trusted publisher; there is no token. docs/internals/releasing.md says how to publish them the first time.
 name: Release
 
 on:

@@ -12,13 +12,17 @@ import { Cluster } from '../support/harness/cluster.js'
 import { underMemoryLimit } from '../support/harness/memory-group.js'
 import * as option from '../support/harness/options.js'
 import { printRow, printTable } from '../support/harness/report.js'
-import { atEnd, fail, options } from '../support/harness/run.js'
+import { atEnd, fail, needLinux, options } from '../support/harness/run.js'
 
-const { memory, calls, unenforced } = options({
-  memory: option.whole(256, 'MiB of the first node', 256, 2048),
-  calls: option.whole(12, 'requests of each writer, reader and lister at the end'),
-  unenforced: option.flag('only show the limit to the node, which needs no root'),
-})
+const { memory, calls, unenforced } = options(
+  {
+    memory: option.whole(256, 'MiB of the first node', 256, 2048),
+    calls: option.whole(12, 'requests of each writer, reader and lister at the end'),
+    unenforced: option.flag('only show the limit to the node, which needs no root'),
+  },
+  { calls: 1 },
+)
+needLinux()
 const MiB = 1024 * 1024
 const PROMISED = 0.85
 const MOST_STEPS = 2_000

@@ -7,19 +7,22 @@ import { freePorts } from '../../test/support/processes/free-ports.js'
 import { Cluster } from '../support/harness/cluster.js'
 import * as option from '../support/harness/options.js'
 import { printRow, printTable } from '../support/harness/report.js'
-import { atEnd, fail, options } from '../support/harness/run.js'
+import { atEnd, missGoal, options } from '../support/harness/run.js'
 import { Profiler } from '../support/profiler.js'
 
-const { rounds, clients, nodes, rest, snapshots } = options({
-  rounds: option.whole(50, 'rounds; the heap is measured five times', 5),
-  clients: option.whole(
-    10,
-    'clients of a round, each with its own buckets and index, 3 connections and 22 watches',
-  ),
-  nodes: option.whole(3, 'nodes; the first is measured'),
-  rest: option.whole(25, 'seconds before each measurement, in which tombstones are collected', 0),
-  snapshots: option.text(undefined, 'a folder that gets a heap snapshot of each measurement'),
-})
+const { rounds, clients, nodes, rest, snapshots } = options(
+  {
+    rounds: option.whole(50, 'rounds; the heap is measured five times', 5),
+    clients: option.whole(
+      10,
+      'clients of a round, each with its own buckets and index, 3 connections and 22 watches',
+    ),
+    nodes: option.whole(3, 'nodes; the first is measured'),
+    rest: option.whole(25, 'seconds before each measurement, in which tombstones are collected', 0),
+    snapshots: option.text(undefined, 'a folder that gets a heap snapshot of each measurement'),
+  },
+  { rounds: 5, clients: 1, nodes: 1, rest: 0 },
+)
 /** What a client of the last rounds may leave behind. Bounded tables still fill, and so does what V8 keeps beside its code. */
 const MOST_BYTES = 16_384
 const [firstInspectorPort] = await freePorts(1)
@@ -82,4 +85,4 @@ for (let round = 1; round <= rounds; round++) {
 const [middle, last] = [measured[2]!, measured[4]!]
 const leftBytes = Math.round((last.bytes - middle.bytes) / (last.round - middle.round) / clients)
 console.log(`\nSince round ${middle.round}, each client has left ${leftBytes} bytes.`)
-if (leftBytes > MOST_BYTES) fail('The memory does not level off.')
+if (leftBytes > MOST_BYTES) missGoal('The memory does not level off.')

@@ -7,18 +7,22 @@ import { freePorts } from '../../test/support/processes/free-ports.js'
 import { Cluster } from '../support/harness/cluster.js'
 import * as option from '../support/harness/options.js'
 import { printRow, printTable } from '../support/harness/report.js'
-import { options } from '../support/harness/run.js'
+import { needLinux, options } from '../support/harness/run.js'
 import { cpuTime } from '../support/measure/cpu.js'
 
-const { memory, keys, valueBytes, writers, readers, refills, build } = options({
-  memory: option.whole(0, 'MiB of each node; 0 gives them 256, 512 and 1024', 0),
-  keys: option.whole(300, 'values that are written, and read'),
-  valueBytes: option.valueBytes(900_000),
-  writers: option.whole(16, 'puts at a time, at one node after the other'),
-  readers: option.whole(32, 'gets at a time, likewise'),
-  refills: option.whole(3, 'nodes that lose their disk, one after the other', 0, 3),
-  build: option.text(undefined, 'the folder of another build, to be measured instead'),
-})
+const { memory, keys, valueBytes, writers, readers, refills, build } = options(
+  {
+    memory: option.whole(0, 'MiB of each node; 0 gives them 256, 512 and 1024', 0),
+    keys: option.whole(300, 'values that are written, and read'),
+    valueBytes: option.valueBytes(900_000),
+    writers: option.whole(16, 'puts at a time, at one node after the other'),
+    readers: option.whole(32, 'gets at a time, likewise'),
+    refills: option.whole(3, 'nodes that lose their disk, one after the other', 0, 3),
+    build: option.text(undefined, 'the folder of another build, to be measured instead'),
+  },
+  { keys: 12, writers: 2, readers: 2, refills: 1 },
+)
+needLinux()
 const MiB = 1024 * 1024
 const limitsMiB = [256, 512, 1024].map((mib) => memory || mib)
 const ports = await freePorts(6)

@@ -9,14 +9,18 @@ import { join } from 'node:path'
 import { connect } from '../../src/client/node.js'
 import { Cluster } from '../support/harness/cluster.js'
 import * as option from '../support/harness/options.js'
+import { printRow, printTable } from '../support/harness/report.js'
 import { freshDirectory, options } from '../support/harness/run.js'
 
-const given = options({
-  keys: option.whole(100_000, 'keys'),
-  valueBytes: option.whole(1_000, 'size of a value'),
-  rewrites: option.whole(3, 'how often all are written again', 0),
-  engine: option.text('rocksdb', 'the storage engine'),
-})
+const given = options(
+  {
+    keys: option.whole(100_000, 'keys'),
+    valueBytes: option.whole(1_000, 'size of a value'),
+    rewrites: option.whole(3, 'how often all are written again', 0),
+    engine: option.text('rocksdb', 'the storage engine'),
+  },
+  { keys: 500, rewrites: 1 },
+)
 const KEYS = given.keys
 const SAMPLE_MS = 50
 const directory = freshDirectory()
@@ -53,12 +57,13 @@ await writeAll(cluster)
 await cluster.stopNode(0)
 await cluster.startNode(0)
 let peak = bytesPerValue()
-console.log(`written once: ${peak} bytes for each value`)
+printTable('Bytes on the disk for each value', ['after', 'bytes', 'the most so far'])
+printRow(['the first write', `${peak}`, `${peak}`])
 const sampling = setInterval(() => {
   peak = Math.max(peak, bytesPerValue())
 }, SAMPLE_MS)
 for (let round = 1; round <= given.rewrites; round++) {
   await writeAll(cluster)
-  console.log(`rewrite ${round}: ${bytesPerValue()}, at most ${peak} so far`)
+  printRow([`rewrite ${round}`, `${bytesPerValue()}`, `${peak}`])
 }
 clearInterval(sampling)

@@ -3,17 +3,16 @@
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connect } from '../../src/client/node.js'
 import { Browser, browserName, type Page } from '../../test/support/model/browser.js'
-import { Cluster } from '../support/harness/cluster.js'
+import { Cluster, ROTUNDA } from '../support/harness/cluster.js'
+import { manualFolder } from '../support/harness/manual.js'
 import * as option from '../support/harness/options.js'
-import { atEnd, options } from '../support/harness/run.js'
+import { printRow, printTable } from '../support/harness/report.js'
+import { atEnd, isSmoke, Missing, options } from '../support/harness/run.js'
 import { type Typed, terminalPicture } from './terminal.js'
 
-const ROTUNDA = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
-const PICTURES = fileURLToPath(new URL('../../../docs/pictures/', import.meta.url))
 const SIZES = { page: { width: 1100, height: 750 }, data: { width: 1280, height: 852 } }
 const CALM = {
   page: /All is well.*stock.*60 keys/s,
@@ -94,39 +93,48 @@ async function photograph(page: Page, name: keyof typeof SIZES, theme: 'light' |
   await untilCalm(page, CALM[name])
   const clip = { x: 0, y: 0, ...SIZES[name], scale: 1 }
   const { data } = await page.send<{ data: string }>('Page.captureScreenshot', { format: 'png', clip })
-  writeFileSync(`${PICTURES}${name}-${theme}.png`, Buffer.from(data, 'base64'))
+  save(`${name}-${theme}.png`, Buffer.from(data, 'base64'))
 }
 
-const given = options({
-  port: option.whole(7_400, 'the port of the first node', 1, 65_000),
-  seconds: option.real(10, 'of waiting before the pictures are taken'),
-})
-const first = given.port
+function save(file: string, picture: Buffer): void {
+  writeFileSync(new URL(file, pictures), picture)
+  printRow([file, `${picture.length}`])
+}
+
+const given = options(
+  {
+    port: option.whole(7_400, 'the port of the first node', 1, 65_000),
+    seconds: option.real(10, 'of waiting before the pictures are taken'),
+  },
+  { seconds: 0 },
+)
+const pictures = manualFolder('pictures/')
 const name = browserName()
-if (name === undefined) throw new Error('no chromium on the PATH: apt-get install chromium')
-const ports = [0, 1, 2, 100, 101, 102].map((more) => first + more)
+if (name === undefined) throw new Missing('no chromium on the PATH: apt-get install chromium')
+const ports = isSmoke ? undefined : [0, 1, 2, 100, 101, 102].map((more) => given.port + more)
 const cluster = await Cluster.start({ ports })
 const ended = new AbortController()
-const url = `http://127.0.0.1:${first}`
+const url = cluster.urls[0]!
 await fill(url)
 const browser = await Browser.start(name, atEnd)
 await sleep(given.seconds * 1_000)
 const page = await browser.open(url)
 await page.send('Emulation.setScrollbarsHidden', { hidden: true })
+printTable('Pictures', ['file', 'bytes'])
 await photograph(page, 'page', 'light')
 await page.run("location.hash = '#/data/orders/order-1004'")
 for (const theme of ['light', 'dark'] as const) await photograph(page, 'data', theme)
 const loaded = load(url, ended.signal)
 const session = [
   await typed(url, 'put', 'carts', 'alice', 'milk, eggs'),
-  await typed(url, 'put', 'carts', 'alice', 'milk, bread'),
+  await typed(url, 'put', 'carts', 'alice', 'milk, bread', '--replace=false'),
   await typed(url, 'get', 'carts', 'alice'),
   await typed(url, 'explain', 'carts', 'alice'),
-  await typed(url, 'put', 'carts', 'alice', 'milk, eggs, bread', '--replace'),
+  await typed(url, 'put', 'carts', 'alice', 'milk, eggs, bread'),
 ]
 await cluster.killNode(2)
 await sleep(NOTICED_MS)
 session.push(await typed(url, 'doctor'))
-writeFileSync(`${PICTURES}terminal.svg`, terminalPicture(session, 'A conflict, and a node that is down'))
+save('terminal.svg', Buffer.from(terminalPicture(session, 'A conflict, and a node that is down')))
 ended.abort()
 await loaded

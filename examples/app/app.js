@@ -12,6 +12,7 @@ import { RotundaStore } from 'rotunda/fastify-session'
 
 const { PORT, ROTUNDA_URL, SECRET } = process.env
 const ITEMS = ['bread', 'milk', 'tea']
+const FIRST_STOCK = 30
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
@@ -19,8 +20,11 @@ const db = await connect(ROTUNDA_URL.split(','))
 // Atomic keys, for what must happen once. They need a majority of the nodes.
 const users = db.atomic('users')
 const reports = db.atomic('reports')
-// Documents: what two replicas add at the same moment both counts.
-const carts = db.documents('carts')
+// A transaction changes these three together.
+const carts = db.atomic('carts')
+const stock = db.atomic('stock')
+const orders = db.atomic('orders')
+await Promise.all(ITEMS.map((item) => stock.create(item, FIRST_STOCK)))
 // Plain values, of which any recent one will do.
 const prices = db.bucket('prices', { merge: newest })
 const visits = db.bucket('visits', { merge: newest })
@@ -93,14 +97,28 @@ async function priceOf(item) {
 }
 
 async function shopOf(name) {
-  const [cart, cents] = await Promise.all([carts.get(name), Promise.all(ITEMS.map(priceOf))])
-  const items = ITEMS.map((item, n) => ({ item, cents: cents[n], count: cart.value?.[item] ?? 0 }))
+  const [cart, left, cents] = await Promise.all([
+    carts.get(name),
+    stock.getMany(ITEMS),
+    Promise.all(ITEMS.map(priceOf)),
+  ])
+  const items = ITEMS.map((item, n) => ({
+    item,
+    cents: cents[n],
+    left: left[n].value,
+    count: cart.value?.[item] ?? 0,
+  }))
   const { entries } = await byJoinedAt.page({ reverse: true, limit: 3 })
   return { name, items, newcomers: entries.map(([key]) => key), online: [...online.keys()].sort() }
 }
 
 const signedIn = {
-  schema: { params: { type: 'object', properties: { item: { enum: ITEMS } } } },
+  schema: {
+    params: {
+      type: 'object',
+      properties: { item: { enum: ITEMS }, id: { type: 'string', pattern: '^[a-z0-9-]{1,36}$' } },
+    },
+  },
   async preHandler({ session }, reply) {
     if (session.name === undefined) return reply.code(401).send({ message: 'Please sign in.' })
     await visits.set(session.name, true, { ttlMs: MINUTE_MS / 2 })
@@ -108,18 +126,39 @@ const signedIn = {
 }
 
 async function changeCart(name, change) {
-  await carts.change(name, change, { ttlMs: 30 * DAY_MS })
+  await carts.update(name, (cart = {}) => change(cart), { ttlMs: 30 * DAY_MS })
   return shopOf(name)
+}
+
+const refusal = (message) => Object.assign(new Error(message), { statusCode: 409 })
+
+/** The browser makes up the id, so a double click or a retry finds the order of the first request. */
+function checkOut(name, id) {
+  return db.transaction(async (tx) => {
+    if ((await tx.get(orders, `${name}/${id}`)).found) return
+    const { value: cart = {} } = await tx.get(carts, name)
+    if (Object.keys(cart).length === 0) throw refusal('Your cart is empty.')
+    for (const [item, count] of Object.entries(cart)) {
+      const { value: left } = await tx.get(stock, item)
+      if (left < count) throw refusal(`Only ${left} × ${item} left.`)
+      tx.set(stock, item, left - count)
+    }
+    tx.set(orders, `${name}/${id}`, cart)
+    tx.delete(carts, name)
+  })
 }
 
 const page = readFileSync(new URL('index.html', import.meta.url))
 app.get('/', (_, reply) => reply.type('text/html').send(page))
 app.get('/shop', signedIn, ({ session }) => shopOf(session.name))
 app.post('/cart/:item', signedIn, ({ session, params }) =>
-  changeCart(session.name, { increment: { [params.item]: 1 } }),
+  changeCart(session.name, (cart) => ({ ...cart, [params.item]: (cart[params.item] ?? 0) + 1 })),
 )
 app.delete('/cart/:item', signedIn, ({ session, params }) =>
-  changeCart(session.name, { set: { [params.item]: null } }),
+  changeCart(session.name, ({ [params.item]: _, ...rest }) => rest),
+)
+app.put('/orders/:id', signedIn, ({ session, params }) =>
+  checkOut(session.name, params.id).then(() => shopOf(session.name)),
 )
 
 // The nightly job. Every replica looks whether it is due, so it also runs if one dies in the middle.

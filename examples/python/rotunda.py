@@ -11,6 +11,8 @@ from typing import NamedTuple
 from connection import Connection, RotundaError
 
 RETRYABLE = {"LOST", "NOT_READY", "OVERLOADED", "QUORUM_UNMET", "STORAGE_FULL", "TIMEOUT"}
+# No attempt of the transaction has committed then, and none will.
+CONFLICTS = {"CONDITION_FAILED", "TRANSACTION_CONFLICT"}
 MAX_ATTEMPT_SECONDS = 60
 
 
@@ -78,6 +80,28 @@ class Rotunda:
             if cursor is None:
                 return
 
+    def transaction(self, work):
+        """Runs `work(tx)`, whose reads and writes of atomic keys take effect at one moment. Returns its result.
+
+        `work` runs again if something that it has read has changed, so it must have no other effects.
+        """
+        deadline = time.monotonic() + self._timeout
+        for run in itertools.count():
+            tx = Transaction(self._call)
+            try:
+                result = work(tx)
+            except Exception:
+                # Reads that were never true together may have caused it.
+                if tx.end(commits=False):
+                    raise
+            else:
+                if tx.end(commits=True):
+                    return result
+            pause = random.uniform(0, 0.01) * 2 ** min(run, 5)
+            if time.monotonic() + pause >= deadline:
+                raise RotundaError("TRANSACTION_CONFLICT", "the keys of the transaction kept changing", "no")
+            time.sleep(pause)
+
     @contextmanager
     def lock(self, bucket, key, ttl=30.0, wait=0.0):
         """Holds a lock for a `with` block, and renews its lease of `ttl` seconds.
@@ -106,7 +130,8 @@ class Rotunda:
         """Sends the same request to one node after the other, until it succeeds, is refused for good, or time is up."""
         timeout = timeout or self._timeout
         request = {name: value for name, value in fields.items() if value is not None}
-        wait_until = time.monotonic() + wait
+        began = time.monotonic()
+        wait_until = began + wait
         deadline = wait_until + timeout
         place, written = self._preferred, "no"
         for attempt in itertools.count():
@@ -115,6 +140,8 @@ class Rotunda:
             waits = max(0, wait_until - time.monotonic())
             # The node gives up first, because its error says more than ours.
             times = {"timeout": int(seconds * 900)} | ({"wait": int(waits * 1000)} if waits else {})
+            if attempt and "writes" in request:
+                times["age"] = int((time.monotonic() - began) * 1000)
             try:
                 return self._nodes[place].connection(seconds).ask(request | times, seconds + waits)
             except RotundaError as error:
@@ -129,6 +156,49 @@ class Rotunda:
                 if time.monotonic() + pause >= deadline:
                     raise
                 time.sleep(pause)
+
+
+class Transaction:
+    """One run of a transaction's function. Values are bytes, and None for a missing key."""
+
+    def __init__(self, call):
+        self._call = call
+        self._values, self._versions, self._writes = {}, {}, {}
+
+    def get(self, bucket, key):
+        name = encoded(bucket, key)
+        if name not in self._values:
+            answer = self._call(op="atomic.get", bucket=bucket, key=key)
+            self._values[name], self._versions[name] = answer.get("value"), answer.get("version")
+        return self._values[name]
+
+    def set(self, bucket, key, value, ttl=None):
+        name = encoded(bucket, key)
+        self._values[name], self._writes[name] = value, {"value": value, "ttl": ttl}
+
+    def delete(self, bucket, key):
+        name = encoded(bucket, key)
+        self._values[name], self._writes[name] = None, {"delete": True}
+
+    def end(self, commits):
+        """Checks that all reads still hold, and with `commits` also writes. False if the function must run again."""
+        checks = [{"bucket": bucket, "key": key, "version": version} for (bucket, key), version in self._versions.items()]
+        writes = [{"bucket": bucket, "key": key, **write} for (bucket, key), write in self._writes.items()]
+        try:
+            if commits and writes:
+                self._call(op="transaction", checks=checks, writes=writes, operation=f"{uuid.uuid4().hex}~")
+            elif len(checks) > 1:
+                self._call(op="transaction", checks=checks)
+        except RotundaError as error:
+            if error.code in CONFLICTS:
+                return False
+            raise
+        return True
+
+
+def encoded(*names):
+    """Text and its UTF-8 name the same key."""
+    return tuple(name.encode() if isinstance(name, str) else bytes(name) for name in names)
 
 
 class Node:

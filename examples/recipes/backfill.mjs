@@ -1,42 +1,27 @@
 // Turns each customer's address from a text into an object, while the service runs. See docs/recipes/backfill.md.
-import { SKIP } from 'rotunda-client'
+import { z } from 'zod'
 import { db } from './db.mjs'
 
-export const customers = db.documents('customers')
+const Address = z.object({ street: z.string(), city: z.string() })
 
-function parseAddress(line) {
-  const [street, ...rest] = line.split(', ')
-  return { street, city: rest.join(', ') }
+/** The old field wins, since only the old release still writes it. */
+function upgraded({ addressLine, ...customer }) {
+  if (addressLine === undefined) return customer
+  const [street, ...rest] = addressLine.split(', ')
+  return { ...customer, address: { street, city: rest.join(', ') } }
 }
 
-/** Reads the address of a customer in the old or the new form. */
-export function addressOf({ address, convertedAddress, addressLine }) {
-  return address ?? convertedAddress ?? (addressLine && parseAddress(addressLine))
-}
+/** Reads show each customer in the new form. */
+export const customers = db.documents('customers', {
+  schema: z.preprocess(upgraded, z.looseObject({ address: Address.optional() })),
+})
 
-/** Rejects with NOT_FOUND for an unknown customer. */
+/** It removes `addressLine`. Rejects with NOT_FOUND for an unknown customer. */
 export async function setAddress(id, address) {
-  if (typeof address?.city !== 'string') throw new TypeError('an address needs a city')
-  const change = { replace: { address }, set: { addressLine: null, convertedAddress: null } }
-  await customers.change(id, change, { create: false })
+  await customers.change(id, { replace: { address: Address.parse(address) } }, { create: false })
 }
 
-/** Leaves the field `address` alone: in a network partition, it cannot see one that the customer has just saved. */
-function converted(customer) {
-  if (customer?.addressLine === undefined) return SKIP // erased or converted since it was listed
-  const { addressLine, ...rest } = customer
-  return { ...rest, convertedAddress: parseAddress(addressLine) }
-}
-
-/** Returns the number of customers that it found in the old form. */
+/** Stores the new form of each customer. */
 export async function backfill() {
-  let found = 0
-  for await (const [id, customer] of customers.entries()) {
-    if (customer.addressLine === undefined) continue
-    found++
-    await customers.update(id, converted).catch((error) => {
-      if (error.code !== 'DOCUMENT_CHANGED') throw error // erased since it was read
-    })
-  }
-  return found
+  return await customers.migrate()
 }

@@ -15,12 +15,9 @@ function ticketKey(tenant, id) {
   return prefixOf(tenant) + String(id).padStart(10, '0')
 }
 
-/** A query has one field, so "open tickets by due date" needs a field of its own. */
-const withOpenDue = (ticket) => ({ ...ticket, open_due: ticket.status === 'open' ? ticket.due : null })
-
 /** A repeat leaves the ticket as it is. */
 export async function addTicket(tenant, id, fields) {
-  const ticket = withOpenDue({ status: 'open', due: null, ...fields, tenant, id: String(id) })
+  const ticket = { status: 'open', due: null, ...fields, tenant, id: String(id) }
   await tickets.update(ticketKey(tenant, id), (old) => (old ? SKIP : ticket))
 }
 
@@ -29,13 +26,8 @@ export async function addTicket(tenant, id, fields) {
  * Returns false if the ticket was deleted.
  */
 export async function saveTicket(tenant, id, changes) {
-  const change = (old) => (old ? withOpenDue({ ...old, ...changes, tenant, id: String(id) }) : SKIP)
-  try {
-    return !(await tickets.update(ticketKey(tenant, id), change)).skipped
-  } catch (error) {
-    if (error.code !== 'DOCUMENT_CHANGED') throw error
-    return false
-  }
+  const change = (old) => (old ? { ...old, ...changes, tenant, id: String(id) } : SKIP)
+  return !(await tickets.update(ticketKey(tenant, id), change)).skipped
 }
 
 /** A token with which this user's browser can read the tickets of their tenant. */

@@ -141,6 +141,8 @@ function browserTypes() {
 }
 
 async function uses() {
+  const failure = await output([npmScript(), 'install', '--prefix', scratch, '--prefer-offline', 'react@19'])
+  if (failure) return failure
   const [client, peer] = await freePorts(2)
   const url = `http://127.0.0.1:${client}`
   const ports = ['--listen', `127.0.0.1:${client}`, '--peer-listen', `127.0.0.1:${peer}`]

@@ -34,6 +34,7 @@ import { rotundaStore } from 'rotunda/fastify-rate-limit'
 import { RotundaStore as FastifyStore } from 'rotunda/fastify-session'
 import { KeyvRotunda } from 'rotunda/keyv'
 import { createCacheHandler } from 'rotunda/next'
+import { useMirror } from 'rotunda/react'
 import { startTestCluster } from 'rotunda/testing'
 import { rotundaDriver } from 'rotunda/unstorage'
 const db = open('http://127.0.0.1:7400')
@@ -43,6 +44,14 @@ export const limiter = rateLimit({ store: new LimitStore(db) })
 fastify().register(fastifyRateLimit, { store: rotundaStore(db) })
 fastify().register(fastifySession, { store: new FastifyStore(db), secret: 's' })
 export const others = [rotundaStorage(db), rotundaDriver(db), createCacheHandler(() => db)]
+const orders = db.documents<{ city: string; total: number }>('orders')
+export const useTotal = (): number => useMirror(orders.index('city'), { equals: 'bonn' }).entries[0][1].total
+const byTotal = orders.index(['city', 'total'])
+export const useLarge = (city?: string) => useMirror(city ? byTotal : null, { equals: [city!], from: 5 })
+// @ts-expect-error
+export const useWrongTerm = () => useMirror(byTotal, { equals: [5] })
+// @ts-expect-error
+export const useWrongOption = () => useMirror(orders, { limt: 5 })
 export const url: Promise<string> = startNode({ name: 'a' }).then((node) => node.url)
 export const stopped = startTestCluster().then((cluster) => cluster.stop())
 `
@@ -78,7 +87,8 @@ export function typeChecks(tarball, folder) {
     ['publint finds nothing', () => tool('publint/src/cli.js', 'run', tarball, '--strict')],
     [
       'attw finds nothing',
-      () => tool('@arethetypeswrong/cli/dist/index.js', tarball, '--no-definitely-typed'),
+      () =>
+        tool('@arethetypeswrong/cli/dist/index.js', tarball, '--no-definitely-typed', '--profile', 'node16'),
     ],
   ]
 }

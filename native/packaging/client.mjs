@@ -5,6 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { transformSync } from 'esbuild'
+import { withClassNames } from '../prepare/bundle.mjs'
 import { ROOT } from '../prepare/run.mjs'
 import { stagePages } from './pages.mjs'
 
@@ -28,10 +29,10 @@ export function stageClient(folder) {
 function forUsers(file) {
   const text = read(file).replace(/^\/\/# sourceMappingURL=.*$/m, '')
   if (!file.endsWith('.js')) return text
-  return transformSync(text, { charset: 'utf8' }).code
+  return withClassNames(transformSync(text, { charset: 'utf8' }).code)
 }
 
-function manifestOf({ version, license, repository, exports, typesVersions, ...rest }) {
+function manifestOf({ version, license, repository, exports, ...rest }) {
   const ofClient = (all) =>
     Object.fromEntries(Object.entries(all).filter(([name]) => !OF_DATABASE.includes(name)))
   const { browser, ...node } = exports['./client']
@@ -48,8 +49,6 @@ function manifestOf({ version, license, repository, exports, typesVersions, ...r
     // A runtime that is neither a browser nor Node gets the build that needs only a `WebSocket`. It gets Node's
     // types, because `moduleResolution: bundler` sets neither condition, even for a server.
     exports: { '.': { browser, node, default: { ...browser, types: node.types } }, ...ofClient(exports) },
-    types: node.types.default,
-    typesVersions: { '*': ofClient(typesVersions['*']) },
     peerDependencies: ofClient(rest.peerDependencies),
     peerDependenciesMeta: ofClient(rest.peerDependenciesMeta),
   }

@@ -1,6 +1,6 @@
 /**
  * A user's first steps with the installed package. Every platform takes this same tour: in the workflows, in
- * `npm run platforms`, and as part of `npm run check-tarball`. It needs Node and npm, and no `npm ci`.
+ * `npm run part -- platforms`, and as part of `npm run part -- tarball`. It needs Node and npm, and no `npm ci`.
  *
  *   node native/packaging/tour.mjs TARBALL
  */

@@ -109,10 +109,13 @@ function linkTo(core) {
   return { name: 'link-to-core', setup }
 }
 
-/** esbuild calls a class that refers to itself `_Name`, which stack traces and logs would show. */
-function withClassNames(text) {
-  const names = Array.from(text.matchAll(/^var (\w+) = class _\1\b/gm), ([, name]) => name)
-  return names.length === 0 ? text : text.replace(new RegExp(`\\b_(${names.join('|')})\\b`, 'g'), '$1')
+/** esbuild calls a class that refers to itself `_Name` or `Name2`, which stack traces and logs would show. */
+export function withClassNames(text) {
+  const names = new Map(
+    Array.from(text.matchAll(/\bvar (\w+) = class (_\1|\1\d+)\b/g), ([, name, given]) => [given, name]),
+  )
+  if (names.size === 0) return text
+  return text.replace(new RegExp(`\\b(${[...names.keys()].join('|')})\\b`, 'g'), (given) => names.get(given))
 }
 
 function buildCore(modules, plugins) {

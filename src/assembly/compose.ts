@@ -9,7 +9,6 @@ import { hostPortText } from '../config/parsers.js'
 import { type FileBudget, fileBudget } from '../diagnostics/load/file-budget.js'
 import { clientAddressText } from '../formats/client-address.js'
 import { AuditLog } from '../io/audit-log.js'
-import { RenewedCertificate } from '../io/certificate.js'
 import { eventLoopScheduler, systemClock } from '../io/clock.js'
 import { systemHost } from '../io/host.js'
 import { whyUnreachable } from '../io/network/loopback.js'
@@ -25,6 +24,7 @@ import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import type { CoreProcesses } from './core-processes.js'
+import { HostKeys } from './host-keys.js'
 import { invitationPorts } from './invitation-file.js'
 import { NextStartCheck, type SettingsFile } from './next-start.js'
 import { directoriesSetAside, storagePorts, unmergedDirectories } from './storage.js'
@@ -79,16 +79,16 @@ export async function composeNode(
   makeNode: MakeNode = (ports, options) => new RotundaNode(ports, options),
 ): Promise<ComposedNode> {
   const files = filesFor(log)
-  const secrets = secret.keys.map((key) => Buffer.from(key))
   const share = (whole: number) => Math.ceil(whole / processes)
   const { memory, shares, cacheBytes, shortage } = budgetMemory(config, processes, log)
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const isUpgrade = await checkUpgrade(config, storage)
-  const certificate = config.tls && (await RenewedCertificate.load(config.tls, log, config.advertise.host))
+  const keys = new HostKeys(config, secret, log)
+  const certificate = await keys.loadCertificate()
   const invitations = await invitationPorts(config, certificate)
   const nextStart = config.core === undefined ? new NextStartCheck(config, secret, settingsFile) : undefined
   const audit = auditOf(config, secret, log)
-  const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
+  const network = networkOf(config, keys.secrets, log, cores?.socketHandoff('peers'))
   const ports: NodePorts = {
     audit,
     clock: systemClock,
@@ -97,6 +97,7 @@ export async function composeNode(
     log,
     host: systemHost,
     certificate,
+    keyIds: () => ({ ...keys.ids, cas: certificate?.authorityIds ?? [] }),
     nextStart,
     network,
     ...storage,
@@ -128,10 +129,11 @@ export async function composeNode(
     random: systemRandom,
     log,
     audit,
-    secrets,
+    secrets: keys.secrets,
     ...accessOptions(config),
     certificate,
     invitations,
+    rotation: invitations && keys,
     nextStart,
     version: VERSION,
     nodeName: config.name,
@@ -149,10 +151,8 @@ export async function composeNode(
       clientConnections: Math.min(files.clients, shares.connections(config.tls !== undefined)),
     },
   })
-  return {
-    ...{ node, api, audit },
-    take: (socket, door) => (door === 'clients' ? api : network).take(socket),
-  }
+  keys.inform(network, api)
+  return { node, api, audit, take: (socket, door) => (door === 'clients' ? api : network).take(socket) }
 }
 
 /** Whom the server serves. */

@@ -8,24 +8,26 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { limits } from '../common/limits.js'
-import { Fault } from '../config/errors.js'
+import { Fault, UsageError } from '../config/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
+import { writeDurablyNow } from '../io/durable-file.js'
 import { syncDirectory } from '../io/files.js'
 import { jsonOrUndefined } from '../io/plain-json.js'
 import type { TokenChange, TokenChanged } from '../node/1-base/api/administration.js'
 import type { Failure } from '../node/1-base/api/requests.js'
 import type { Log } from '../ports/log.js'
+import { HOST_SCOPES, type HostScope, hostTokenName } from '../protocol/tokens/host-token-names.js'
 import type { ComposedNode } from './compose.js'
-
-/** The unit's token and the operator's. */
-export const HOST_SCOPES = ['status', 'admin'] as const
-export type HostScope = (typeof HOST_SCOPES)[number]
 
 export interface FirstStart {
   /** After `init`. With a secret that is older than that command, members of an earlier life may call the node. */
   readonly founds?: 'at-once' | 'unless-called'
   /** The dead member whose place the node takes. */
   readonly place?: NodeConfig['place']
+  /** Why the cluster has refused that place. The node does not ask again until `join` is repeated. */
+  readonly refusal?: string
+  /** The directory is that of a member which has left or was removed, and is to be set aside. */
+  readonly isAnew?: boolean
   /** The hashes of the host's tokens. */
   readonly tokens: Readonly<Record<HostScope, string>>
 }
@@ -36,10 +38,6 @@ const REFUSALS = 3
 
 export function firstStartPath(dataDirectory: string): string {
   return join(dataDirectory, 'first-start')
-}
-
-export function hostTokenName(scope: HostScope, member: string): string {
-  return `${scope}-${member}`
 }
 
 /** Only a node with the settings of `init` or `join` heeds the file. Throws Fault if it is damaged. */
@@ -58,7 +56,24 @@ export function readFirstStart({ joinOnly, core, dataDirectory }: NodeConfig): F
   throw new Fault(`${path} is damaged: delete it and the host's config.json, and set the host up again`)
 }
 
+export function writeFirstStart({ dataDirectory }: NodeConfig, first: FirstStart): void {
+  writeDurablyNow(firstStartPath(dataDirectory), `${JSON.stringify(first)}\n`)
+}
+
+/**
+ * The error for a node that was refused a member's place. Its exit code keeps a unit from retrying, since a retry would
+ * get the place as soon as that member reboots.
+ */
+export function placeRefused(config: NodeConfig, refusal: string): UsageError {
+  const first = readFirstStart(config)
+  if (first?.place === undefined) return new UsageError(refusal)
+  writeFirstStart(config, { ...first, refusal })
+  return new UsageError(`${refusal} This node asks again only after "rotunda join" is repeated.`)
+}
+
+/** Throws UsageError if its place was refused. */
 export function withFirstStart(config: NodeConfig, first: FirstStart | undefined): NodeConfig {
+  if (first?.refusal !== undefined) throw placeRefused(config, first.refusal)
   if (first?.founds) return { ...config, join: [], joinOnly: false, isFounder: first.founds === 'at-once' }
   return first?.place === undefined ? config : { ...config, place: first.place }
 }

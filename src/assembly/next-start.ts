@@ -29,7 +29,7 @@ const MAX_FILE_BYTES = 4 * 1024 * 1024
 
 export class NextStartCheck implements NextStart {
   readonly #running: NodeConfig
-  readonly #keys: readonly string[]
+  readonly #secret: Secret
   readonly #file: SettingsFile | undefined
   /** As the file gave it last. */
   #next: NodeConfig
@@ -41,7 +41,7 @@ export class NextStartCheck implements NextStart {
   constructor(running: NodeConfig, secret: Secret, file?: SettingsFile) {
     this.#running = running
     this.#next = running
-    this.#keys = secret.keys
+    this.#secret = secret
     this.#file = file
   }
 
@@ -73,7 +73,7 @@ export class NextStartCheck implements NextStart {
     const all = [...paths, tls?.certificate, tls?.key, tls?.clientAuthorities].filter(
       (path) => path !== undefined,
     )
-    const versions = (await Promise.all(all.map(versionOf))).join()
+    const versions = [...(await Promise.all(all.map(versionOf))), ...this.#secret.keys].join()
     if (versions === this.#checked.versions && !this.#isOld) return
     this.#fault = await this.#rehearse().then(
       () => undefined,
@@ -105,7 +105,7 @@ export class NextStartCheck implements NextStart {
     // A start would copy the user's secret there.
     if (secretFile === undefined && loopbackOnly && (await versionOf(path)) === 'ENOENT') return
     // Each step of a rotation keeps a key.
-    if ((await canReadAgain(path)) && !readSecret(path).keys.some((key) => this.#keys.includes(key)))
+    if ((await canReadAgain(path)) && !readSecret(path).keys.some((key) => this.#secret.keys.includes(key)))
       throw new Error(`the secret file ${path} has none of the keys that the cluster uses`)
   }
 }

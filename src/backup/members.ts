@@ -35,6 +35,8 @@ export interface Members {
   readonly all: readonly Member[]
   /** 0 if the cluster has never used atomic keys. */
   readonly atomicFloor: number
+  /** False if no atomic key was ever written, or a member runs 0.11.0. Then only `usesTransactions` tells. */
+  readonly mayHaveTransactions: boolean
   readonly lastBackup: LastBackupJson | undefined
   /** The cluster's wall time, by which values expire. */
   readonly nowMs: number

@@ -69,6 +69,15 @@ export class RowCursor {
     return this.row
   }
 
+  /** Skips the rows before this key, and returns its row if there is one. */
+  async seek(rowKey: Uint8Array): Promise<CopiedRow | undefined> {
+    for (; ; this.advance()) {
+      const row = this.row ?? (await this.fill())
+      const order = row === undefined ? 1 : Buffer.compare(row.rowKey, rowKey)
+      if (order >= 0) return order === 0 ? row : undefined
+    }
+  }
+
   async close(): Promise<void> {
     await this.#pages.return(undefined)
   }
@@ -139,12 +148,18 @@ export class RowSorter {
       await this.#spill([this.#take()], 0)
   }
 
+  /** May be called again. */
   sorted(): AsyncGenerator<Page> {
-    return this.#merge([[this.#take()], ...this.#levels.flat().map((file) => this.#read(file))])
+    const held = this.#rows.sort(this.#isReversed ? descending : ascending)
+    return this.#merge([[held], ...this.#levels.flat().map((file) => this.#read(file))])
   }
 
   async close(): Promise<void> {
     for (const file of this.#levels.splice(0).flat()) await file.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   #take(): Page {

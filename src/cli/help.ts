@@ -12,7 +12,7 @@ const TASKS = {
   'Work with data': 'change touch watch clear index explain',
   'Use atomic keys and locks': 'atomic lock',
   'Import, export and back up': 'import export backup backups restore',
-  'Set up hosts': 'init invite join',
+  'Set up hosts': 'init invite join rotate',
   'Run and check a cluster': 'start doctor ok-to-stop top usage bench compact',
   'Resize a cluster': 'ring leave weight zone pace',
   'Recover from failures': 'replace remove repair acknowledge-loss',

@@ -16,12 +16,13 @@ import {
   settingKeys,
 } from '../config/settings.js'
 import { placeText, readFileOrPipe, readTextFile, TextFileError } from '../io/text-file.js'
-import { type ClusterSources, chooseCluster, conflictWithChoice } from './choose-cluster.js'
+import { chooseCluster } from './choose-cluster.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { type Environment, ignoredSettings, refuseIgnored } from './ignored-settings.js'
 import { type JsonMember, JsonSyntaxError, parseJsonObject } from './json-object.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
 import { clustersPath, load } from './saved-clusters.js'
+import { type ClusterSources, conflictWithChoice } from './target-cluster.js'
 
 interface SettingSources {
   readonly env: Environment
@@ -64,7 +65,8 @@ export function resolve(command: Command, args: readonly string[], from = proces
   if (readsFiles && given.get('url')?.texts.some(isConnectionString)) given.delete('url')
   const ofString = { token: given.get('tokenFile')?.content, ca: given.get('ca')?.content }
   const token = ofString.token ?? choice.token?.texts[0]
-  const resolveAgain = () => resolve(command, args, from)
+  const resolveAgain = (name?: string, others = args) =>
+    resolve(COMMANDS.find((one) => one.name === name) ?? command, others, from)
   const invocation = {
     ...parseSettings(command.settings, given),
     operands,
@@ -120,7 +122,8 @@ function addFlag(
   if (key === undefined) throw unknownFlag(command, token.rawName)
   const { flag, shape, repeats } = setting(key)
   const before = flags.get(key)
-  if (before !== undefined && !repeats) throw new UsageError(`--${flag} is given twice`)
+  if (before !== undefined && !repeats && !command.repeated?.includes(key))
+    throw new UsageError(`--${flag} is given twice`)
   const text = shape === undefined ? (token.value ?? 'true') : token.value
   const swallowed = !token.inlineValue && text?.startsWith('--') && isFlag(command, text)
   if (text === undefined || swallowed) throw new UsageError(`--${flag} needs a value: --${flag} ${shape}`)

@@ -75,6 +75,15 @@ export function printError(line: string): void {
   process.stderr.write(`rotunda: ${oneLine(hideTokens(line))}\n`)
 }
 
+/** An invitation, a private key, or a word of 256 bits as a secret has them. */
+const SECRETS =
+  /(?<=rotunda-(?:invitation|rotation)-)[\w-]+|(?<=PRIVATE KEY)-----.*END [A-Z ]*PRIVATE KEY|(?<=^|[\s"'=])(?:[\w+/]{43}=|[\w-]{43})(?=[\s"',:;]|$)/gs
+
+/** For an error that quotes what the user has typed, which may be a secret in the place of a path or an operand. */
+export function hideSecrets(text: string): string {
+  return text.replace(SECRETS, '…')
+}
+
 /** Makes untrusted text safe to print: one line, without control or bidi characters. */
 export function oneLine(text: string): string {
   return text.replace(/\s*\n\s*/g, ' ').replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')
@@ -137,6 +146,10 @@ export class LiveLine {
     if (this.#timer === undefined) return
     clearInterval(this.#timer)
     process.stderr.write(BACK_AND_CLEAR)
+  }
+
+  [Symbol.dispose](): void {
+    this.end()
   }
 
   #show(): void {

@@ -4,10 +4,9 @@ import { isPromise } from '../common/values/realms.js'
 import type { Caller } from './caller.js'
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
-import { NormalizingUpdate } from './documents/normalizing-update.js'
-import { asIndeterminate, RotundaError, repeatableAs } from './errors.js'
+import { RotundaError, repeatableAs } from './errors.js'
 import { KeyReader } from './key-reader.js'
-import { KeyUpdate } from './key-update.js'
+import { KeyUpdate, type UpdateCall, type UpdateResult } from './key-update.js'
 import { type KeyWriter, PutWriter } from './key-writer.js'
 import {
   type ClearOptions,
@@ -18,13 +17,13 @@ import {
   type MaybeUnreadable,
   readMany,
 } from './many-keys/bulk.js'
+import type { FieldPath, FieldPaths, TermAt, TermsAt } from './many-keys/conditions.js'
 import {
-  type FieldPath,
+  type FieldsIndex,
   type Index,
   type Indexable,
   type IndexOptions,
   openIndex,
-  type TermAt,
 } from './many-keys/indexes.js'
 import {
   type CountOptions,
@@ -35,7 +34,15 @@ import {
   type Page,
   type PageOptions,
 } from './many-keys/listing.js'
+import {
+  type Migratable,
+  type Migrated,
+  type MigrateOptions,
+  migrateKeys,
+  unedited,
+} from './many-keys/migrate.js'
 import type { Merge } from './merges.js'
+import { type MirrorSource, SOURCE } from './mirror-source.js'
 import { badArgument, checkFields, checkOption, only, ownKey } from './options/arguments.js'
 import type {
   CallOptions,
@@ -63,7 +70,8 @@ import {
   type Written,
   writtenIn,
 } from './transport/target.js'
-import { type NormalizeOptions, namedFields, type ValueOptions } from './value-coder.js'
+import { UpdateAttempts } from './update-attempts.js'
+import type { ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
@@ -128,8 +136,7 @@ export async function asOneCall<Result>(
 export function watchRequest(ofBucket: Fields, options: WatchOptions<Key>): [Fields, CallOptions] {
   const { key, prefix, initial, cursor, ...rest } = options
   checkOption('prefix', prefix, key === undefined, 'left out with a key')
-  // A key that is undefined by mistake must not widen the watch to the whole bucket.
-  const keys = prefix === undefined && 'key' in options ? { key } : { prefix }
+  const keys = key === undefined ? { prefix } : { key }
   return [{ ...ofBucket, ...keys, initial: initial ?? true, cursor: cursor ?? undefined }, rest]
 }
 
@@ -168,6 +175,8 @@ export function ttlField(ttlMs: number | undefined): Fields | undefined {
   return ttlMs === undefined ? undefined : { ttl: ttlOf(ttlMs) }
 }
 
+type UpdateOptions = ReadOptions & SetOptions & RerunOptions
+
 /** Without its private members, so that a bucket of `rotunda` is also one of `rotunda-client`. */
 export interface Bucket<Value, Input = never>
   extends Pick<PlainBucket<Value, Input>, keyof PlainBucket<unknown>> {}
@@ -184,7 +193,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
   static {
     traceMethods<PlainBucket<unknown>>(
       PlainBucket,
-      ['get', 'getMany', 'versions', 'set', 'put', 'update', 'touch', 'delete', 'clear'],
+      ['get', 'getMany', 'versions', 'set', 'put', 'update', 'touch', 'delete', 'clear', 'migrate'],
       (bucket) => ({ platform: bucket.#caller.platform, bucket: bucket.#name }),
     )
   }
@@ -206,7 +215,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     this.writer = documentWriter?.(this.reader) ?? (new PutWriter(this.reader) as KeyWriter as Writer)
     const { rerun } = options
     checkOption('rerun', rerun, typeof rerun === 'boolean', 'true or false')
-    this.#reruns = rerun ?? (ofClient.rerun !== false && (!!documentWriter || merge === undefined))
+    this.#reruns = rerun ?? ofClient.rerun !== false
   }
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
@@ -274,25 +283,27 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /**
    * Reads the key, calls `change`, and writes the result unless another write came between. Then `change` runs again, so it
-   * must have no other effects. Without `ttlMs` the value keeps its expiry. If `change` returns `SKIP`, nothing is written.
+   * must have no other effects. After a delete or an expiry it gets `undefined`. Without `ttlMs` the value keeps its expiry. If `change` returns `SKIP`, nothing is written.
    *
-   * It needs a majority of the key's owners. With `rerun: false`, or a `merge` on a plain bucket, `change` runs once and
+   * If a call with the same `operation` has counted, it writes nothing, and resolves with `skipped` and `repeated`.
+   *
+   * It needs a majority of the key's owners. With `rerun: false`, `change` runs once and
    * concurrent results merge, so two increments may count as one.
    */
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input>>,
-    options?: ReadOptions & SetOptions & NormalizeOptions & RerunOptions,
+    options?: UpdateOptions & { readonly operation?: undefined },
   ): Promise<Updated<Value>>
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input> | Skip>,
-    options?: ReadOptions & SetOptions & NormalizeOptions & RerunOptions,
+    options?: UpdateOptions & RepeatOptions,
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)>
   async update(
     key: Key,
     change: Updater<Value, unknown>,
-    options: ReadOptions & SetOptions & NormalizeOptions & RerunOptions = {},
+    options: UpdateOptions & RepeatOptions = {},
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkOptions(TAKES.bucket.update, options)
@@ -300,18 +311,49 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     checkOption('rerun', reruns, typeof reruns === 'boolean', 'true or false')
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = this.withQuorums(options)
-    const how = {
-      r,
-      w,
-      ttl: ttlField(ttlMs),
-      reruns,
-      normalize: namedFields(options, this.reader.coder.schema),
-    }
-    return await this.#admitted(key, deadline, () => {
-      const call = { key: ownKey(key), change, deadline, ...how }
-      const update = new (how.normalize ? NormalizingUpdate : KeyUpdate)(this.reader, this.writer, call)
-      return update.resultOf(this.#queueOf(key).add(update, deadline))
+    return await this.#update(
+      key,
+      { change, r, w, ttl: ttlField(ttlMs), reruns, deadline },
+      options.operation,
+    )
+  }
+
+  #update(
+    key: Key,
+    how: Omit<UpdateCall<Value>, 'key' | 'attempts'>,
+    operation?: string,
+  ): Promise<UpdateResult<Value>> {
+    return this.admitted(key, how.deadline, () => {
+      const attempts = new UpdateAttempts(this.#caller, queueIdOf(this.#name, key), operation)
+      const update = new KeyUpdate(this.reader, this.writer, { key: ownKey(key), attempts, ...how })
+      return this.updateInTurn(key, update, how.deadline)
     })
+  }
+
+  /**
+   * Stores the schema's output for each key, by an exact update: it adds defaults and computed fields, and removes fields that
+   * the schema reads under another name. It undoes no concurrent write, and can be stopped and repeated. The timeout applies to each key.
+   */
+  migrate(options: MigrateOptions = {}): Promise<Migrated> {
+    const { r, w } = this.#quorums
+    const bucket: Migratable = {
+      takes: TAKES.bucket.migrate,
+      hasSchema: !!this.reader.coder.schema,
+      keys: (range) => this.keys(range),
+      update: (key, migration, each) => {
+        const deadline = this.#caller.deadline(each)
+        return this.#update(key, {
+          change: unedited,
+          migration,
+          r,
+          w,
+          ttl: undefined,
+          reruns: true,
+          deadline,
+        })
+      },
+    }
+    return migrateKeys(this.#caller, bucket, options)
   }
 
   /**
@@ -323,12 +365,12 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     const { ttlMs, w, ...rest } = this.withQuorums(options ?? {})
     const fields = { op: 'touch', bucket: this.#name, key: ownKey(key), ttl: ttlOf(ttlMs), w }
     const deadline = this.#caller.deadline(rest)
-    const send = (operation?: string) => this.#callInTurn('touch', key, { ...fields, operation }, deadline)
-    const reply = await send(this.#caller.operation()).catch((error) => {
-      // Over HTTP, a node of 0.10.0 refuses the age of a retry.
-      if (error?.code !== 'BAD_PARAM' || !error.isIndeterminate) throw error
-      return send().catch((again) => Promise.reject(asIndeterminate(again)))
-    })
+    const reply = await this.#callInTurn(
+      'touch',
+      key,
+      { ...fields, operation: this.#caller.operation() },
+      deadline,
+    )
     return reply.status === 'written'
   }
 
@@ -354,9 +396,9 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
     const shared = context === undefined ? `${w}` : `${w} ${context}`
     let isSent = false
-    const send = async (): Promise<Written> => {
+    const send = async (within = deadline): Promise<Written> => {
       isSent = true
-      return writtenIn(await named(operation, this.#caller.call(fields, true, deadline)))
+      return writtenIn(await named(operation, this.#caller.call(fields, true, within)))
     }
     const work = { kind: 'overwrite', options: options.operation ? undefined : shared, send } as const
     const written = await this.#inTurn(key, work, deadline)
@@ -396,9 +438,20 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     field: Path,
     options?: IndexOptions,
   ): Index<Of, TermAt<Of, Path>>
-  index(field: string, options?: IndexOptions): unknown {
+  /** The index on up to four fields, such as `['city', 'status', 'placedAt']`. */
+  index<Of, const Paths extends FieldPaths<Of>>(
+    this: Indexable<Of>,
+    fields: Paths,
+    options?: IndexOptions,
+  ): FieldsIndex<Of, TermsAt<Of, Paths>>
+  index(field: unknown, options?: IndexOptions): unknown {
     checkOptions(TAKES.bucket.index, options ?? {})
     return openIndex(this.#caller, this.#listable(), field, options)
+  }
+
+  /** @internal */
+  [SOURCE](): MirrorSource {
+    return { ...this.#listable(), caller: this.#caller }
   }
 
   #listing(): Listing<Value> {
@@ -411,6 +464,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
       readOf: (key, reply, deadline) => this.reader.readOf(key, reply, deadline),
       coder: this.reader.coder,
+      merging: this.reader.merging,
       watch: (fields, options) => this.#watch<string>(fields, options),
     }
   }
@@ -438,7 +492,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /**
    * A live copy of the bucket, of a range or its first keys, or of one key, as a read-only Map. Resolves when it is complete. Rejects
-   * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
+   * where `watch` throws, and with TIMEOUT if it gets no further for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
     checkOptions(TAKES.bucket.mirror, options)
@@ -485,19 +539,32 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
 
   /** Queues a change of a document, as one call of the client. */
   protected changeInTurn(key: Key, change: DocumentChange, deadline: Deadline): Promise<unknown> {
-    return this.#admitted(key, deadline, () => {
+    return this.admitted(key, deadline, () => {
       this.#caller.charge(deadline, change.text.length)
       return this.#queueOf(key).add(change, deadline)
     })
   }
 
-  async #admitted<Result>(key: Key, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
+  /** Queues an update of a call that was admitted. */
+  protected updateInTurn(
+    key: Key,
+    update: KeyUpdate<Value>,
+    deadline: Deadline,
+  ): Promise<UpdateResult<Value>> {
+    return update.resultOf(this.#queueOf(key).add(update, deadline))
+  }
+
+  protected async admitted<Result>(
+    key: Key,
+    deadline: Deadline,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     checkFields({ bucket: this.#name, key })
     return await asOneCall(this.#caller, deadline, work)
   }
 
   #inTurn(key: Key, work: Work, deadline: Deadline): Promise<Written> {
-    return this.#admitted(key, deadline, () => this.#queueOf(key).add(work, deadline))
+    return this.admitted(key, deadline, () => this.#queueOf(key).add(work, deadline))
   }
 
   #queueOf(key: Key): KeyQueue {
@@ -535,7 +602,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     const work: Omit<Get, 'kind'> & { kind: typeof kind } = { kind, options, send }
     const add = (): Promise<unknown> => this.#queueOf(key).add(work, deadline)
     // The reads of `getMany` are admitted as one call.
-    await (deadline.heldBytes > 0 ? add() : this.#admitted(key, deadline, add))
+    await (deadline.heldBytes > 0 ? add() : this.admitted(key, deadline, add))
     return work.reply!
   }
 
@@ -550,14 +617,14 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     const operation = (given.operation as string | undefined) ?? this.#caller.operation()
     const how = { ...given, operation, ...this.reader.coder.digestField(given.operation, [value]) }
     const options = given.operation ? undefined : `${given.w}`
-    return this.#admitted(key, deadline, () => {
+    return this.admitted(key, deadline, () => {
       const bytes = this.reader.coder.encoded(key, value, deadline)
       const { contentType } = this.reader.coder.codec
       const isKnown = options !== undefined && this.writer.holds === 'values' && !isPromise(bytes)
       const sets = isKnown
         ? { value: bytes, contentType, etag: operation, ttl: given.ttl, expiresAt: undefined }
         : undefined
-      const add = (send: () => Promise<Written>): Promise<Written> => {
+      const add = (send: (shared?: Deadline) => Promise<Written>): Promise<Written> => {
         const work = { kind, options, send, sets, valueBytes: 0 }
         const measure = ({ length }: Uint8Array) => {
           work.valueBytes = length
@@ -566,16 +633,16 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
         else measure(bytes)
         return this.#queueOf(key).add(work, deadline)
       }
-      const write = (bytes: Uint8Array): Promise<Written> =>
+      const write = (bytes: Uint8Array, within = deadline): Promise<Written> =>
         named(
           operation,
           kind === 'put'
             ? this.writer.put(key, bytes, how, deadline)
-            : this.writer.set(key, bytes, how, deadline, sets),
+            : this.writer.set(key, bytes, how, within, sets),
         )
-      if (!isPromise(bytes)) return add(() => write(bytes))
+      if (!isPromise(bytes)) return add((shared) => write(bytes, shared))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
-      const written = add(async () => write(await bytes))
+      const written = add(async (shared) => write(await bytes, shared))
       return Promise.all([written, bytes]).then(() => written)
     })
   }

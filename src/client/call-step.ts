@@ -33,6 +33,8 @@ export interface History {
   readonly hasNewToken?: true
   /** What the `token` function has thrown to say that the user has signed out. */
   readonly signOut?: TokenSource['failure']
+  /** A cluster with a member of 0.11.0 has refused the `age` of a create. */
+  readonly isAgeRefused?: true
   readonly shortTimeouts: number
   /** Its last attempt has used up its time, before the call has waited for a fair time. */
   readonly wasHasty?: boolean
@@ -80,7 +82,7 @@ export type Effect =
   /** Asks another node once no attempt is in flight, or else backs off. */
   | { readonly is: 'retry'; readonly error: ErrorReply | undefined }
   | { readonly is: 'check-miss'; readonly asksAnother: boolean }
-  /** `repeat-long` follows a short attempt that needs fallbacks. `begin-anew` asks all nodes again. */
+  /** `repeat-long` follows a short attempt that needs fallbacks, or a refused `age`. `begin-anew` asks all nodes again. */
   | { readonly is: 'nothing' | 'queue' | 'probe' | 'expire' | 'renew-token' | 'repeat-long' | 'begin-anew' }
 
 export type Step = Effect & { readonly history: History }
@@ -136,6 +138,8 @@ function afterAnswer(
       before.writtenSinceMs ?? ((reply as ErrorReply).written === 'maybe' ? sent.sinceMs : undefined)
     return { is: 'repeat-long', history: { ...before, writtenSinceMs } }
   }
+  if (refusesAge(fields, before, reply))
+    return { is: 'repeat-long', history: { ...before, isAgeRefused: true } }
   const ms = Math.round(nowMs - sent.sinceMs)
   // The token was accepted at first, and has ended during a long wait.
   const renewed = ms >= ACCEPTED_MS ? [] : before.renewed
@@ -148,7 +152,9 @@ function afterAnswer(
     mayRenewToken: !!token?.isFunction && !before.hasNewToken,
     mayResendToken: token !== undefined && !renewed.includes(sent.target),
   })
-  if (meaning.is === 'answer') return { is: 'end', reply: meaning.reply, history: before }
+  if (meaning.is === 'answer') {
+    return { is: 'end', reply: withHistory(meaning.reply, before), history: before }
+  }
   if (meaning.is === 'doubtful-miss') {
     const { sloppyMiss = reply as Reply, missChecks } = before
     const history = { ...before, sloppyMiss, missChecks: missChecks + 1 }
@@ -170,6 +176,11 @@ function afterAnswer(
   })
 }
 
+function withHistory(reply: Reply, { isAgeRefused, error }: History): Reply {
+  if (isAgeRefused) return { ...reply, isInDoubt: true }
+  return error && reply.code === 'TRANSACTION_CONFLICT' ? { ...reply, after: error } : reply
+}
+
 function afterFailure(fields: Fields, { is, error }: Failure, history: History): Step {
   switch (is) {
     case 'signed-out':
@@ -189,6 +200,12 @@ function afterFailure(fields: Fields, { is, error }: Failure, history: History):
 
 function signedOut(history: History): Step {
   return { is: 'fail', code: 'UNAUTHENTICATED', said: noTokenText(history.signOut!.cause), history }
+}
+
+function refusesAge({ op, age }: Fields, history: History, reply: Reply | Lost): boolean {
+  const hadAge =
+    op === 'atomic.create' && !history.isAgeRefused && (age ?? history.writtenSinceMs) !== undefined
+  return hadAge && (reply as ErrorReply).code === 'BAD_PARAM'
 }
 
 /** Only a coordinator says how many answers it has `got`. */

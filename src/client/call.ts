@@ -79,6 +79,8 @@ export class Call {
   readonly #done: (outcome: Outcome) => void
   readonly #hedgeMs: number
   readonly #startMs: number
+  /** Only of a transaction. */
+  readonly #startWallMs: number | undefined
   #phase: Phase = 'queued'
   /** Only `step` changes it. */
   #history: History = NO_HISTORY
@@ -100,6 +102,7 @@ export class Call {
     this.#request = request
     this.#done = done
     this.#startMs = platform.monotonicMs()
+    this.#startWallMs = request.fields.op === 'transaction' ? platform.wallMs() : undefined
     this.#hedgeMs = Math.min(request.deadline.timeoutMs * HEDGE_SHARE, MAX_HEDGE_MS)
   }
 
@@ -291,16 +294,26 @@ export class Call {
 
   /**
    * A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice.
-   * With that of a blind write, the node marks the key, so that an earlier attempt that comes late undoes nothing.
+   * With that of a blind write or a create, the node marks the key, so that an earlier attempt that comes late undoes nothing.
    */
   #fieldsAt(nowMs: number): Fields {
     const { fields } = this.#request
     if (fields.wait) return { ...fields, wait: Math.max(1, Math.ceil(this.#leftMs)) }
+    if (this.#history.isAgeRefused) return { ...fields, age: undefined }
     // The program's own repeat comes with the age that it had at the start.
     const sinceMs = typeof fields.age === 'number' ? this.#startMs - fields.age : this.#history.writtenSinceMs
-    if (sinceMs === undefined || !(fields.op === 'change' || fields.ifUnchanged || isBlind(fields)))
+    if (sinceMs === undefined) return fields
+    if (
+      !(/^(change|atomic\.create|transaction)$/.test(`${fields.op}`) || fields.ifUnchanged || isBlind(fields))
+    )
       return fields
-    return { ...fields, age: Math.ceil(nowMs - sinceMs) }
+    return { ...fields, age: Math.ceil(nowMs - sinceMs + this.#sleptMs(nowMs)) }
+  }
+
+  /** The monotonic clock stands still while a machine sleeps. A transaction's record expires meanwhile, so it would run twice. */
+  #sleptMs(nowMs: number): number {
+    if (this.#startWallMs === undefined) return 0
+    return Math.max(0, this.#platform.wallMs() - this.#startWallMs - (nowMs - this.#startMs))
   }
 
   #wakeIn(ms: number): void {
@@ -358,8 +371,11 @@ export class Call {
     if (one.isShort) shortAttempts.ended(one.target, hasTimedOut(one, reply, ms), nowMs)
     if (next.is !== 'repeat-long') shortAttempts.took(fields, one.target, ms, reply.status === 'written')
     if (next.is === 'repeat-long' || (reply as Reply).sloppy) shortAttempts.pause(nowMs)
-    if (next.is === 'end' && !isWrite && this.#phase === 'asking')
+    if (next.is === 'end' && !isWrite && this.#phase === 'asking') {
       hedges.answered(fields, one.target, one.sinceMs, nowMs)
+      for (const { target, sinceMs } of this.#tries)
+        if (sinceMs < one.sinceMs) shortAttempts.overtaken(target, nowMs)
+    }
     this.#perform(next, one.sinceMs)
   }
 

@@ -1,7 +1,6 @@
 /** The interface between buckets and their client. client.ts implements it. */
 import type { Closing } from './closing.js'
 import type { Deadline } from './deadline.js'
-import type { KnownDocuments } from './documents/known-documents.js'
 import type { UnsettledChanges } from './documents/unsettled-changes.js'
 import type { CallOptions } from './options/call-options.js'
 import type { Platform } from './platform.js'
@@ -14,13 +13,12 @@ export interface Caller {
   readonly platform: Platform
   readonly maxPending: number
   readonly unsettled: UnsettledChanges
-  readonly known: KnownDocuments
   readonly closing: Closing
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
   /** Returns a unique operation id, which makes retries of a write idempotent. */
   operation(): string
-  /** The errors CONDITION_FAILED and LOCK_HELD are answers. The others throw. */
+  /** The errors CONDITION_FAILED, LOCK_HELD and TRANSACTION_CONFLICT are answers. The others throw. */
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<CallReply>
   /** Watches with the fields of the op `watch`. */
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
@@ -34,4 +32,8 @@ export interface Caller {
   release(deadline: Deadline): void
   /** The queue of a key's calls. A job or a read must be added at once. */
   queueOf(id: string): KeyQueue
+  /** True if a new job would have to wait for a write. */
+  isQueued(id: string): boolean
+  /** Calls `listener` at each `reauthenticate`. Returns a function that ends this. */
+  onUserChange?(listener: () => void): (() => void) | undefined
 }

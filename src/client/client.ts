@@ -4,7 +4,7 @@
 
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { type AtomicBucket, AtomicKeys } from './atomic/atomic.js'
-import { type Bucket, type BucketOptions, PlainBucket } from './bucket.js'
+import { asOneCall, type Bucket, type BucketOptions, PlainBucket } from './bucket.js'
 import { Call } from './call.js'
 import { CallWindow } from './call-window.js'
 import type { Caller } from './caller.js'
@@ -12,21 +12,21 @@ import { Closing } from './closing.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
-import type { KnownDocuments } from './documents/known-documents.js'
 import { UnsettledChanges } from './documents/unsettled-changes.js'
-import { flagIndeterminate, RotundaError } from './errors.js'
+import { flagIndeterminate, hasCode, RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
 import { type BucketsOptions, bucketNames } from './many-keys/bulk.js'
-import { askForToken } from './narrow-request.js'
-import { checkFields } from './options/arguments.js'
+import { badArgument, checkFields } from './options/arguments.js'
 import type { CallOptions, Quorum } from './options/call-options.js'
 import { checkOptions, TAKES } from './options/option-check.js'
 import type { Platform } from './platform.js'
 import { KeyQueue } from './queue/key-queue.js'
+import { isInTransaction } from './queue/running-callbacks.js'
 import { isBlind, type Outcome } from './reply-meaning.js'
-import { RecentValues } from './schemas/recent-values.js'
 import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
+import { TransactionCall } from './transactions/transaction-call.js'
+import type { Transaction } from './transactions/types.js'
 import { HedgeBudget } from './transport/hedge-budget.js'
 import { ShortAttempts } from './transport/short-attempts.js'
 import type { CallReply, Fields, Targets } from './transport/target.js'
@@ -65,21 +65,29 @@ export interface NarrowTokenOptions extends CallOptions {
   /** Default 15 minutes, at most a day. */
   readonly ttlMs?: number | undefined
   /**
-   * Each entry allows reads, listings and watches of a key or a prefix, and with `write` the writes. It covers plain keys
-   * and documents, or with `atomic` the atomic keys and locks instead.
+   * Each entry allows reads, listings and watches of a key, of a prefix that is not empty, or of `all` keys of its bucket,
+   * and with `write` the writes. It covers plain keys and documents, or with `atomic` the atomic keys and locks instead.
    */
   readonly allow: readonly ({
     readonly bucket: string
     readonly write?: boolean
     readonly atomic?: boolean
   } & (
-    | { readonly key: string; readonly prefix?: undefined }
-    | { readonly prefix: string; readonly key?: undefined }
+    | { readonly key: string; readonly prefix?: undefined; readonly all?: undefined }
+    | { readonly prefix: string; readonly key?: undefined; readonly all?: undefined }
+    | { readonly all: true; readonly key?: undefined; readonly prefix?: undefined }
   ))[]
 }
 
+const EMPTY_PREFIX = 'a prefix in allow is empty; all: true grants a whole bucket. No token was made'
+
+function withEmptyPrefix(entry: NarrowTokenOptions['allow'][number]): unknown {
+  const { all, ...rest } = entry ?? {}
+  return all === true && entry.prefix === undefined ? { ...rest, prefix: '' } : entry
+}
+
 /** A client, a node of `startNode`, or a test cluster or one of its nodes: for code that works with any of them. */
-export type Database = Pick<Client, 'bucket' | 'documents' | 'atomic'>
+export type Database = Pick<Client, 'bucket' | 'documents' | 'atomic' | 'transaction'>
 
 /**
  * Selects the overload of `documents` for a type with a Date or the like, whose fields then take no value. A constraint
@@ -111,7 +119,6 @@ export class Client implements Caller {
   readonly unsettled = new UnsettledChanges()
   /** Apart, so that they displace no change. */
   readonly #unsettledBlind = new UnsettledChanges()
-  readonly known: KnownDocuments = new RecentValues()
   readonly #queues = new Map<string, KeyQueue>()
   readonly closing: Closing
   /** Admitted calls of the program. */
@@ -141,7 +148,7 @@ export class Client implements Caller {
   bucket<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options: BucketOptions<Value, Input> = {},
-  ): Bucket<Value, Declared<Input>> {
+  ): Bucket<Value, Declared<Input, Value>> {
     checkOptions(TAKES.db.bucket, options)
     return new PlainBucket(this, name, options, this.#options)
   }
@@ -154,7 +161,7 @@ export class Client implements Caller {
   documents<Document extends object = Record<string, unknown>, Input = unknown>(
     name: string | Uint8Array,
     options?: DocumentsOptions<Document, Input>,
-  ): Documents<Document, Declared<Input>>
+  ): Documents<Document, Declared<Input, Document>>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
     // Documents are JSON, so that codec asks for nothing else.
     const isJson = (options as ValueOptions<object>)?.codec === 'json'
@@ -166,9 +173,28 @@ export class Client implements Caller {
   atomic<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options: ValueOptions<Value, Input> = {},
-  ): AtomicBucket<Value, Declared<Input>> {
+  ): AtomicBucket<Value, Declared<Input, Value>> {
     checkOptions(TAKES.db.atomic, options)
     return new AtomicKeys(this, name, options)
+  }
+
+  /**
+   * Reads and writes atomic keys of any buckets at one moment, and resolves with what `work` returns. If something that it
+   * has read changes before the commit, `work` runs again, so it must have no other effects. If it throws, nothing is written.
+   */
+  transaction<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options: CallOptions = {},
+  ): Promise<Result> {
+    return traced(this.#platform, { op: 'transaction', bucket: undefined, key: undefined }, async () => {
+      if (typeof work !== 'function') throw badArgument('transaction takes a function')
+      // The inner one would commit once for each run of the outer one.
+      if (isInTransaction(this.#platform, this))
+        throw badArgument('transactions do not nest: pass tx to the inner function')
+      checkOptions(TAKES.db.transaction, options)
+      const deadline = this.deadline(options)
+      return await asOneCall(this, deadline, () => new TransactionCall(this, deadline).perform(work))
+    })
   }
 
   /** The names of the buckets that hold keys and that the token may read, in byte order. */
@@ -182,9 +208,18 @@ export class Client implements Caller {
     const deadline = this.deadline(options)
     const { subject, ttlMs, allow } = options
     const fields = { op: 'narrow', subject, ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000 }
-    const ask = (entries: readonly object[]) => this.call({ ...fields, allow: entries }, false, deadline)
     const call = { op: 'narrowToken', bucket: undefined, key: undefined }
-    const { token, expiresAt } = await traced(this.#platform, call, () => askForToken(allow, ask))
+    // A node of 0.11.0 takes an empty prefix for all keys, and does not know `all`.
+    if (Array.isArray(allow) && allow.some((entry) => entry?.prefix === ''))
+      throw new RotundaError({ code: 'BAD_PARAM', message: EMPTY_PREFIX })
+    const ask = (entries: unknown) => this.call({ ...fields, allow: entries }, false, deadline)
+    const { token, expiresAt } = await traced(this.#platform, call, () =>
+      ask(allow).catch((error) =>
+        hasCode(error, 'BAD_PARAM') && error.message.includes('("" for all keys)')
+          ? ask(allow.map(withEmptyPrefix))
+          : Promise.reject(error),
+      ),
+    )
     return { token: token as string, expiresAt: new Date(expiresAt as string) }
   }
 
@@ -194,6 +229,11 @@ export class Client implements Caller {
    */
   reauthenticate(): void {
     if (this.#closed === undefined && this.#token?.isFunction) this.#token.userChanged()
+  }
+
+  /** @internal For `useMirror`. */
+  onUserChange(listener: () => void): (() => void) | undefined {
+    return this.#token?.listen((event) => event === 'user-changed' && listener())
   }
 
   deadline(options: CallOptions): Deadline {
@@ -304,6 +344,10 @@ export class Client implements Caller {
       this.#queues.set(id, queue)
     }
     return queue
+  }
+
+  isQueued(id: string): boolean {
+    return this.#queues.get(id)?.isIdle === false
   }
 
   /**

@@ -26,7 +26,7 @@ export type CodecName = 'json' | 'msgpack' | 'text' | 'bytes'
 const json: Codec = {
   contentType: 'application/json',
   encode: (value) => encoder.encode(jsonText(value)),
-  decode: (bytes) => JSON.parse(decoder.decode(bytes)),
+  decode: (bytes) => parseJson(decoder.decode(bytes)),
 }
 
 function wellFormed(value: string): string {
@@ -187,7 +187,7 @@ function classNameOf(value: object): string {
   return value.constructor?.name ?? 'object'
 }
 
-/** Validates the value. Returns true if it contains -0, which is valid JSON but lost by JSON.stringify. */
+/** Validates the value. Returns true if it contains -0 or a bigint, which JSON.stringify cannot write. */
 function checkJson(value: unknown, path: Path): boolean {
   switch (typeof value) {
     case 'string':
@@ -195,6 +195,9 @@ function checkJson(value: unknown, path: Path): boolean {
       return false
     case 'number':
       return Number.isFinite(value) ? Object.is(value, -0) : refuseJson(String(value), path)
+    case 'bigint':
+      // By its size, and not by its digits, so that no id of a series is refused by chance.
+      return !Number.isSafeInteger(Number(value)) || refuseJson('a bigint', path)
     case 'object':
       if (value === null) return false
       if (path.length > MAX_JSON_DEPTH)
@@ -209,36 +212,37 @@ function checkJson(value: unknown, path: Path): boolean {
 
 function checkPart(part: unknown, path: Path, step: string | number): boolean {
   path.push(step)
-  const hasNegativeZero = checkJson(part, path)
+  const isSpecial = checkJson(part, path)
   path.pop()
-  return hasNegativeZero
+  return isSpecial
 }
 
 function checkArray(array: readonly unknown[], path: Path): boolean {
-  let hasNegativeZero = false
+  let isSpecial = false
   for (let index = 0; index < array.length; index++)
-    hasNegativeZero = checkPart(array[index], path, index) || hasNegativeZero
-  return hasNegativeZero
+    isSpecial = checkPart(array[index], path, index) || isSpecial
+  return isSpecial
 }
 
 function checkObject(object: object, path: Path): boolean {
   if (!isPlainObject(object)) refuseJson(`an instance of ${classNameOf(object)}`, path)
   if ('toJSON' in object && typeof object.toJSON === 'function') refuseJson('an object with toJSON', path)
-  let hasNegativeZero = false
+  let isSpecial = false
   for (const name of Object.keys(object)) {
     const member: unknown = object[name as never]
-    if (member !== undefined) hasNegativeZero = checkPart(member, path, name) || hasNegativeZero
+    if (member !== undefined) isSpecial = checkPart(member, path, name) || isSpecial
   }
-  return hasNegativeZero
+  return isSpecial
 }
 
-/** The same as JSON.stringify, with -0. */
-function stringifyWithNegativeZero(value: unknown): string {
+/** The same as JSON.stringify, with -0 and bigints. */
+function stringifyExactly(value: unknown): string {
   if (Object.is(value, -0)) return '-0'
+  if (typeof value === 'bigint') return `${value}`
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
-  if (Array.isArray(value)) return `[${value.map(stringifyWithNegativeZero).join(',')}]`
+  if (Array.isArray(value)) return `[${value.map(stringifyExactly).join(',')}]`
   const members = Object.entries(value).filter(([, member]) => member !== undefined)
-  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${stringifyWithNegativeZero(member)}`).join(',')}}`
+  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${stringifyExactly(member)}`).join(',')}}`
 }
 
 /**
@@ -246,7 +250,37 @@ function stringifyWithNegativeZero(value: unknown): string {
  * Undefined members are left out.
  */
 export function jsonText(value: unknown): string {
-  return checkJson(value, []) ? stringifyWithNegativeZero(value) : JSON.stringify(value)
+  return checkJson(value, []) ? stringifyExactly(value) : JSON.stringify(value)
+}
+
+/** True for an integer that a number would print with other digits. */
+export function isLongInteger(digits: string): boolean {
+  return /^-?\d{16,}$/.test(digits) && `${+digits}` !== digits
+}
+
+function isUnsafe(value: unknown): boolean {
+  return typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER
+}
+
+/** A walk is cheaper than a search of the text, since it skips strings. */
+function mayHaveRounded(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object') return isUnsafe(value)
+  if (depth > MAX_JSON_DEPTH) return true
+  if (Array.isArray(value)) {
+    for (const part of value) if (mayHaveRounded(part, depth + 1)) return true
+  } else for (const name in value) if (mayHaveRounded(value[name as never], depth + 1)) return true
+  return false
+}
+
+/** JSON.parse, but a long integer becomes a bigint, which `jsonText` writes as it was. */
+export function parseJson(text: string): unknown {
+  const parsed = JSON.parse(text)
+  if (!mayHaveRounded(parsed, 0)) return parsed
+  return JSON.parse(text, (_, value, context?: { source: string }) => {
+    if (!isUnsafe(value)) return value
+    if (context === undefined) throw new TypeError(`this runtime may have rounded ${value}`)
+    return isLongInteger(context.source) ? BigInt(context.source) : value
+  })
 }
 
 /** The part of Standard Schema (https://standardschema.dev) that is used here: Zod, Valibot, ArkType and others have it. */
@@ -275,7 +309,7 @@ export function issueText({
 }
 
 /** The names that lead to an issue, joined by dots. */
-export function issuePath({ path = [] }: { readonly path?: readonly unknown[] | undefined }): string {
+function issuePath({ path = [] }: { readonly path?: readonly unknown[] | undefined }): string {
   return Array.from(path, (part) =>
     typeof part === 'object' && part !== null && 'key' in part ? part.key : part,
   ).join('.')

@@ -60,16 +60,21 @@ export class Deadline {
     return this.withSignal(this.signal, endMs)
   }
 
-  /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. */
-  async holds<T>(work: T | Promise<T>): Promise<T> {
-    const result = await this.awaits(work)
-    if (this.leftMs <= 0) throw this.#timeoutError()
+  /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. Its message blames `what`. */
+  async holds<T>(work: T | Promise<T>, what?: string): Promise<T> {
+    const result = await (isPromise(work) ? this.#race(work, true, what) : work)
+    if (this.leftMs <= 0) throw this.#timeoutError(what)
     return result
   }
 
   /** Awaits a promise until the deadline. A plain value is returned even after it. */
   awaits<T>(work: T | Promise<T>): T | Promise<T> {
     return isPromise(work) ? this.#race(work) : work
+  }
+
+  /** For work that ends in time by itself, but does not know the signal. */
+  aborts<T>(work: Promise<T>): Promise<T> {
+    return this.signal ? this.#race(work, false) : work
   }
 
   /** Waits for `ms`, at most until the deadline. Throws the reason of the signal. */
@@ -88,26 +93,27 @@ export class Deadline {
     if (signal?.aborted) throw signal.reason
   }
 
-  #timeoutError(): RotundaError {
-    const message = `the application's callback took longer than ${this.timeoutMs} ms; nothing was written`
+  #timeoutError(what = "the application's callback"): RotundaError {
+    const message = `${what} took longer than ${this.timeoutMs} ms; nothing was written`
     return timedOut(message)
   }
 
   /** Races the work against the deadline and the signal. */
-  async #race<T>(work: Promise<T>): Promise<T> {
+  async #race<T>(work: Promise<T>, isTimed = true, what?: string): Promise<T> {
     const { signal } = this
     let reject!: (reason: unknown) => void
     const ended = new Promise<never>((_, rejects) => {
       reject = rejects
     })
     const abort = (): void => reject(signal?.reason)
-    const timer = this.#platform.later(Math.max(0, this.leftMs), () => reject(this.#timeoutError()))
+    const timeOut = (): void => reject(this.#timeoutError(what))
+    const timer = isTimed ? this.#platform.later(Math.max(0, this.leftMs), timeOut) : undefined
     if (signal?.aborted === true) abort()
     const stopListening = onAbort(signal, abort)
     try {
       return await Promise.race([work, ended])
     } finally {
-      timer.cancel()
+      timer?.cancel()
       stopListening?.()
     }
   }

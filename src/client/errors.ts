@@ -51,7 +51,7 @@ export class RotundaError extends Error {
   declare readonly written: WrittenState
   declare readonly attempts: readonly Attempt[]
   declare readonly numbers: Readonly<Record<string, number>>
-  /** Of a `set`, `put`, `delete` or `change` that may have happened: repeat the call with this option, and it counts once. */
+  /** Of a `set`, `put`, `delete`, `change` or `update` that may have happened: repeat the call with this option, and it counts once. */
   declare readonly operation?: string
 
   static {
@@ -147,12 +147,15 @@ export class SiblingsError<Value = unknown> extends RotundaError {
 /** A value would not survive encoding, or stored bytes are not a valid value for this bucket. */
 export class CodecError extends RotundaError {
   override readonly name = 'CodecError'
-  /** The stored bytes. Undefined for a write. */
+  /** True if the stored value is invalid, and false if it is the value that the caller gave. */
+  declare readonly isStored: boolean
+  /** The stored bytes, if `isStored`. */
   declare readonly bytes: Uint8Array | undefined
   /** The schema's issues (https://standardschema.dev). */
   declare readonly issues: readonly unknown[]
   constructor(message: string, bytes?: Uint8Array, issues: readonly unknown[] = [], cause?: unknown) {
     super({ code: 'CODEC', message }, cause === undefined ? undefined : { cause })
+    this.isStored = bytes !== undefined
     this.bytes = bytes
     this.issues = issues
   }

@@ -31,7 +31,16 @@ export {
 } from './errors.js'
 export type { ClientEvent } from './events.js'
 export type { BucketsOptions, ClearOptions, GetManyOptions } from './many-keys/bulk.js'
-export type { Condition, FieldPath, Index, IndexOptions, Term, TermAt } from './many-keys/indexes.js'
+export type {
+  Condition,
+  FieldPath,
+  FieldPaths,
+  FieldsCondition,
+  Term,
+  TermAt,
+  TermsAt,
+} from './many-keys/conditions.js'
+export type { FieldsIndex, Index, IndexOptions } from './many-keys/indexes.js'
 export type {
   CountOptions,
   ListError,
@@ -40,6 +49,7 @@ export type {
   PageOptions,
   RangeOptions,
 } from './many-keys/listing.js'
+export type { Migrated, MigrateOptions } from './many-keys/migrate.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type {
   CallOptions,
@@ -56,7 +66,8 @@ export type { TracedCall } from './platform.js'
 export type { Absent, Present, Read, Updated, Versions } from './results.js'
 export type { Writable } from './schemas/types.js'
 export { SKIP, type Skip, type Skipped } from './skip.js'
+export type { Transaction, TransactionRead, TransactionSetOptions } from './transactions/types.js'
 export type { Written } from './transport/target.js'
-export type { NormalizeOptions, ValueOptions } from './value-coder.js'
+export type { ValueOptions } from './value-coder.js'
 export type { Mirror, MirrorOptions } from './watch/mirror.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch/watch.js'

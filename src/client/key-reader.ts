@@ -33,16 +33,26 @@ export class KeyReader<Value> {
   ) {
     this.caller = caller
     this.name = name
-    this.coder = new ValueCoder(caller, name, options)
+    this.coder = new ValueCoder(caller, name, options, holdsDocuments)
     this.#merge = options.merge
     this.#holdsDocuments = holdsDocuments
+  }
+
+  /** What decides the value of a key with siblings. */
+  get merging(): readonly unknown[] {
+    return [this.#merge, this.#holdsDocuments]
   }
 
   read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<CallReply> {
     return this.caller.call({ op: 'get', bucket: this.name, key, r }, false, deadline)
   }
 
-  async versions(key: Key, reply: KeyState, deadline: Deadline): Promise<Versions<Value>> {
+  async versions(
+    key: Key,
+    reply: KeyState,
+    deadline: Deadline,
+    mayBeInvalid = false,
+  ): Promise<Versions<Value>> {
     const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
     // Without a schema nothing is awaited: promises are much of what a read costs.
     const versions =
@@ -51,7 +61,13 @@ export class KeyReader<Value> {
         : await Promise.all(
             decoded.map(async (version, at) => ({
               ...version,
-              value: await this.coder.checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
+              value: await this.coder.checked(
+                key,
+                version.value,
+                deadline,
+                versionsOf(reply)[at]!.value,
+                mayBeInvalid,
+              ),
             })),
           )
     const { context = null, etag } = reply
@@ -63,13 +79,13 @@ export class KeyReader<Value> {
     return this.toRead(key, await this.versions(key, reply, deadline))
   }
 
-  /** What `get` makes of an answer, and the function that encodes an edit of it. */
-  async toEdit(key: Key, reply: KeyState, deadline: Deadline) {
-    const all = await this.versions(key, reply, deadline)
+  /** What `get` makes of an answer, and the function that encodes an edit of it. A change `repairs` an invalid value. */
+  async toEdit(key: Key, reply: KeyState, deadline: Deadline, repairs = false) {
+    const all = await this.versions(key, reply, deadline, repairs && versionsOf(reply).length === 1)
     const versions = versionsOf(reply)
       .map((raw, at) => [raw, all.versions[at]!.value] as const)
       .sort(([one], [other]) => +new Date(other.writtenAt!) - +new Date(one.writtenAt!))
-    const encode = this.coder.editor(key, versions, deadline, this.#holdsDocuments)
+    const encode = this.coder.editor(key, versions, deadline)
     return { read: this.toRead(key, all), encode }
   }
 

@@ -27,10 +27,10 @@ function isAtSiblingCap(error: unknown): boolean {
   return hasCode(error, 'TOO_MANY_SIBLINGS') && !error.isIndeterminate
 }
 
-/** The fields that give a write the expiry of what was read. A new key gets the bucket's default. */
+/** The fields by which a put keeps the key's expiry. That of the read serves a node that lacks the key. A new key gets the bucket's default. */
 export function sameExpiry({ found, expiresAt }: Read<unknown>): Fields {
   if (!found) return {}
-  return expiresAt === undefined ? { ttl: 'none' } : { expiresAt: expiresAt.toISOString() }
+  return { keepExpiry: true, ...(expiresAt ? { expiresAt: expiresAt.toISOString() } : { ttl: 'none' }) }
 }
 
 /** Writes whole values. */
@@ -61,16 +61,22 @@ export class PutWriter<Value> implements KeyWriter {
   async update(
     key: Key,
     { value, expiry }: Draft,
-    { context, reruns, hasRivals }: Base,
+    { versions, context, reruns, attempt, hasRivals }: Base,
     w: Quorum | undefined,
     deadline: Deadline,
     more?: Fields,
   ): Promise<Written> {
-    const condition = reruns && { ifUnchanged: true, [MAY_BE_SHORT]: !hasRivals }
+    // `seen` says that the read has found a value, which must not have expired since.
+    const condition = reruns && { ifUnchanged: true, seen: versions[0] && 'none', [MAY_BE_SHORT]: !hasRivals }
     for (let merges = 0; ; merges++) {
       try {
         if (merges > 0) await this.#mergeSiblings(key, w, deadline, more)
-        return await this.put(key, value, { context, w, ...condition, ...more, ...expiry }, deadline)
+        return await this.put(
+          key,
+          value,
+          { context, w, ...condition, ...attempt, ...more, ...expiry },
+          deadline,
+        )
       } catch (error) {
         if (!isAtSiblingCap(error) || merges === MAX_MERGES) throw error
       }
@@ -81,7 +87,7 @@ export class PutWriter<Value> implements KeyWriter {
     const reply = await this.#reader.read(key, undefined, deadline)
     if (versionsOf(reply).length < 2) return
     const { read, encode } = await this.#reader.toEdit(key, reply, deadline)
-    const { bytes } = await encode(read.value)
+    const { bytes } = (await encode(read.value))!
     await this.put(key, bytes, { context: read.context, w, ...more, ...sameExpiry(read) }, deadline)
   }
 }

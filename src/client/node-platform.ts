@@ -30,7 +30,7 @@ function isDirect(url: string): boolean {
 const LONGEST_REFUSAL_BYTES = 4_096
 
 interface HttpAnswer extends AsyncIterable<Uint8Array> {
-  readonly statusCode?: number
+  readonly statusCode?: number | undefined
   readonly headersDistinct: Readonly<Record<string, string[] | undefined>>
 }
 
@@ -55,7 +55,9 @@ const { connect, isIP } = process.getBuiltinModule('node:net')
 const { randomInt } = process.getBuiltinModule('node:crypto')
 /** Loaded on first use, which shortens the start of a client without TLS. */
 const nodeTls = () => process.getBuiltinModule('node:tls')
+const nodeHttps = () => process.getBuiltinModule('node:https')
 type CreateSecureContext = ReturnType<typeof nodeTls>['createSecureContext']
+type Agent = InstanceType<ReturnType<typeof nodeHttps>['Agent']>
 type Tcp = ReturnType<typeof connect>
 type SecureContextOptions = Parameters<CreateSecureContext>[0]
 
@@ -243,10 +245,13 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
   const now = (): ConnectionOptions => {
     const options = typeof tls === 'function' ? tls() : tls
     checkTls(options)
-    return { secureContext: nodeTls().createSecureContext(options as SecureContextOptions) }
+    // A CA that is named is trusted, also without the root above it.
+    const all = { ...options, allowPartialTrustChain: Boolean(options?.ca) }
+    return { secureContext: nodeTls().createSecureContext(all as SecureContextOptions) }
   }
   // A socket serves all requests, so it does not belong to the one that has caused it.
   const forSocket = bound(nodePlatform, now)
+  let agent: Agent | undefined
   return {
     ...nodePlatform,
     openSocket(url, protocol) {
@@ -257,9 +262,29 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
         return refusedSocket(`option tls: ${(error as Error).message}`)
       }
     },
-    fetch: async (url, request) =>
-      url.startsWith('https:') ? fetchDirectly(url, request, now()) : fetchByName(url, request),
+    fetch(url, request) {
+      if (!url.startsWith('https:')) return fetchByName(url, request)
+      agent ??= keepingAgent(forSocket)
+      return fetchDirectly(url, request, agent)
+    },
+    closeIdle() {
+      if (agent === undefined) return
+      agent.maxFreeSockets = 0
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy()
+    },
   }
+}
+
+/** An idle connection is closed after this time, or before the time that the node announces, if that is shorter. */
+const IDLE_MS = 30_000
+
+/** Keeps connections for later requests. Each new one gets its certificates from `tls`. */
+function keepingAgent(tls: () => ConnectionOptions): Agent {
+  // A resumed session would show the certificate from before a renewal.
+  const agent = new (nodeHttps().Agent)({ keepAlive: true, timeout: IDLE_MS, maxCachedSessions: 0 })
+  const create = agent.createConnection.bind(agent)
+  agent.createConnection = (options, done) => create({ ...options, ...tls() }, done)
+  return agent
 }
 
 /** A request without an answer after this time may be waiting for a name server. */
@@ -286,18 +311,20 @@ async function fetchByName(url: string, request: RequestInit): Promise<Response>
 async function fetchDirectly(
   url: string,
   { method = 'GET', headers, body, signal }: RequestInit,
-  tls?: ConnectionOptions,
+  agent?: Agent,
 ): Promise<Response> {
-  const { request } = url.startsWith('https:')
-    ? process.getBuiltinModule('node:https')
-    : process.getBuiltinModule('node:http')
+  const { request } = url.startsWith('https:') ? nodeHttps() : process.getBuiltinModule('node:http')
   const answer = await new Promise<HttpAnswer>((resolve, reject) => {
     const sent = request(url, {
-      ...{ ...tls, method, agent: tls ? false : undefined, lookup: sharedLookup() },
+      ...{ method, agent, lookup: sharedLookup() },
       headers: Object.fromEntries(new Headers(headers)),
       ...(signal && { signal }),
     })
-    sent.once('response', resolve).once('error', reject)
+    sent.once('error', reject).once('response', (response) => {
+      // The node may have refused the connection's certificate, and the next connection may have a renewed one.
+      if (response.statusCode === 401) sent.shouldKeepAlive = false
+      resolve(response)
+    })
     sent.end(body ?? undefined)
   })
   const { statusCode: status = 0, headersDistinct } = answer

@@ -49,11 +49,13 @@ export interface Platform {
   /** Runs `work` after the current event loop turn, so that the turn's requests share a frame. */
   afterTurn(work: () => void): void
   monotonicMs(): number
-  /** The program's own clock, by which values expire in a mirror. */
+  /** The program's own clock. It may be wrong, and may be set. */
   wallMs(): number
   /** 0 to 1. */
   random(): number
   fetch(url: string, request: RequestInit): Promise<Response>
+  /** Closes each connection of `fetch` once it is idle, if they belong to this client alone. */
+  closeIdle?(): void
   /** One request of the program must not wait for I/O that another began (Cloudflare Workers): calls share no queue. */
   readonly isolatesRequests?: boolean
   /** An AsyncLocalStorage, on platforms that have one. */

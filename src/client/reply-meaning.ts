@@ -72,10 +72,10 @@ export function meaningOf(reply: Reply | Lost, call: CallState): Meaning {
   return { is: 'answer', reply: call.isCheckingMiss ? { ...reply, sloppy: true } : reply }
 }
 
-/** A held lock is an answer. So is a failed condition, unless the key has forgotten whether an earlier attempt caused it. */
+/** A held lock and an aborted transaction are answers. So is a failed condition, unless the key has forgotten whether an earlier attempt caused it. */
 function asRefusal(reply: ErrorReply | Lost, { mayBeWritten }: CallState): Meaning | undefined {
   if (reply.status === 'lost') return undefined
-  if (reply.code === 'LOCK_HELD') return { is: 'answer', reply }
+  if (reply.code === 'LOCK_HELD' || reply.code === 'TRANSACTION_CONFLICT') return { is: 'answer', reply }
   if (reply.code !== 'CONDITION_FAILED' || (reply.forgotten && mayBeWritten)) return undefined
   return { is: 'answer', reply: mayBeWritten ? { ...reply, isRepeat: true } : reply }
 }

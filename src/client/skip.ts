@@ -6,10 +6,12 @@ export type Skip = symbol & { readonly rotunda: 'skip' }
 /** Return this from the function of an `update` to write nothing. */
 export const SKIP = Symbol.for('rotunda.skip') as Skip
 
-/** The result of an `update` whose function returned `SKIP`. */
+/** The result of an `update` whose function returned `SKIP`, or whose `operation` had counted already. */
 export interface Skipped<Value> {
   readonly skipped: true
-  /** What the function was given. */
+  /** Another call with this `operation` has counted. */
+  readonly repeated?: true
+  /** What the function was given, or what the key holds now. */
   readonly value: Value | undefined
 }
 

@@ -8,60 +8,39 @@ import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
 import { canonicalText } from './merges.js'
 import { checkOption } from './options/arguments.js'
-import { ConvertedReads, conversions } from './schemas/converted-reads.js'
-import { withStoredDigits } from './schemas/edits.js'
-import { markElements, unmarkElements } from './schemas/elements.js'
-import { newDefaults, tidiedFields } from './schemas/gaps.js'
-import { classesIn, opened } from './schemas/instances.js'
-import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
-import { isSame, overlaid, snapshotOf } from './schemas/trees.js'
-import type { RawVersion } from './transport/target.js'
+import { draftOf, type EditOptions, INVALID } from './schemas/schema-edit.js'
+import { Refusal, SchemaRunner } from './schemas/schema-runner.js'
+import { storedWhole } from './schemas/schema-write.js'
+import { copyOf } from './schemas/trees.js'
+import { withStoredDigits } from './stored-digits.js'
+import type { KeyState, RawVersion } from './transport/target.js'
 
 export interface ValueOptions<Value, Input = unknown> {
   /** How values become bytes. Default `json`. */
   readonly codec?: CodecName | Codec<Value>
   /** Checks values that are read and written, and gives their type. Reads give its output, and writes also take its input. */
   readonly schema?: Schema<Value, Input>
+  /** What `set`, `put`, `create` and `replace` take a value for if the schema can encode, and it is valid both ways. Default: they refuse it. */
+  readonly takes?: 'input' | 'output' | undefined
 }
 
-export interface NormalizeOptions {
-  /**
-   * Also stores the schema's defaults and computed fields that the function has left alone, so that indexes find them. It
-   * keeps a stored value that reads show as another, unless a list names its field: `['total', 'address.phone']`.
-   */
-  readonly normalize?: boolean | readonly string[] | undefined
+/** The result of an update as bytes, and what a read makes of them. */
+export interface Edited<Value> {
+  readonly bytes: Uint8Array
+  readonly value: Value
+  /** As in a `SchemaDraft`. */
+  readonly defaults?: unknown
+  readonly start?: unknown
 }
 
-/** The fields that `normalize` may overwrite. Undefined without that option. */
-export function namedFields({ normalize }: NormalizeOptions, schema: unknown): readonly string[] | undefined {
-  checkOption('normalize', normalize, !normalize || !!schema, 'left out in a bucket without a schema')
-  if (normalize === undefined || typeof normalize === 'boolean') return normalize ? [] : undefined
-  checkOption(
-    'normalize',
-    normalize,
-    Array.isArray(normalize) && normalize.every((field) => typeof field === 'string'),
-    'true or a list of field names',
-  )
-  return [...normalize]
-}
-
-export interface Edited<Value> extends Encoded<Value> {
-  /** As in a `Draft`. */
-  readonly defaults: unknown
-  /** With `normalize`: true if the function or a merge has changed what is stored. */
-  readonly isEdited?: boolean
-  /** True if `normalize` has changed something. */
-  readonly isTidied?: boolean
-}
-
-export interface EditOptions {
-  readonly normalize?: readonly string[] | undefined
-  /** Does not normalize a value that `isEdited`. */
-  readonly onlyUnedited?: boolean
-}
+export type Editor<Value> = (returned: unknown, options?: EditOptions) => Promise<Edited<Value> | undefined>
 
 type Key = string | Uint8Array
 type Stored = Pick<RawVersion, 'value' | 'contentType'>
+
+const OPENING_BRACE = 0x7b
+const NO_OBJECT =
+  'a document must be a JSON object, and the function of an update must return the whole document; db.bucket stores other values'
 
 /** For the advice in an error: the codec of this content type if it reads the bytes, else `text` if that does. */
 function codecThatReads(bytes: Uint8Array, contentType: string): CodecName {
@@ -79,31 +58,53 @@ function codecThatReads(bytes: Uint8Array, contentType: string): CodecName {
   return 'bytes'
 }
 
+/** What was read is an output, and such a bucket takes inputs. So a value that may be made of either must mean the same. */
+async function checkOneMeaning(runner: SchemaRunner, value: unknown): Promise<void> {
+  try {
+    await runner.outputOf(value, undefined)
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error
+    throw new Refusal(
+      error.message.replace(/Open the .*/, "After tx.get, set it through a bucket with { takes: 'output' }"),
+    )
+  }
+}
+
 export class ValueCoder<Value> {
   readonly codec: Codec
   readonly schema: Schema<Value> | undefined
   readonly #caller: Caller
   readonly #bucket: Key
+  readonly #takes: ValueOptions<Value>['takes']
+  readonly #holdsDocuments: boolean
 
-  constructor(caller: Caller, bucket: Key, { codec = 'json', schema }: ValueOptions<Value>) {
+  constructor(
+    caller: Caller,
+    bucket: Key,
+    { codec = 'json', schema, takes }: ValueOptions<Value>,
+    holdsDocuments = false,
+  ) {
+    this.#holdsDocuments = holdsDocuments
     this.#caller = caller
     this.#bucket = bucket
     this.codec = typeof codec === 'string' ? CODECS[codec] : (codec as Codec)
     if (this.codec === undefined) throw new TypeError(`no codec is called ${codec}`)
     checkOption('schema', schema, !!schema?.['~standard'], 'a Standard Schema, such as one of Zod')
+    checkOption(
+      'takes',
+      takes,
+      !!schema && /^(in|out)put$/.test(takes!),
+      "'input' or 'output', beside a schema",
+    )
     this.schema = schema
+    this.#takes = takes
   }
 
   /** Checks and encodes a value, and counts its bytes for the call. Without a schema it does so at once. */
   encoded(key: Key, value: unknown, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
-    if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
-    const earlier = ConvertedReads.of(this.schema).find(this.nameOf(key), value)
-    const write = new SchemaWrite(this.schema, this.codec)
-    const search = write.whole(value, earlier).then((found) => {
-      const stored = earlier && this.codec.decode(new Uint8Array(earlier.bytes))
-      return write.guarded(found, [{ stored, shown: undefined }])
-    })
-    return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
+    if (this.schema === undefined) return this.#charged(key, this.#bytesOf(key, value), deadline)
+    const write = (runner: SchemaRunner) => storedWhole(runner, copyOf(value), this.#takes)
+    return this.#throughSchema(key, write, deadline).then(({ bytes }) => this.#charged(key, bytes, deadline))
   }
 
   /** A schema or a program's codec may store the same value as other bytes each time. So the node compares repeats by what the caller gave. */
@@ -119,65 +120,103 @@ export class ValueCoder<Value> {
   }
 
   /**
-   * Returns the function that encodes the result of an update. Fields that were left alone keep their stored values.
+   * Returns the function that encodes the result of an update. That gives undefined if a migration has nothing to write.
    * Call this before a merge or an update's function can mutate what was `read`: each version, the newest first.
    */
-  editor(key: Key, read: readonly (readonly [Stored, Value])[], deadline: Deadline, isDocument = false) {
+  editor(key: Key, read: readonly (readonly [Stored, Value])[], deadline: Deadline): Editor<Value> {
     const { schema, codec } = this
-    const inputs = schema ? read.map(([raw]) => this.decoded(key, raw)) : []
-    const outputs = read.map(([, shown]) => shown)
-    const classes = classesIn(inputs, outputs)
-    const views = inputs.map((stored, at) => ({ stored, shown: opened(outputs[at], classes, snapshotOf) }))
-    for (const [at, { stored }] of views.entries()) markElements({ stored, shown: outputs[at] })
-    return async (
-      returned: unknown,
-      { normalize, onlyUnedited }: EditOptions = {},
-    ): Promise<Edited<Value>> => {
-      if (views.length > 0) unmarkElements([returned, outputs])
+    const versions =
+      schema && read.map(([raw, shown]) => ({ input: this.decoded(key, raw), output: copyOf(shown) }))
+    const stored = read.map(([raw]) => raw.value)
+    return async (returned, options = {}) => {
       if (returned === undefined && codec === CODECS.json)
-        throw this.refused(key, {
-          reason: 'the function returned undefined; return a value, or SKIP to write nothing',
-        })
-      const stored = codec === CODECS.json ? read.map(([raw]) => raw.value) : []
-      const finished = (encoded: Encoded) => {
-        const bytes = this.#charged(withStoredDigits(stored, encoded.bytes), deadline, deadline.draftBytes)
-        deadline.draftBytes = bytes?.length ?? 0
-        return { bytes, value: encoded.value as Value }
-      }
-      if (!schema) {
-        return { defaults: undefined, ...finished({ bytes: this.#bytesOf(key, returned), value: returned }) }
-      }
-      const write = new SchemaWrite(schema, codec, classes)
-      const search = write.edited(views, returned).then((found) => write.guarded(found, views, returned))
-      const own = await this.#found(key, search, deadline)
-      const place = write.placeOf(own, views, write.opened(returned))
-      const edited = place.stored
-      const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))
-      const all =
-        normalize && !(isEdited && onlyUnedited)
-          ? await this.#found(key, write.normalized(own, normalize), deadline)
-          : own
-      const written = write.placeOf(all).stored
-      this.#noteRead(key, all.bytes, written, all.value)
-      const defaults = isDocument
-        ? overlaid(newDefaults(place), tidiedFields(views[0]?.stored, edited, written))
-        : undefined
-      return { defaults, isEdited, isTidied: !isSame(edited, written), ...finished(all) }
+        throw this.#refused(key, 'the function returned undefined; return a value, or SKIP to write nothing')
+      const draft = versions
+        ? await this.#throughSchema(
+            key,
+            (runner) => draftOf(runner, versions, returned, options),
+            deadline,
+            stored[0],
+          )
+        : { bytes: this.#bytesOf(key, returned), output: returned, defaults: undefined, start: undefined }
+      if (draft === undefined) return undefined
+      const exact = codec === CODECS.json ? withStoredDigits(stored, draft.bytes) : draft.bytes
+      const bytes = this.#charged(key, exact, deadline, deadline.draftBytes)
+      deadline.draftBytes = bytes?.length ?? 0
+      return { bytes, value: draft.output as Value, defaults: draft.defaults, start: draft.start }
     }
   }
 
-  async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
-    // A circular value overflows the stack.
-    const result = await deadline.awaits(search.catch((cause): Refusal => ({ reason: `${cause}`, cause })))
-    if ('bytes' in result) return result
-    throw this.refused(key, result)
+  /** The value of an atomic key as a read gives it, and its editor. */
+  async opened(key: Key, state: KeyState, deadline: Deadline): Promise<[Value, Editor<Value>]> {
+    const stored = state as Stored
+    const value = await this.checked(key, this.decoded(key, stored), deadline, stored.value)
+    return [value, this.editor(key, [[stored, value]], deadline)]
   }
 
-  refused(key: Key, { reason, issues, cause }: Refusal): CodecError {
-    return new CodecError(`${this.nameOf(key)} was not written: ${reason}`, undefined, issues, cause)
+  /**
+   * For the `set` of a transaction: takes the value as it is now, and returns the function that encodes it. If that gets
+   * what was `read`, the value is an edit of it, as in an update. A stored value that this bucket cannot read is replaced.
+   */
+  captured(key: Key, value: unknown, deadline: Deadline) {
+    if (this.schema === undefined) {
+      const bytes = this.#bytesOf(key, value)
+      return async (read?: KeyState) => {
+        try {
+          return read?.value && this.codec === CODECS.json ? withStoredDigits([read.value], bytes) : bytes
+        } catch {
+          // What was read is no JSON.
+          return bytes
+        }
+      }
+    }
+    const copy = this.#copyOf(key, value)
+    return async (read?: KeyState, editor?: Editor<unknown>): Promise<Uint8Array> => {
+      if (read && this.#takes === 'input')
+        await this.#throughSchema(key, (runner) => checkOneMeaning(runner, copy), deadline)
+      const unlessUnreadable = (error: unknown) => (error instanceof CodecError ? [] : Promise.reject(error))
+      const edit =
+        editor ?? (read?.value && (await this.opened(key, read, deadline).catch(unlessUnreadable))[1])
+      return edit ? (await edit(copy))!.bytes : this.encoded(key, copy, deadline)
+    }
   }
 
-  #charged(bytes: Uint8Array, deadline: Deadline, freedBytes = 0): Uint8Array {
+  #copyOf(key: Key, value: unknown): unknown {
+    try {
+      return copyOf(value)
+    } catch (cause) {
+      throw this.#refused(key, `the new value is invalid: ${cause}`, cause)
+    }
+  }
+
+  async #throughSchema<Result>(
+    key: Key,
+    write: (runner: SchemaRunner) => Promise<Result>,
+    deadline: Deadline,
+    stored?: Uint8Array,
+  ): Promise<Result> {
+    try {
+      return await deadline.awaits(write(new SchemaRunner(this.schema!, this.codec, deadline)))
+    } catch (error) {
+      // A circular value overflows the stack.
+      if (error instanceof RangeError) throw this.#refused(key, `the new value is invalid: ${error}`, error)
+      if (!(error instanceof Refusal)) throw error
+      const { message, issues, cause, isStored } = error
+      throw new CodecError(
+        `${this.nameOf(key)} was not written: ${message}`,
+        isStored ? stored?.slice() : undefined,
+        issues,
+        cause,
+      )
+    }
+  }
+
+  #refused(key: Key, reason: string, cause?: unknown): CodecError {
+    return new CodecError(`${this.nameOf(key)} was not written: ${reason}`, undefined, [], cause)
+  }
+
+  #charged(key: Key, bytes: Uint8Array, deadline: Deadline, freedBytes = 0): Uint8Array {
+    if (this.#holdsDocuments && bytes[0] !== OPENING_BRACE) throw this.#refused(key, NO_OBJECT)
     // An aborted call has been released already.
     if (deadline.heldBytes > 0) this.#caller.charge(deadline, (bytes?.length ?? 0) - freedBytes)
     return bytes
@@ -187,7 +226,7 @@ export class ValueCoder<Value> {
     try {
       return this.codec.encode(value)
     } catch (cause) {
-      throw this.refused(key, { reason: (cause as Error).message, cause })
+      throw this.#refused(key, (cause as Error).message, cause)
     }
   }
 
@@ -208,28 +247,23 @@ export class ValueCoder<Value> {
     }
   }
 
-  /** Runs the schema on a value that was read from `bytes`. */
-  async checked(key: Key, value: unknown, deadline: Deadline, bytes: Uint8Array): Promise<Value> {
+  /** Runs the schema on a value that was read from `bytes`. With `mayBeInvalid`, one that it refuses gives INVALID. */
+  async checked(
+    key: Key,
+    value: unknown,
+    deadline: Deadline,
+    bytes: Uint8Array,
+    mayBeInvalid = false,
+  ): Promise<Value> {
     if (this.schema === undefined) return value as Value
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
-    if (checked.issues === undefined) {
-      try {
-        this.#noteRead(key, bytes, value, checked.value)
-      } catch {
-        // The output cannot be compared, as when its `toJSON` throws. That fails no read.
-      }
-      return checked.value
-    }
+    if (checked.issues === undefined) return checked.value
+    if (mayBeInvalid) return INVALID as Value
     throw new CodecError(
       `${this.nameOf(key)} holds a value that the schema refuses: ${issueText(checked)}`,
       bytes.slice(),
       checked.issues,
     )
-  }
-
-  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown): void {
-    if (conversions(input, output).length > 0)
-      ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }
 
   nameOf(key: Key): string {

@@ -102,6 +102,12 @@ export const ERRORS = {
     mayBeWritten: false,
     sentence: 'This key has had a write with the same operation and other content; nothing was written.',
   },
+  TRANSACTION_CONFLICT: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The transaction was aborted: send it again under a new operation; nothing was written.',
+  },
   // Not 503: the node is healthy, so proxies must not avoid it, and no alert counts this.
   FALLBACK_NEEDED: {
     status: 409,
@@ -150,7 +156,7 @@ export const ERRORS = {
     status: 414,
     retry: false,
     mayBeWritten: false,
-    sentence: 'The path is longer than any key can be.',
+    sentence: 'The URL is longer than any key or listing needs.',
   },
   EXPECTATION_FAILED: {
     status: 417,
@@ -236,7 +242,7 @@ export const ERRORS = {
     status: 500,
     retry: false,
     mayBeWritten: true,
-    sentence: 'A bug; it was logged with this request id.',
+    sentence: 'A bug in Rotunda; a node has logged it.',
   },
 } as const satisfies Record<string, ErrorKind>
 
@@ -248,24 +254,22 @@ export const REASONS = {
   'no-such-token': 'No token has the name or id that was to be revoked.',
   'no-certificate': 'The node requires a client certificate, and got none.',
   'certificate-refused': "The client's certificate is invalid, or has no scopes.",
+  forwarded: 'A proxy has forwarded the request to a node that is open only because it listens on loopback.',
   'connection-lost':
     'The node passed the write on and lost that connection. More time would not have helped.',
   'still-moving': 'A change of the cluster must wait for the partitions of an earlier one.',
+  'plan-outdated': 'The cluster has changed since the plan whose `basis` was given. Ask for a new plan.',
   'needs-force':
     'A removal could lose data, or a change does not fit on the disks. It is only done with `force`.',
   'last-copy':
     'A removal would leave partitions without a copy within reach. It is only done with `loseData`.',
+  'one-copy': 'A leave would keep each key on one disk only. It is only done with `oneCopy`.',
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'no-index': 'No member that answered has an index on this field.',
   'index-building': 'Too few owners have built the index for a query.',
 } as const
 
-/** No node sends these. They stay in the type, so that programs that name them compile. */
-type RetiredReason =
-  | `${'age' | 'cancel' | 'create' | 'replace' | 'rerun'}-needs-upgrade`
-  | `${'documents' | 'indexes' | 'ranges'}-need-upgrade`
-
-export type ErrorReason = keyof typeof REASONS | RetiredReason
+export type ErrorReason = keyof typeof REASONS
 
 export const NO_SUCH_ROUTE = { reason: 'no-route', message: "Nothing of Rotunda's is at this path." } as const
 

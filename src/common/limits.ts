@@ -8,6 +8,8 @@ const MiB = 1024 * KiB
 
 /** Valid names of members and zones, which appear in logs, metrics and host lists. */
 export const LABEL_PATTERN = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
+export const LABEL_RULE =
+  '1 to 64 letters, digits, dots, hyphens and underscores, the first a letter or digit'
 
 export const limits = {
   /** Bucket length fits one byte in the row key. */
@@ -36,6 +38,19 @@ export const limits = {
   /** The states that a node keeps to skip their keys' next prepare: about 20,000 small ones, each this long at most. */
   streakBytes: 32 * MiB,
   streakMs: 120_000,
+  /** The keys of one transaction, and the bytes of the values that it writes. */
+  transactionKeys: 100,
+  transactionValueBytes: MiB,
+  transactionIdBytes: 16,
+  /** A transaction's record has its values, and the names and attributes of its keys. */
+  transactionRecordBytes: 2 * MiB,
+  /** How long a transaction may be repeated. Its record stays for longer, by twice the time that a request may be under way. */
+  transactionRepeatMs: 600_000,
+  transactionRecordMs: 720_000,
+  /** The keys of all transactions that a node coordinates. They leave other calls half of `requestsInFlight`. */
+  transactionKeysInFlight: 5_000,
+  /** Open records that an owner notes for its sweeper. A listing finds the others. */
+  openTransactions: 100_000,
   /** Requests that wait for locks at one node. Over HTTP they leave half of `clientConnections` to the holders. */
   lockWaiters: 5_000,
   /** The longest timer. A waiter that asks again loses its place, so a wait must be able to outlast any queue. */
@@ -58,8 +73,18 @@ export const limits = {
   repeatClockMarginMs: 250,
   /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
   documentCuts: 32,
-  /** Exact updates that a joined document remembers, at 14 bytes each. The next one leaves only itself. */
+  /** Exact updates that a joined document remembers, at 14 bytes each and their traces. */
   documentUpdates: 8,
+  /** Those that an update keeps of the ones before it. A join needs them only if they all have failed in a row. */
+  documentEarlierUpdates: 2,
+  /** Concurrent changes that a document remembers for naming its expiry. Those with the earliest expiries go. */
+  documentNamings: 8,
+  /** Expiries that a plain value remembers having shortened, and siblings that the record of a touch names. */
+  expiryLineages: 4,
+  /** Roots of updates that a tombstone ends, at 12 bytes each. A delete needs one, or more if it removes siblings. */
+  endedRoots: 16,
+  /** Dropped cells in the trace of an exact update, at about 9 bytes each. With more it has no trace. */
+  documentGhosts: 1_024,
   /** Removed puts that a document remembers, at 9 to 14 bytes each, to take their fields out of concurrent versions. */
   documentPuts: 8,
   /** Creators that the put of an update takes over. They fill half of `seenChars`. */
@@ -74,6 +99,8 @@ export const limits = {
   documentEntries: 4_096,
   /** Changes that share one write. Each is applied in the same turn. */
   changesInWrite: 64,
+  /** Clients of which a node remembers that their update has lost to a rival, over all keys. The oldest give way. */
+  updateRivals: 16_384,
   /** Content type, encoding and meta of one version together. */
   attributesBytes: 8 * KiB,
   /** A context token of 250 actors stays under 8 KiB; the request head can hold several. */
@@ -110,6 +137,8 @@ export const limits = {
   queryTermBytes: 16 * KiB,
   /** The terms of `oneOf`. Each may cost a member one scan for a page. */
   queryTerms: 100,
+  /** The keys of a part of a group that a query sorts itself, for each page. */
+  queryPartKeys: 10_000,
   /** One step of a build or a sweep, and the rows and entries at which a build's ends early. */
   indexStepKeys: 1_024,
   indexStepBytes: 2 * MiB,
@@ -150,6 +179,8 @@ export const limits = {
   tokenCacheEntries: 1_024,
   /** A connection string that the command makes. It holds a few CAs, and fits a variable on Windows. */
   connectionStringBytes: 16 * KiB,
+  /** The members that it names. A client learns the others from any that answers. */
+  connectionStringAddresses: 5,
   /** Scopes per token, each with a prefix. */
   tokenScopes: 16,
   tokenNameBytes: 64,
@@ -565,7 +596,7 @@ export const limits = {
   hearMembersMs: 2_000,
   /** The same beside members that may run an unsupported release. The first one takes no TLS, so it must call: every 5 s. */
   hearUnsupportedMs: 6_000,
-  /** Requests wait during this much of a restart within the process. It covers `hearMembersMs`. */
+  /** Reads wait during this much of a restart within the process. It covers `hearMembersMs`. */
   restartHoldMs: 3_000,
   /** Such a request is refused when it has only this long left, so that its client can still ask another node. */
   restartReserveMs: 1_000,
@@ -666,7 +697,7 @@ export const limits = {
   windows: 20_000,
   /** Those of one subject of narrow tokens: enough for the lists in a user's tabs. */
   subjectWindows: 256,
-  /** The keys of one live window. A change moves up to that many in an array. */
+  /** The keys of one live window. */
   windowKeys: 100_000,
   /** The keys of all live windows, and the values that their clients have not taken yet. */
   windowBytes: 256 * MiB,
@@ -732,6 +763,8 @@ export const limits = {
   storePartBytes: MiB / 4,
   /** A larger entry is not stored: each request would move it between the cluster and the application. */
   storeEntryBytes: 32 * MiB,
+  /** Deleted fields whose names a session keeps. Beyond them, a field that a parallel request has added earlier may be lost. */
+  sessionDeletedFields: 32,
   /** Calls of one store that wait for earlier calls of their keys. */
   storeWaitingCalls: 100_000,
   /** Windows whose end a rate limit's store remembers. A refund in another one costs a read more. */

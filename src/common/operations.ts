@@ -5,11 +5,24 @@
 
 export interface OperationEntry {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What its URL names: one value, an atomic key, a lock, the keys of a bucket, the clearing of a bucket, all buckets, narrow tokens, or indexes. */
-  readonly path: 'value' | 'atomic' | 'lock' | 'keys' | 'clear' | 'buckets' | 'narrow' | 'index' | 'indexes'
+  /** What its URL names: one value, an atomic key, a lock, the keys of a bucket, the clearing of a bucket, all buckets, narrow tokens, indexes, or transactions. */
+  readonly path:
+    | 'value'
+    | 'atomic'
+    | 'lock'
+    | 'keys'
+    | 'clear'
+    | 'buckets'
+    | 'narrow'
+    | 'index'
+    | 'indexes'
+    | 'transactions'
   readonly scope: 'status' | 'read' | 'write' | 'admin'
-  /** The keys that it reaches: that of `key`, or those of `prefix`, `start` and `end`. Without this, narrow tokens are refused. */
-  readonly keys?: 'key' | 'range'
+  /**
+   * The keys that it reaches: that of `key`, those of `prefix`, `start` and `end`, or those in its lists, for each of
+   * which the handler checks the scope. Without this, narrow tokens are refused.
+   */
+  readonly keys?: 'key' | 'range' | 'lists'
   /** A failure then says whether something may have been written. */
   readonly writes: boolean
   /** Query parameters over HTTP, and fields of the same names over WebSocket. */
@@ -20,7 +33,7 @@ const ATOMIC_WRITE = { path: 'atomic', scope: 'write', keys: 'key', writes: true
 const ATOMIC_PUT = {
   ...ATOMIC_WRITE,
   method: 'PUT',
-  parameters: ['timeout', 'ttl', 'expiresAt'],
+  parameters: ['timeout', 'ttl', 'expiresAt', 'age'],
 } as const
 const LOCK_WRITE = {
   path: 'lock',
@@ -51,6 +64,7 @@ const OF_RANGE = [
   'from',
   'below',
   'startsWith',
+  'aside',
 ] as const
 
 export const OPERATIONS = {
@@ -133,7 +147,7 @@ export const OPERATIONS = {
     scope: 'read',
     keys: 'range',
     writes: false,
-    parameters: [...OF_RANGE, 'initial'],
+    parameters: [...OF_RANGE, 'initial', 'page'],
   },
   'index.create': { ...INDEX_CHANGE, method: 'PUT' },
   'index.drop': { ...INDEX_CHANGE, method: 'DELETE' },
@@ -168,6 +182,15 @@ export const OPERATIONS = {
     ...ATOMIC_WRITE,
     method: 'POST',
     parameters: ['increment', 'ttl', 'timeout'],
+  },
+  /** Over HTTP its lists are those of a JSON body. Without writes it is a read. */
+  transaction: {
+    method: 'POST',
+    path: 'transactions',
+    scope: 'write',
+    keys: 'lists',
+    writes: true,
+    parameters: ['timeout', 'age'],
   },
   'lock.acquire': {
     ...LOCK_WRITE,
@@ -207,8 +230,8 @@ export function operationNamed(name: unknown): OperationEntry | undefined {
     : undefined
 }
 
-/** True if a request with these fields is about atomic keys, which locks are too. */
+/** True if a request with these fields is about atomic keys, as those of locks and transactions are. */
 export function isAtomicRequest({ op, atomic }: Readonly<Record<string, unknown>>): boolean {
   const path = operationNamed(op)?.path
-  return atomic === true || path === 'atomic' || path === 'lock'
+  return atomic === true || path === 'atomic' || path === 'lock' || path === 'transactions'
 }

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { LABEL_PATTERN, limits } from '../common/limits.js'
+import { LABEL_PATTERN, LABEL_RULE, limits } from '../common/limits.js'
 import { isConnectionString } from '../common/network/connection-string.js'
 import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
@@ -229,9 +229,7 @@ const LABEL = new RegExp(LABEL_PATTERN)
 
 /** A name, such as a node's. */
 export function label(text: string): string {
-  return LABEL.test(text)
-    ? text
-    : wants('1 to 64 letters, digits, dots, hyphens and underscores, the first a letter or digit', text)
+  return LABEL.test(text) ? text : wants(LABEL_RULE, text)
 }
 
 /** As in `rotunda zone`, it may have spaces and any letters. */

@@ -233,7 +233,7 @@ export const SETTINGS = {
   replace: {
     flag: 'replace',
     shape: 'MEMBER',
-    help: 'Take the place of this dead member.',
+    help: 'Take the place of this dead member, also under its name on another host. Give it for one start only.',
     parse: memberName,
   },
   awaitMembers: {
@@ -329,7 +329,7 @@ export const SETTINGS = {
   cacheBytes: {
     flag: 'cache-bytes',
     shape: 'SIZE',
-    help: 'Memory for caching rows. The cache of listed ranges takes a sixteenth more.',
+    help: 'Memory for caching rows. The cache of listed ranges takes up to a fifth more.',
     parse: bytes(0, 1024 ** 4),
     without: 'an eighth of the memory of the machine or container, less below 1 GiB',
   },
@@ -564,9 +564,8 @@ export const SETTINGS = {
   replaceValue: {
     flag: 'replace',
     longName: 'replace-value',
-    help: 'Replace the current value, without a context.',
+    help: 'Replace the current value. --replace=false stores a sibling beside it. Default: on without --context.',
     parse: toggle,
-    fallback: 'false',
   },
   ttl: {
     flag: 'ttl',
@@ -685,7 +684,7 @@ export const SETTINGS = {
   index: {
     flag: 'index',
     shape: 'FIELD',
-    help: 'Query the index on this field.',
+    help: 'Query the index on this field, or on several: city,status.',
     parse: (text: string) => text,
   },
   grouped: {
@@ -697,7 +696,7 @@ export const SETTINGS = {
   equals: {
     flag: 'equals',
     shape: 'JSON',
-    help: 'Only keys whose indexed field has this term.',
+    help: 'Only keys whose indexed field has this term, or whose first fields have those of this array.',
     parse: (text: string) => text,
   },
   oneOf: {
@@ -734,6 +733,18 @@ export const SETTINGS = {
   atomic: {
     flag: 'atomic',
     help: 'Atomic keys instead of plain ones.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  plain: {
+    flag: 'plain',
+    help: 'Plain keys are meant, also where only atomic keys are found.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  dropExpiry: {
+    flag: 'drop-expiry',
+    help: 'Leave out when values expire. A directory cannot hold that.',
     parse: toggle,
     fallback: 'false',
   },
@@ -828,7 +839,7 @@ export const SETTINGS = {
   timeZone: {
     flag: 'time-zone',
     shape: 'NAME',
-    help: 'The zone of times that name none, such as UTC, Europe/Berlin or +02:00.',
+    help: 'The zone of days, and of times that name none, such as UTC, Europe/Berlin or +02:00.',
     parse: timeZone,
   },
   repeatedHour: {
@@ -999,9 +1010,21 @@ export const SETTINGS = {
     help: 'Only the keys of this bucket.',
     parse: bucketName,
   },
+  allBuckets: {
+    flag: 'all-buckets',
+    help: 'With --overwrite: take every bucket back, instead of one.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  allowTorn: {
+    flag: 'allow-torn',
+    help: 'Restore only some atomic keys, although that may leave parts of transactions.',
+    parse: toggle,
+    fallback: 'false',
+  },
   overwrite: {
     flag: 'overwrite',
-    help: 'Make the keys read as in the backup, whatever was written or deleted since. Needs --bucket.',
+    help: 'Make the keys read as in the backup, whatever was written or deleted since. Needs --bucket or --all-buckets.',
     parse: toggle,
     fallback: 'false',
   },
@@ -1031,7 +1054,7 @@ export const SETTINGS = {
   },
   prune: {
     flag: 'prune',
-    help: 'With --overwrite: also delete the keys that the backup lacks, unless they were written after the restore began.',
+    help: 'With --overwrite: also delete the keys that the backup lacks, unless they were written after the restore began. With --all-buckets no atomic key is spared.',
     parse: toggle,
     fallback: 'false',
   },
@@ -1078,12 +1101,25 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  oneCopy: {
+    flag: 'one-copy',
+    help: 'Go ahead although a single member remains, so that each write is on one disk only.',
+    parse: toggle,
+    fallback: 'false',
+  },
   forceFit: {
     flag: 'force',
     longName: 'force-fit',
     help: 'Begin even if a member lacks the room for what it would receive. The move then stands still until there is room.',
     parse: toggle,
     fallback: 'false',
+  },
+  basis: {
+    flag: 'basis',
+    shape: 'DIGEST',
+    help: 'Refuse the change if the cluster has changed since "rotunda ring plan" printed this digest.',
+    parse: headerText,
+    without: 'the change is made whatever the cluster is like',
   },
   cancel: {
     flag: 'cancel',
@@ -1179,8 +1215,8 @@ export interface Invocation {
   readonly ofString?: { readonly token: string | undefined; readonly ca: string | undefined }
   /** A setting as it was typed. Empty if it was not given. */
   texts(key: SettingKey): readonly string[]
-  /** The same command line, with the configuration file as it is now. Throws UsageError. */
-  resolveAgain(): Invocation
+  /** The same command line, or the one that is given, with the configuration file as it is now. Throws UsageError. */
+  resolveAgain(command?: string, args?: readonly string[]): Invocation
 }
 
 export const settingKeys = Object.keys(SETTINGS) as SettingKey[]

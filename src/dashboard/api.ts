@@ -2,8 +2,6 @@
 
 const TIMEOUT_MS = 5_000
 const SESSION = 'rotunda-session'
-/** The dashboard of 0.10.0 leaves its token under this key. */
-const OLD_TOKEN = 'rotunda-token'
 /** Browsers round their clocks. */
 const CLOCK_SLACK_MS = 200
 const EVENT_STREAM = 'text/event-stream'
@@ -13,11 +11,13 @@ const NO_NODE = 'the server there is not a Rotunda node'
 export class ApiError extends Error {
   readonly code: string
   readonly status: number
+  readonly reason: string | undefined
 
-  constructor(status: number, code: string, message: string) {
+  constructor(status: number, code: string, message: string, reason?: string) {
     super(message)
     this.status = status
     this.code = code
+    this.reason = reason
   }
 }
 
@@ -28,6 +28,13 @@ export function needsOtherToken(error: Error): boolean {
 
 /** The node did not answer, or the answer did not come from a node. */
 export class NoAnswerError extends Error {}
+
+/** True unless the request is known to have changed nothing. A proxy's own 502 or 504 does not tell. */
+export function mayBeDone(error: Error): boolean {
+  return (
+    !(error instanceof ApiError) || (error.status >= 500 && ['', 'TIMEOUT', 'INTERNAL'].includes(error.code))
+  )
+}
 
 interface RequestOptions {
   readonly method?: 'GET' | 'POST'
@@ -56,7 +63,7 @@ export function bequeathToken(mayBeReload: boolean): void {
 
 function inheritedToken(): string | undefined {
   const [leftMs, entries, text] = sessionStorage.getItem(SESSION)?.split(' ') ?? []
-  for (const key of [SESSION, OLD_TOKEN]) sessionStorage.removeItem(key)
+  sessionStorage.removeItem(SESSION)
   // A document is left only after the next has begun to load.
   const isNext = Number(leftMs) >= Date.now() - performance.now() - CLOCK_SLACK_MS
   // While the node restarts, the browser's error page comes between. Unlike a visit elsewhere, it adds no entry.
@@ -129,8 +136,8 @@ function noAnswer(error: Error): never {
 
 function parseApiError(status: number, text: string): ApiError {
   try {
-    const { error } = JSON.parse(text) as { error: { code: string; message: string } }
-    return new ApiError(status, error.code, error.message)
+    const { error } = JSON.parse(text) as { error: { code: string; message: string; reason?: string } }
+    return new ApiError(status, error.code, error.message, error.reason)
   } catch {
     // The answer came from a proxy.
     return new ApiError(status, '', `${status} without a reason`)

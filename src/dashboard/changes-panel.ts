@@ -9,10 +9,17 @@ import { zoneCopiesText } from '../common/status/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { currentMembers } from '../diagnostics/members.js'
 import { lossText, majorityLossForecast, wayBackText } from '../diagnostics/storage/losses.js'
-import { ask } from './api.js'
+import { ApiError, ask, mayBeDone } from './api.js'
+import { mayAdminister } from './data/keys.js'
 import { button, type Child, columnHead, html, refusal, submitted } from './dom.js'
 import { Form } from './form.js'
 import { joinSteps } from './join-steps.js'
+
+/** How long the node may take for a change, and how much longer its answer may. */
+const CHANGE_MS = 30_000
+const ANSWER_MS = 5_000
+
+const NO_CONSENT = { loseData: '', oneCopy: '' }
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -101,14 +108,15 @@ function planOf({ kind }: Change, values: Values): Promise<PlanJson> {
 }
 
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
-async function make(
-  { kind }: Change,
-  values: Values,
-  loseData?: true,
-): Promise<Extract<Shown, { is: 'told' }>> {
-  const request = { method: 'POST', body: JSON.stringify({ ...values, loseData }) } as const
+async function make({ change, values, plan: { basis } }: Planned, consent: object): Promise<Told> {
+  const request = {
+    method: 'POST',
+    query: { timeout: CHANGE_MS },
+    withinMs: CHANGE_MS + ANSWER_MS,
+    body: JSON.stringify({ ...values, ...consent, basis }),
+  } as const
   const { loss, warning } = await ask<Pick<PlanJson, 'loss'> & { warning?: string }>(
-    `v1/cluster/${kind}`,
+    `v1/cluster/${change.kind}`,
     request,
   )
   const name = `${values.member}`
@@ -119,15 +127,33 @@ async function make(
   return { is: 'told', mood: 'done', text }
 }
 
-type Shown =
-  | undefined
-  | {
-      readonly is: 'told'
-      readonly mood: 'refused' | 'done' | 'note'
-      readonly text: string
-      readonly newNode?: Values | undefined
-    }
-  | { readonly is: 'planned'; readonly change: Change; readonly values: Values; readonly plan: PlanJson }
+interface Told {
+  readonly is: 'told'
+  readonly mood: 'refused' | 'done' | 'note'
+  readonly text: string
+  readonly newNode?: Values | undefined
+}
+
+interface Planned {
+  readonly is: 'planned'
+  readonly change: Change
+  readonly values: Values
+  readonly plan: PlanJson
+  /** It was confirmed, and may have been made. */
+  readonly isOpen?: true
+}
+
+/** `notice` says what came of the last confirmation, if that leaves something to decide. */
+type Shown = ((Told | Planned) & { readonly notice?: string | undefined }) | undefined
+
+const OUTDATED =
+  'The cluster has changed since the plan that you confirmed, so nothing was done. This is how it is now:'
+const OUTDATED_SINCE_TRY =
+  'The cluster has changed since that plan, probably by your first confirmation. This one did nothing. If you made the change now:'
+
+function unknownText({ message }: Error): string {
+  return `It is not known whether this change was made: ${message.replace(/\.$/, '')}. Look at the members above, or confirm again: it is not made twice.`
+}
 
 export class ChangesPanel {
   readonly #changed: () => void
@@ -136,7 +162,7 @@ export class ChangesPanel {
   /** Any change of the form removes it. */
   #shown: Shown
   /** It holds only for the plan that is shown. */
-  readonly #consent = new Form({ loseData: '' }, () => this.#changed())
+  readonly #consent = new Form(NO_CONSENT, () => this.#changed())
 
   constructor(changed: () => void) {
     this.#changed = changed
@@ -160,7 +186,12 @@ export class ChangesPanel {
     return [
       html('h2', {}, 'Change the cluster'),
       this.#form(cluster),
-      html('div', { class: 'planned stack', 'aria-live': 'polite' }, this.#result(cluster)),
+      html(
+        'div',
+        { class: 'planned stack', 'aria-live': 'polite' },
+        this.#shown?.notice && html('p', { class: 'notice is-soon', role: 'alert' }, this.#shown.notice),
+        this.#result(cluster),
+      ),
     ]
   }
 
@@ -216,54 +247,74 @@ export class ChangesPanel {
           `${count(plan.moving, 'partition')} ${plan.moving === 1 ? 'is' : 'are'} already moving; this plan starts from their new owners.`,
         ),
       shares(plan),
-      plan.loss !== undefined && this.#consent.checkbox('loseData', 'Give up these keys'),
-      change.does !== undefined &&
-        html(
-          'div',
-          { class: 'row' },
-          button(
-            change.does(values),
-            () => void this.#make(change, values),
-            isForEver(change) || plan.n.after < plan.n.before ? 'danger' : 'main',
-          ),
-          button('Change nothing', () => this.#show(undefined)),
-        ),
+      ...this.#confirmation(shown),
       ...(change.newNode ? commands(change.newNode(values), cluster) : []),
     ]
   }
 
-  async #plan(): Promise<void> {
+  #confirmation(planned: Planned): Child[] {
+    const { change, values, plan, isOpen } = planned
+    if (change.does === undefined) return []
+    if (!mayAdminister())
+      return [
+        html('p', { class: 'note' }, 'To make this change, sign in with a token that has the scope admin.'),
+      ]
+    const staying = plan.members.filter(({ after }) => after !== null).length
+    const leavesOneCopy = change.kind === 'leave' && staying === 1 && plan.n.before > 1
+    const style = isForEver(change) || leavesOneCopy || plan.n.after < plan.n.before ? 'danger' : 'main'
+    return [
+      plan.loss !== undefined && this.#consent.checkbox('loseData', 'Give up these keys'),
+      leavesOneCopy && this.#consent.checkbox('oneCopy', 'Keep each key on one disk only'),
+      html(
+        'div',
+        { class: 'row' },
+        button(change.does(values), () => void this.#make(planned), style),
+        button(isOpen ? 'Close' : 'Change nothing', () => this.#show(undefined)),
+      ),
+    ]
+  }
+
+  async #plan(notice?: string): Promise<void> {
     const [change, typed] = [this.#change, this.#fields.values]
     const values = valuesOf(change, typed)
     this.#show(undefined)
     const shown = await planOf(change, values).then(
-      (plan): Shown => ({ is: 'planned', change, values, plan }),
-      (error: Error): Shown => ({ is: 'told', mood: 'refused', text: error.message }),
+      (plan): Shown => ({ is: 'planned', change, values, plan, notice }),
+      (error: Error): Shown => ({ is: 'told', mood: 'refused', text: error.message, notice }),
     )
     if (typed === this.#fields.values) this.#show(shown)
   }
 
-  async #make(change: Change, values: Values): Promise<void> {
-    const loseData = this.#consent.values.loseData !== '' || undefined
+  async #make(planned: Planned): Promise<void> {
+    const [{ change, values, isOpen }, typed] = [planned, this.#fields.values]
+    const given = Object.entries(this.#consent.values).filter(([, box]) => box !== '')
+    const consent = Object.fromEntries(given.map(([name]) => [name, true]))
     this.#show({ is: 'told', mood: 'note', text: 'Recording …' })
-    await make(change, values, loseData).then(
-      (told) => this.#show({ ...told, newNode: change.newNode?.(values) }),
-      (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
-    )
+    try {
+      this.#show({ ...(await make(planned, consent)), newNode: change.newNode?.(values) })
+    } catch (thrown) {
+      const error = thrown as Error
+      if (mayBeDone(error)) this.#show({ ...planned, isOpen: true, notice: unknownText(error) })
+      else if (error instanceof ApiError && error.reason === 'plan-outdated' && typed === this.#fields.values)
+        await this.#plan(isOpen ? OUTDATED_SINCE_TRY : OUTDATED)
+      // The refusal of a repeat says nothing about the first attempt.
+      else if (isOpen) this.#show({ ...planned, notice: unknownText(error) })
+      else this.#show({ is: 'told', mood: 'refused', text: error.message })
+    }
   }
 
   #show(shown: Shown): void {
     this.#shown = shown
-    this.#consent.fill({ loseData: '' })
+    this.#consent.fill(NO_CONSENT)
     this.#changed()
   }
 }
 
 function commands(flags: Values, cluster: ClusterJson): Node[] {
-  return joinSteps(flags, cluster).flatMap(([words, command]) => [
-    html('p', {}, words),
-    html('p', { class: 'command' }, command),
-  ])
+  // A plan takes several names, and a node one.
+  const names = new Set(`${flags.name}`.split(','))
+  const steps = [...names].flatMap((name) => joinSteps({ ...flags, name }, cluster))
+  return steps.flatMap(([words, command]) => [html('p', {}, words), html('p', { class: 'command' }, command)])
 }
 
 function isForEver({ kind }: Change): boolean {

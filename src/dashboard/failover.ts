@@ -17,9 +17,13 @@ type Found = 'looking' | 'nobody' | MemberJson
 export class Failover {
   readonly #changed: () => void
   #found: Found | undefined
-  /** When to search again, if no member that was last seen up has answered. */
+  /** When to search again, since members come and go meanwhile. */
   #retryMs = Number.POSITIVE_INFINITY
   #leaving: ReturnType<typeof setTimeout> | undefined
+  /** The user has cancelled the redirect, or was busy. */
+  #stays = false
+  /** The other members, as last seen. */
+  #members: readonly MemberJson[] = []
 
   constructor(changed: () => void) {
     this.#changed = changed
@@ -27,11 +31,11 @@ export class Failover {
 
   /** Called whenever the page is drawn. */
   consider({ isLost, cluster }: Snapshot): void {
-    if (!isLost) this.#forget()
-    else if (this.#found === undefined || performance.now() >= this.#retryMs)
-      this.#search(
-        currentMembers(cluster.members).filter(({ id, address }) => id !== cluster.self && address !== ''),
-      )
+    if (!isLost) return this.#forget()
+    this.#members = currentMembers(cluster.members).filter(
+      ({ id, address }) => id !== cluster.self && address !== '',
+    )
+    if (this.#found === undefined || performance.now() >= this.#retryMs) void this.#search()
   }
 
   /** The failover notice and its buttons. */
@@ -42,6 +46,8 @@ export class Failover {
     if (found === 'nobody')
       return [
         'The data shown is from that time, and no other member answers this browser. The dashboard resumes when one is back.',
+        this.#members.some(({ tls }) => tls) &&
+          ' If they run, this browser may not trust their certificates: add the cluster’s CA to it.',
       ]
     const again = token.value === undefined ? '' : ' It will ask for your token again.'
     const isLeaving = this.#leaving !== undefined
@@ -61,37 +67,63 @@ export class Failover {
     ]
   }
 
-  async #search(members: readonly MemberJson[]): Promise<void> {
+  async #search(): Promise<void> {
     this.#found ??= 'looking'
     this.#retryMs = Number.POSITIVE_INFINITY
-    const first = (some: readonly MemberJson[]) => Promise.any(some.map(answers)).catch(() => undefined)
-    const answering = await first(members.filter(wasUp))
-    // The address of one that was down may be another server's by now, so the user decides whether to go there.
-    const found = answering ?? (await first(members.filter((member) => !wasUp(member))))
-    if (this.#found === undefined || wasUp(this.#found)) return
-    this.#retryMs = answering ? Number.POSITIVE_INFINITY : performance.now() + TIMEOUT_MS
-    this.#found = found ?? 'nobody'
-    if (answering !== undefined && !isInUse())
-      this.#leaving = setTimeout(() => {
-        if (isInUse()) this.#stay()
-        else {
-          signOut()
-          location.assign(urlOf(answering) + location.hash)
-        }
-      }, LEAVE_MS)
+    const found = await this.#answering()
+    if (this.#found === undefined) return
+    this.#retryMs = performance.now() + TIMEOUT_MS
+    this.#found = found
+    this.#stays ||= wasUp(found) && isInUse()
+    if (wasUp(found) && !this.#stays) this.#leaving ??= setTimeout(() => void this.#leave(), LEAVE_MS)
+    else this.#cancel()
     this.#changed()
   }
 
-  #stay(): void {
+  /** The one that is offered already comes first, so that the offer does not change without need. */
+  async #answering(): Promise<Found> {
+    const [members, { id }] = [this.#members, typeof this.#found === 'object' ? this.#found : { id: '' }]
+    const first = (some: readonly MemberJson[]) => Promise.any(some.map(answers)).catch(() => undefined)
+    const up = members.filter(wasUp)
+    return (
+      (await first(up.filter((one) => one.id === id))) ??
+      (await first(up.filter((one) => one.id !== id))) ??
+      // The address of one that was down may be another server's by now, so the user decides whether to go there.
+      (await first(members.filter((member) => !wasUp(member)))) ??
+      'nobody'
+    )
+  }
+
+  /** It asks once more, because the browser's error page has no way back to a living member. */
+  async #leave(): Promise<void> {
+    const leaving = this.#leaving
+    const found = await this.#answering()
+    if (this.#leaving !== leaving) return
+    if (isInUse()) return this.#stay()
+    if (typeof found === 'string' || !wasUp(found)) {
+      this.#found = found
+      this.#cancel()
+      return this.#changed()
+    }
+    signOut()
+    location.assign(urlOf(found) + location.hash)
+  }
+
+  #cancel(): void {
     clearTimeout(this.#leaving)
     this.#leaving = undefined
+  }
+
+  #stay(): void {
+    this.#cancel()
+    this.#stays = true
     this.#changed()
   }
 
   #forget(): void {
-    clearTimeout(this.#leaving)
-    this.#leaving = undefined
+    this.#cancel()
     this.#found = undefined
+    this.#stays = false
   }
 }
 

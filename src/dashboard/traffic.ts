@@ -22,7 +22,7 @@ export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyReques
     reads: sum(({ reads }) => reads),
     writes: sum(({ writes }) => writes),
     failures: sum(({ failures }) => failures),
-    inTime: sum(({ inTime = 0 }) => inTime),
+    inTime: sum(({ inTime }) => inTime),
     versions: NO_READS.map((_, index) => sum(({ versions }) => versions[index]!)),
     limitsSeconds,
     counts: all[0]!.counts.map((_, index) => sum(({ counts }) => counts[index]!)),

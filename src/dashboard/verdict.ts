@@ -2,12 +2,12 @@
 
 import { hostName } from '../common/core-names.js'
 import type { ClusterJson, RingJson } from '../common/status/cluster-json.js'
+import { joinNames } from '../common/status/wording.js'
 import { count } from '../diagnostics/amounts.js'
 import { withoutNewcomers } from '../diagnostics/cluster/reachability.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { blockingDisks } from '../diagnostics/jobs/rebalance.js'
 import { failedRequests } from '../diagnostics/load/requests.js'
-import { joinNames } from '../diagnostics/members.js'
 import { impairmentsOf, isMajority, SLOWING } from '../diagnostics/quorums/impairments.js'
 import type { Survey, SurveyedMember } from '../diagnostics/survey.js'
 

@@ -1,6 +1,7 @@
 /** Formats sizes, durations and counts. */
 
 export { bytesText } from '../common/encoding/bytes-text.js'
+export { count } from '../common/status/wording.js'
 
 export function duration(seconds: number): string {
   const whole = Math.max(1, Math.round(seconds))
@@ -13,9 +14,4 @@ const DAY_SECONDS = 86_400
 /** As `duration`, but in days from two days on. */
 export function longDuration(seconds: number): string {
   return seconds < 2 * DAY_SECONDS ? duration(seconds) : `${Math.floor(seconds / DAY_SECONDS)} days`
-}
-
-/** `1 partition`, `2 partitions`. */
-export function count(number: number, what: string): string {
-  return `${number} ${what}${number === 1 ? '' : 's'}`
 }

@@ -2,6 +2,7 @@
 
 import { hostName } from '../common/core-names.js'
 import { BACKLOGS } from '../common/status/terms.js'
+import { joinNames } from '../common/status/wording.js'
 import {
   addresses,
   builds,
@@ -14,6 +15,7 @@ import {
   secrets,
 } from './cluster/configuration.js'
 import { clones, splitCluster, unmergedWrites } from './cluster/identity.js'
+import { keys } from './cluster/keys.js'
 import {
   away,
   cutOff,
@@ -46,8 +48,8 @@ import {
   slowDisk,
   unmeasuredDisk,
 } from './load/resources.js'
-import { joinNames } from './members.js'
 import { atomicKeys } from './quorums/atomic-keys.js'
+import { stuckTransactions } from './quorums/transactions.js'
 import { overdueBackup } from './storage/backups.js'
 import { expiry } from './storage/expiry.js'
 import { largeGroups, ungroupedBuckets } from './storage/groups.js'
@@ -76,13 +78,13 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   restarts: [restartLoops],
   disks: [freeSpace, disk, slowDisk, unmeasuredDisk, compaction, lateScrub],
   requests: [failingListings, unansweredRequests, floodingCallers, shortages, hotSpots, failingClients],
-  'atomic keys': [atomicKeys],
+  'atomic keys': [atomicKeys, stuckTransactions],
   'lost data': [lostData, lostMajority, unmergedWrites, unsyncedWrites],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],
   certificates: [certificates, clientAuthorities],
-  access: [exposure, expiringTokens, tokenMistakes],
+  access: [exposure, keys, expiringTokens, tokenMistakes],
   'links between nodes': [links],
   clocks: [clocks],
   addresses: [addresses, duplicateNames, refusedNodes],
@@ -135,6 +137,7 @@ const EFFECTS = new Set([
   failingListings,
   failingClients,
   atomicKeys,
+  stuckTransactions,
   stalledJobs,
   hints,
   tombstoneGc,

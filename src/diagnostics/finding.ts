@@ -1,5 +1,6 @@
 import type { ConditionJson } from '../common/status/cluster-json.js'
-import { isUp, joinNames, processesByHost } from './members.js'
+import { joinNames } from '../common/status/wording.js'
+import { isUp, processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 
 /**

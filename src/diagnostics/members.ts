@@ -65,11 +65,6 @@ export function sharedAddresses(
     .map(([address, names]) => ({ address, names }))
 }
 
-/** "n1", "n1 and n2", "n1, n2 and n3". */
-export function joinNames(names: readonly string[]): string {
-  return names.length < 2 ? names.join() : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
-}
-
 /** "n1 (unreachable)": a member that background work waits for. The API calls that reason `away`. */
 export function withReason({ name, reason }: { readonly name: string; readonly reason: string }): string {
   return `${name} (${reason === 'away' ? 'unreachable' : reason})`

@@ -10,6 +10,14 @@ function copyBytes<Value>(value: Value): Value {
   return isBytes(value) ? (Uint8Array.from(value) as Value) : value
 }
 
+/** The same for the lists of a transaction, or of its answer. */
+function copyLists<Message extends Fields>(message: Message): Message {
+  const copyEntry = (entry: Fields) =>
+    Object.fromEntries(Object.entries(entry).map(([name, field]) => [name, copyBytes(field)]))
+  const lists = Object.entries(message).filter(([, field]) => Array.isArray(field)) as [string, Fields[]][]
+  return { ...message, ...Object.fromEntries(lists.map(([name, list]) => [name, list.map(copyEntry)])) }
+}
+
 function copyReply(answer: Fields): Reply {
   const reply = answer as Reply
   if (Array.isArray(reply.entries)) return { ...reply, entries: reply.entries.map(copyReply) }
@@ -57,8 +65,9 @@ export class LocalTargets implements Transport, Target {
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     let isWanted = true
     const given = 'value' in fields ? { ...fields, value: copyBytes(fields.value) } : fields
-    this.#perform(given, (answer) => {
-      const reply = copyReply(answer)
+    const hasLists = fields.op === 'transaction'
+    this.#perform(hasLists ? copyLists(given) : given, (answer) => {
+      const reply = copyReply(hasLists ? copyLists(answer) : answer)
       // Fake timers replace queueMicrotask.
       void Promise.resolve().then(() => {
         if (isWanted) done(reply)

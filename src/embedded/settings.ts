@@ -18,7 +18,7 @@ type Value<Row> = Row extends { repeats: true }
 
 export type NodeSettings = { readonly [Each in Exclude<Key, 'name'>]?: Value<Table[Each]> | undefined } & {
   readonly name: string
-  /** A pino logger, or any object with its four level methods. Default: no logging. */
+  /** A pino logger, or any object with its four level methods. Default: no logging, but a process warning for a bug. */
   readonly log?: Logger | undefined
   /** Gives up a start that waits for other nodes. */
   readonly signal?: AbortSignal | undefined

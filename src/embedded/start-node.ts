@@ -32,7 +32,15 @@ const READY_STEP_MS = 5
 
 const PORT_TRIES = 10
 
-const NO_LOG: Log = { debug() {}, info() {}, warn() {}, error() {} }
+/** The node goes on after a bug, so nobody would learn of it otherwise. */
+const NO_LOG: Log = {
+  debug() {},
+  info() {},
+  warn() {},
+  error(event, fields) {
+    if (event === 'bug') process.emitWarning(String(fields?.error), 'RotundaBug')
+  },
+}
 
 export interface StartOverrides {
   readonly makeNode?: MakeNode
@@ -74,7 +82,7 @@ export class StartedNode {
   bucket<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options: BucketOptions<Value, Input> = {},
-  ): Bucket<Value, Declared<Input>> {
+  ): Bucket<Value, Declared<Input, Value>> {
     return this.#client.bucket(name, options)
   }
 
@@ -86,9 +94,12 @@ export class StartedNode {
   atomic<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options: ValueOptions<Value, Input> = {},
-  ): AtomicBucket<Value, Declared<Input>> {
+  ): AtomicBucket<Value, Declared<Input, Value>> {
     return this.#client.atomic(name, options)
   }
+
+  /** A transaction over buckets of this node's `atomic`. */
+  transaction: Client['transaction'] = (work, options) => this.#client.transaction(work, options)
 
   /** The names of the buckets that hold keys, in byte order. */
   buckets(options: BucketsOptions = {}): AsyncGenerator<string, void, undefined> {

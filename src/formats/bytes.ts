@@ -77,6 +77,11 @@ export class ByteWriter {
     this.#at += this.#buffer.write(value, this.#at, 'utf8')
   }
 
+  /** Drops what was written after the first `length` bytes. */
+  cutTo(length: number): void {
+    this.#at = length
+  }
+
   /** Overwrites four bytes written before. */
   patchU32(at: number, value: number): void {
     this.#buffer.writeUInt32LE(value, at)
@@ -129,6 +134,13 @@ export class ByteReader {
   u8(): number {
     this.#need(1)
     return this.#buffer[this.#at++]!
+  }
+
+  /** Reads the next byte only if it is this one. */
+  skipIf(byte: number): boolean {
+    const isNext = this.left > 0 && this.#buffer[this.#at] === byte
+    if (isNext) this.#at++
+    return isNext
   }
 
   u16(): number {

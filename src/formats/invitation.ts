@@ -16,6 +16,8 @@ export interface Invitation {
 export const CODE_BYTES = 32
 
 const PREFIX = 'rotunda-invitation-'
+/** That of an invitation to a member, which fetches the new keys of a rotation. */
+export const ROTATION_PREFIX = 'rotunda-rotation-'
 const VERSION = 1
 const MOST_ADDRESS_BYTES = 300
 
@@ -45,16 +47,17 @@ export function decodeInvitation(bytes: Uint8Array): Invitation {
   return { address, code, authorities }
 }
 
-export function invitationText(invitation: Invitation): string {
-  return `${PREFIX}${encodeInvitation(invitation).toString('base64url')}`
+export function invitationText(invitation: Invitation, prefix = PREFIX): string {
+  return `${prefix}${encodeInvitation(invitation).toString('base64url')}`
 }
 
 /** Line breaks that a terminal or a mail has added do not count. Throws WireError. */
-export function parseInvitation(text: string): Invitation {
+export function parseInvitation(text: string, prefix = PREFIX): Invitation {
   const word = text.replace(/\s/g, '')
-  if (!word.startsWith(PREFIX)) throw new WireError(`an invitation begins with ${PREFIX}`)
-  const invitation = decodeInvitation(Buffer.from(word.slice(PREFIX.length), 'base64url'))
+  if (!word.startsWith(prefix)) throw new WireError(`an invitation begins with ${prefix}`)
+  const invitation = decodeInvitation(Buffer.from(word.slice(prefix.length), 'base64url'))
   // Node skips characters that are no base64.
-  if (invitationText(invitation) !== word) throw new WireError('the invitation has foreign characters')
+  if (invitationText(invitation, prefix) !== word)
+    throw new WireError('the invitation has foreign characters')
   return invitation
 }

@@ -19,8 +19,9 @@ import {
 import { limits } from '../common/limits.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Log } from '../ports/log.js'
+import { whyConstrained } from './name-constraints.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
-import { canSign, type KeyPair, keyPem, newServerPair } from './x509.js'
+import { canSign, type KeyPair, keyPem, newServerPair, pemCertificates } from './x509.js'
 
 export interface CertificateFiles {
   /** The node's certificate, followed by its intermediate certificates. */
@@ -28,8 +29,10 @@ export interface CertificateFiles {
   readonly key: string
   /** The authorities that sign client certificates. */
   readonly clientAuthorities?: string | undefined
-  /** If given, the two files are a CA's, with which the node issues its certificate for these hosts. */
+  /** If given, the two files are a CA's, with which the node issues its certificate for these hosts. It advertises the first. */
   readonly issuesFor?: readonly string[] | undefined
+  /** Reads the bridge of a rotation (assembly/rotation-file.ts). It is called after each read of the two files. */
+  readonly readBridge?: (() => Promise<string | undefined>) | undefined
 }
 
 /** The bytes of the same files. */
@@ -37,6 +40,7 @@ export interface CertificateBytes {
   readonly certificate: Buffer
   readonly key: Buffer
   readonly clientAuthorities?: Buffer | undefined
+  readonly bridge?: string | undefined
 }
 
 interface Expiry {
@@ -66,8 +70,6 @@ export class CertificateError extends Error {
 /** A chain has a few kilobytes. A system's whole CA bundle, given by mistake, has a quarter of a megabyte. */
 const LONGEST_PEM_BYTES = 128 * 1024
 
-const CERTIFICATES =
-  /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g
 const KEY = /-----BEGIN (?:[A-Z0-9]+ )?PRIVATE KEY-----/
 const ENCRYPTED = /-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m
 
@@ -150,15 +152,46 @@ function issuedPair(files: CertificateFiles, bytes: CertificateBytes, nowMs: num
       `the CA in ${files.certificate} expired on ${day(signer.validTo)}: check this machine's clock, or ${REPLACE_CA}`,
     )
   const validity = { fromMs: nowMs - limits.issuedValidityMs, untilMs: nowMs + limits.issuedValidityMs }
-  const { certificate, key } = newServerPair(authority, hostsToName(files), validity)
+  const path = pathToRoot(signer, all)
+  const wanted = hostsToName(files)
+  // Only the advertised host is a must.
+  const unfit = whyConstrained(path, wanted.slice(0, 1))
+  if (unfit !== undefined) throw new CertificateError(`the CA in ${files.certificate} ${unfit}`)
+  const hosts = wanted.filter((host) => whyConstrained(path, [host]) === undefined)
+  const { certificate, key } = newServerPair(authority, hosts, validity)
+  const bridge = bytes.bridge === undefined ? [] : chainOf('the bridge of the rotation', bytes.bridge, '')
+  const isBridged = bridge[0]?.publicKey.equals(signer.publicKey) === true
   return {
-    chain: [certificate, ...(signer.checkIssued(signer) ? [] : [signer])],
+    chain: [certificate, ...path.filter((one) => !one.checkIssued(one)), ...(isBridged ? bridge : [])],
     key,
     issuer: { signer, all },
   }
 }
 
-const REPLACE_CA = 'replace the CA: docs/operate/tls.md#replace-the-ca'
+/** A CA, and those above it that the file has. */
+function pathToRoot(signer: X509Certificate, all: readonly X509Certificate[]): X509Certificate[] {
+  const others = withoutReplaced(all).filter((one) => one !== signer)
+  const above = signer.checkIssued(signer) ? undefined : others.find((one) => signer.checkIssued(one))
+  return [signer, ...(above === undefined ? [] : pathToRoot(above, others))]
+}
+
+/** Why no CA in this file may sign for the hosts, as a predicate. Undefined if one may. */
+export function whyNoSigner(pem: string, hosts: readonly string[]): string | undefined {
+  const all = pemCertificates(pem).map((one) => new X509Certificate(one))
+  const signers = all.filter(
+    (one) => !all.some((other) => other.subject !== one.subject && other.checkIssued(one)),
+  )
+  const faults = signers.map((signer) => whyConstrained(pathToRoot(signer, all), hosts))
+  return faults.includes(undefined) ? undefined : faults[0]
+}
+
+const REPLACE_CA = 'replace the CA: docs/operate/keys.md'
+
+/** Names a CA in a status: the start of its SHA-256 fingerprint. Of several in PEM, the first counts. */
+export function authorityId(ca: X509Certificate | string): string {
+  const { fingerprint256 } = typeof ca === 'string' ? new X509Certificate(ca) : ca
+  return fingerprint256.replaceAll(':', '').slice(0, 8).toLowerCase()
+}
 
 /** The file has several CAs while one replaces another. The key says which of them signs. Throws CertificateError. */
 function clusterAuthorityOf(
@@ -267,7 +300,7 @@ function pemText(about: string, bytes: Buffer): string {
 }
 
 function chainOf(about: string, text: string, advice: string): X509Certificate[] {
-  const found = text.match(CERTIFICATES) ?? []
+  const found = pemCertificates(text)
   if (found.length === 0)
     throw new CertificateError(
       KEY.test(text) || ENCRYPTED.test(text)
@@ -356,10 +389,16 @@ async function contentsOf(about: string, path: string): Promise<Buffer> {
   }
 }
 
-async function readPair({ certificate, key, issuesFor }: CertificateFiles): Promise<CertificateBytes> {
+async function readPair({
+  certificate,
+  key,
+  issuesFor,
+  readBridge,
+}: CertificateFiles): Promise<CertificateBytes> {
   return {
     certificate: await contentsOf(issuesFor ? 'the CA file' : 'the certificate file', certificate),
     key: await contentsOf('the key file', key),
+    bridge: await readBridge?.(),
   }
 }
 
@@ -451,6 +490,12 @@ export class RenewedCertificate {
     return { ca: all.join(''), caKey: keyPem(key) }
   }
 
+  /** With `tls: auto`: the CA that signs, and then the others of its file. */
+  get authorityIds(): readonly string[] {
+    const { issuer } = this.#inForce
+    return issuer === undefined ? [] : [...new Set([issuer.signer, ...issuer.all].map(authorityId))]
+  }
+
   /** An issued certificate is renewed long before its end, so the CA's end counts, unless renewals have failed. */
   #expiry(nowMs: number): Expiry {
     const { chain, issuer } = this.#inForce
@@ -513,8 +558,9 @@ export class RenewedCertificate {
   }
 
   #take(found: CertificateBytes): void {
-    const { certificate, key, clientAuthorities = NONE } = this.#contents
-    const isSamePair = certificate.equals(found.certificate) && key.equals(found.key)
+    const { certificate, key, bridge, clientAuthorities = NONE } = this.#contents
+    const isSamePair =
+      certificate.equals(found.certificate) && key.equals(found.key) && bridge === found.bridge
     const isSameAuthorities = clientAuthorities.equals(found.clientAuthorities ?? NONE)
     if (isSamePair && isSameAuthorities && !this.#isDue) return
     const kept = { pair: isSamePair, authorities: isSameAuthorities ? this.clientAuthorities : undefined }

@@ -6,12 +6,25 @@
  * `node:fs`. test/house/rules/file-writes.ts lists the code that writes in another way, and why.
  */
 import { randomBytes } from 'node:crypto'
-import { linkSync, lstatSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  fsyncSync,
+  linkSync,
+  lstatSync,
+  openSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  writeFileSync,
+} from 'node:fs'
 import { type FileHandle, open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { syncDirectory, syncDirectoryNow, syncFile, withFile } from './files.js'
 
 type Content = string | Uint8Array
+type Access = Pick<Stats, 'uid' | 'gid' | 'mode'>
 
 /** The ending of a file that is still being written, or that a crash has left. */
 export const PARTIAL = '.partial'
@@ -29,9 +42,9 @@ export async function writeDurably(path: string, content: Content): Promise<void
   }
 }
 
-/** The synchronous variant, for commands and for a node that does not serve yet. */
-export function writeDurablyNow(path: string, content: Content): void {
-  writeAndPlace(path, content, renameSync)
+/** The synchronous variant, for commands and for a node that does not serve yet. The file has its `access` before its name. */
+export function writeDurablyNow(path: string, content: Content, access?: Access): void {
+  writeAndPlace(path, content, renameSync, access)
 }
 
 /** Creates a file. Throws EEXIST if the name is taken, so the first of two processes wins. */
@@ -100,10 +113,16 @@ function uniquePartial(path: string): string {
   return `${path}.${randomBytes(4).toString('hex')}${PARTIAL}`
 }
 
-function writeAndPlace(path: string, content: Content, place: (from: string, to: string) => void): void {
+function writeAndPlace(
+  path: string,
+  content: Content,
+  place: (from: string, to: string) => void,
+  access?: Access,
+): void {
   const partial = uniquePartial(path)
   try {
-    writeFileSync(partial, content, { mode: PRIVATE, flag: 'wx', flush: true })
+    if (access === undefined) writeFileSync(partial, content, { mode: PRIVATE, flag: 'wx', flush: true })
+    else writeWithAccess(partial, content, access)
     place(partial, path)
   } catch (error) {
     // Messages name the file that the user knows.
@@ -112,6 +131,19 @@ function writeAndPlace(path: string, content: Content, place: (from: string, to:
     discard(partial)
   }
   syncDirectoryNow(dirname(path))
+}
+
+/** By descriptor, since the directory's owner could put a link in the place of the name. */
+function writeWithAccess(path: string, content: Content, { uid, gid, mode }: Access): void {
+  const file = openSync(path, 'wx', PRIVATE)
+  try {
+    writeFileSync(file, content)
+    fchownSync(file, uid, gid)
+    fchmodSync(file, mode & 0o777)
+    fsyncSync(file)
+  } finally {
+    closeSync(file)
+  }
 }
 
 /** A link fails if the name is taken. File systems without links get a check and a rename, which can lose a race. */

@@ -28,8 +28,8 @@ export class SecretError extends Error {
 export interface Secret {
   /** The file it was read from. */
   readonly path: string
-  /** The lines of the file, 1 … limits.secrets of them. The first signs, all verify; network and API derive their own keys from them. */
-  readonly keys: readonly string[]
+  /** The lines of the file, 1 … limits.secrets of them. The first signs, all verify; network and API derive their own keys from them. A rotation replaces them. */
+  keys: readonly string[]
   /** Sentences for the log: what is dangerous about this file, though it works. */
   readonly warnings: readonly string[]
   /** This process has made its key, so no running cluster has it. A new file is not enough: it may be a copy. */

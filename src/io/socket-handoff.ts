@@ -11,6 +11,8 @@ export interface HandoffMessage {
   readonly door: 'clients' | 'peers'
   /** Its first bytes. */
   readonly begun: Uint8Array
+  /** By a monotonic clock that all processes share. */
+  readonly sentNs: bigint
 }
 
 /** Private fields of Node's Socket. */
@@ -42,14 +44,14 @@ export class HandoffChannel {
     return performance.now() - sinceMs > HANGS_MS
   }
 
-  take(socket: Socket, message: HandoffMessage): void {
+  take(socket: Socket, message: Omit<HandoffMessage, 'sentNs'>): void {
     const internals = socket as unknown as SocketInternals
     // What comes from now on is for the other process to read.
     internals._handle?.readStop()
     // Otherwise closing this server would wait until the connection ends in the other process.
     internals.server = undefined
     this.#waiting.set(socket, performance.now())
-    this.#to.send(message, socket, () => {
+    this.#to.send({ ...message, sentNs: process.hrtime.bigint() }, socket, () => {
       this.#waiting.delete(socket)
       socket.destroy()
     })
@@ -63,9 +65,9 @@ export class HandoffChannel {
   }
 }
 
-/** Makes a received socket look like one that a local server accepted. */
-export function adoptSocket(socket: Socket, { begun }: HandoffMessage): Socket {
+/** Makes a received socket look like one that a local server accepted. It `hasWaited` if either process hung meanwhile. */
+export function adoptSocket(socket: Socket, { begun, sentNs }: HandoffMessage): Socket {
   socket.allowHalfOpen = true
   socket.unshift(Buffer.from(begun))
-  return socket
+  return Object.assign(socket, { hasWaited: Number(process.hrtime.bigint() - sentNs) / 1e6 > HANGS_MS })
 }

@@ -32,6 +32,7 @@ const OID = {
   keyUsage: '551d0f',
   subjectAltName: '551d11',
   basicConstraints: '551d13',
+  nameConstraints: '551d1e',
   authorityKeyIdentifier: '551d23',
   extendedKeyUsage: '551d25',
   serverAuth: '2b06010505070301',
@@ -39,6 +40,16 @@ const OID = {
 
 const TRUE = der(0x01, Buffer.from([0xff]))
 const EXTENSIONS = 0xa3
+/** The kinds of a GeneralName. */
+export const NAME_TAGS = { dns: 0x82, subject: 0xa4, ip: 0x87 } as const
+
+const CERTIFICATES =
+  /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g
+
+/** The certificates in a PEM file, each with its line end. OpenSSL reads none of two that share a line. */
+export function pemCertificates(text: string): string[] {
+  return (text.match(CERTIFICATES) ?? []).map((pem) => `${pem}\n`)
+}
 
 /** By the type of the signer's key (RFC 5758, 4055 and 8410). */
 const ALGORITHMS: Readonly<Record<string, { readonly id: Buffer; readonly hash: string | null }>> = {
@@ -59,15 +70,25 @@ export function keyPem(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }) as string
 }
 
-/** A self-signed CA. Its default name comes from its key, so that two CAs in one file have different names. */
-export function newAuthority(key: KeyObject, validity: Validity, commonName?: string): X509Certificate {
+/**
+ * A self-signed CA. Its default name comes from its key, so that two CAs in one file have different names.
+ * With `signer` it is the same CA, but signed by that one.
+ */
+export function newAuthority(
+  key: KeyObject,
+  validity: Validity,
+  commonName?: string,
+  signer?: KeyPair,
+): X509Certificate {
   const id = createHash('sha256').update(publicKeyOf(key)).digest().subarray(0, 20)
   const name = nameOf(commonName ?? `Rotunda CA ${id.toString('hex', 0, 4)}`)
-  return signed({ name, key }, { name, key }, validity, [
+  const { subject = name, keyId } = signer ? identityOf(signer.certificate) : {}
+  return signed({ name: subject, key: signer?.key ?? key }, { name, key }, validity, [
     extension(OID.basicConstraints, sequence(TRUE), TRUE),
     // keyCertSign and cRLSign. Peer links show such a certificate itself, for which BoringSSL demands digitalSignature.
     extension(OID.keyUsage, der(0x03, Buffer.from([1, 0x86])), TRUE),
     extension(OID.subjectKeyIdentifier, der(0x04, id)),
+    ...authorityKeyId(keyId),
   ])
 }
 
@@ -76,7 +97,7 @@ export function newServerPair(authority: KeyPair, hosts: readonly string[], vali
   const key = newKey()
   const { subject, keyId } = identityOf(authority.certificate)
   const names = hosts.map((host) =>
-    isIP(host) === 0 ? der(0x82, Buffer.from(host)) : der(0x87, ipBytes(host)),
+    isIP(host) === 0 ? der(NAME_TAGS.dns, Buffer.from(host)) : der(NAME_TAGS.ip, ipBytes(host)),
   )
   const certificate = signed(
     { name: subject, key: authority.key },
@@ -88,10 +109,14 @@ export function newServerPair(authority: KeyPair, hosts: readonly string[], vali
       extension(OID.keyUsage, der(0x03, Buffer.from([7, 0x80])), TRUE),
       extension(OID.extendedKeyUsage, sequence(oid(OID.serverAuth))),
       extension(OID.subjectAltName, sequence(...names)),
-      ...(keyId === undefined ? [] : [extension(OID.authorityKeyIdentifier, sequence(der(0x80, keyId)))]),
+      ...authorityKeyId(keyId),
     ],
   )
   return { certificate, key }
+}
+
+function authorityKeyId(keyId: Buffer | undefined): Buffer[] {
+  return keyId === undefined ? [] : [extension(OID.authorityKeyIdentifier, sequence(der(0x80, keyId)))]
 }
 
 interface Party {
@@ -124,12 +149,30 @@ function identityOf({ raw }: X509Certificate): { subject: Buffer; keyId: Buffer 
   const fields = partsOf(partsOf(raw)[0]!)
   // Version 1 has no version field.
   const subject = fields[fields[0]![0] === 0xa0 ? 5 : 4]!
-  const extensions = fields
+  const keyId = extensionOf(raw, OID.subjectKeyIdentifier)
+  return { subject, keyId: keyId && contentOf(keyId) }
+}
+
+/** The names of one kind to which a CA is limited, and those that it must not sign. */
+export function nameConstraintsOf({ raw }: X509Certificate, tag: number) {
+  const lists = partsOf(extensionOf(raw, OID.nameConstraints) ?? sequence())
+  const namesIn = (list: number) =>
+    lists
+      .filter((one) => one[0] === list)
+      .flatMap(partsOf)
+      .map((subtree) => partsOf(subtree)[0]!)
+      .filter((name) => name[0] === tag)
+      .map(contentOf)
+  return { permitted: namesIn(0xa0), excluded: namesIn(0xa1) }
+}
+
+function extensionOf(certificate: Buffer, wanted: string): Buffer | undefined {
+  const extensions = partsOf(partsOf(certificate)[0]!)
     .filter((field) => field[0] === EXTENSIONS)
     .flatMap(partsOf)
     .flatMap(partsOf)
-  const found = extensions.map(partsOf).find(([id]) => id!.equals(oid(OID.subjectKeyIdentifier)))
-  return { subject, keyId: found && contentOf(contentOf(found.at(-1)!)) }
+  const found = extensions.map(partsOf).find(([id]) => id!.equals(oid(wanted)))
+  return found && contentOf(found.at(-1)!)
 }
 
 function publicKeyOf(key: KeyObject): Buffer {
@@ -150,7 +193,7 @@ function time(ms: number): Buffer {
   return text < '2050' ? der(0x17, Buffer.from(text.slice(2))) : der(0x18, Buffer.from(text))
 }
 
-function ipBytes(address: string): Buffer {
+export function ipBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number))
   // A URL writes an embedded IPv4 address in hexadecimal too.
   const [head, tail = []] = new URL(`http://[${address}]`).hostname

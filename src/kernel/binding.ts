@@ -20,7 +20,7 @@ type Binding = {
 
 /**
  * Copied into a plain object: V8 keeps an addon's exports as a dictionary, which would cost a look-up for each call.
- * @internal The package's types must not import `#native`, which `moduleResolution: node10` cannot find.
+ * @internal So the package's types do not import `#native`.
  */
 export const binding = { ...(loadKernel() as unknown as Binding) }
 

@@ -424,21 +424,167 @@ export function withTombstones(
 
 /**
  * What to merge into the object, so that the latest sibling of `actor` has `dot` in place of its own. The merge also drops
- * the siblings with lower dots of that actor.
+ * the siblings with lower dots of that actor. The types of `extensions` must be above those that the sibling has.
  */
-export function withDotOf(object: Uint8Array, actor: Uint8Array, dot: Dot): Uint8Array {
+export function withDotOf(
+  object: Uint8Array,
+  actor: Uint8Array,
+  dot: Dot,
+  extensions: readonly Extension[] = [],
+): Uint8Array {
+  const latest = latestOf(object, actor)
+  const clock = clockOf([latest.dot], [{ actor: dot.actor, contiguous: dot.counter, beyond: [] }])
+  return Buffer.concat([OBJECT_HEAD, clock, encodeVarint(1), ...rewrittenSibling(latest, dot, extensions)])
+}
+
+/** The parts of the object in which the latest sibling of `actor` has these extensions too, as in `withDotOf`. */
+export function withExtensionsOf(
+  object: Uint8Array,
+  actor: Uint8Array,
+  extensions: readonly Extension[],
+): Uint8Array[] {
+  const latest = latestOf(object, actor)
+  const sibling = rewrittenSibling(latest, latest.dot, extensions)
+  return [object.subarray(0, latest.from), ...sibling, object.subarray(latest.to)]
+}
+
+/** A sibling within an object. `rest` stands behind its dot. */
+interface Located {
+  readonly flags: number
+  readonly dot: Dot
+  readonly rest: Reader
+  readonly from: number
+  readonly to: number
+}
+
+function latestOf(object: Uint8Array, actor: Uint8Array): Located {
   const reader = skipHead(new Reader(object, 'bad-object'))
-  let latest: { flags: Uint8Array; counter: number; rest: Uint8Array } | undefined
+  let latest: Located | undefined
+  for (let left = countOf(reader); left > 0; left--) {
+    const from = reader.at
+    const rest = reader.within(reader.varint())
+    const [flags, own, counter] = [rest.byte(), rest.take(ACTOR_BYTES), rest.varint()]
+    if (Buffer.compare(own, actor) === 0)
+      latest = { flags, dot: { actor, counter }, rest, from, to: reader.at }
+  }
+  return latest ?? reader.fail('The actor has no sibling')
+}
+
+function rewrittenSibling(
+  { flags, rest }: Located,
+  dot: Dot,
+  extensions: readonly Extension[],
+): Uint8Array[] {
+  const adds = extensions.length > 0
+  const parts = [Uint8Array.of(adds ? flags | EXTENSIONS : flags), dot.actor, encodeVarint(dot.counter)]
+  if (adds) {
+    const from = rest.at
+    skipToExtensions(rest, flags)
+    const length = rest.at - from
+    rest.at = from
+    parts.push(rest.take(length))
+    const added = extensions
+      .toSorted(([a], [b]) => a - b)
+      .flatMap(([type, bytes]) => [encodeVarint(type), ...sized([bytes])])
+    parts.push(...sized([flags & EXTENSIONS ? rest.sized() : NOTHING, ...added]))
+  }
+  return sized([...parts, rest.take(rest.left)])
+}
+
+/** The object with other expiries, where `expiryOf` gives one. It may be merged only if they were there and have risen. */
+export function withExpiries(
+  object: Uint8Array,
+  expiryOf: (sibling: Sibling) => number | undefined,
+): Uint8Array {
+  return mapSiblings(object, (sibling, bytes) => {
+    const expiryMs = expiryOf(sibling)
+    if (expiryMs === undefined) return bytes
+    const reader = new Reader(bytes, 'bad-object')
+    reader.varint()
+    const flags = reader.byte()
+    const from = reader.at
+    skipToExpiry(reader)
+    const expiry = Buffer.allocUnsafe(6)
+    expiry.writeUIntBE(expiryMs, 0, 6)
+    const rest = bytes.subarray(reader.at + (flags & EXPIRY ? expiry.length : 0))
+    return Buffer.concat(
+      sized([Uint8Array.of(flags | EXPIRY), bytes.subarray(from, reader.at), expiry, rest]),
+    )
+  })
+}
+
+export type Extension = readonly [type: number, bytes: Uint8Array]
+
+function sized(parts: readonly Uint8Array[]): Uint8Array[] {
+  return [encodeVarint(parts.reduce((sum, { length }) => sum + length, 0)), ...parts]
+}
+
+/** Moves the cursor from behind a sibling's dot over its time, operation, expiry and attributes. */
+function skipToExtensions(reader: Reader, flags: number): void {
+  reader.u48()
+  reader.skip(reader.byte())
+  if (flags & EXPIRY) reader.u48()
+  reader.skip(reader.varint())
+}
+
+/** For each sibling, its extension of this type. */
+export function siblingExtensions(object: Uint8Array, type: number): (Uint8Array | undefined)[] {
+  const reader = skipHead(new Reader(object, 'bad-object'))
+  const found: (Uint8Array | undefined)[] = []
   for (let left = countOf(reader); left > 0; left--) {
     const sibling = reader.within(reader.varint())
-    const [flags, own, counter] = [sibling.take(1), sibling.take(ACTOR_BYTES), sibling.varint()]
-    if (Buffer.compare(own, actor) === 0) latest = { flags, counter, rest: sibling.take(sibling.left) }
+    const flags = sibling.byte()
+    let bytes: Uint8Array | undefined
+    if (flags & EXTENSIONS) {
+      sibling.skip(ACTOR_BYTES)
+      sibling.varint()
+      skipToExtensions(sibling, flags)
+      for (const extensions = sibling.within(sibling.varint()); extensions.left > 0;)
+        if (extensions.varint() === type) bytes = extensions.sized()
+        else extensions.skip(extensions.varint())
+    }
+    found.push(bytes)
   }
-  const { flags, counter, rest } = latest ?? reader.fail('The actor has no sibling')
-  const clock = clockOf([{ actor, counter }], [{ actor: dot.actor, contiguous: dot.counter, beyond: [] }])
-  const number = encodeVarint(dot.counter)
-  const length = encodeVarint(1 + ACTOR_BYTES + number.length + rest.length)
-  return Buffer.concat([OBJECT_HEAD, clock, encodeVarint(1), length, flags, dot.actor, number, rest])
+  return found
+}
+
+export type SiblingEdit = Partial<Pick<Sibling, 'dot' | 'attributes' | 'value'>>
+
+/** The object with edited siblings. Undefined drops one. Its clock is the given one, and the dots of its siblings. */
+export function withEdits(
+  object: Uint8Array,
+  clock: Uint8Array,
+  editOf: (sibling: Sibling) => SiblingEdit | undefined,
+): Uint8Array {
+  const parts: Uint8Array[] = []
+  const bare = mapSiblings(object, (sibling, bytes) => {
+    const edit = editOf(sibling)
+    if (edit === undefined) return undefined
+    const { dot, attributes, value } = { ...sibling, ...edit }
+    const offsetOf = ({ byteOffset }: Uint8Array) => byteOffset - bytes.byteOffset
+    const [actorAt, attributesAt] = [offsetOf(sibling.dot.actor), offsetOf(sibling.attributes)]
+    const timeAt = actorAt + ACTOR_BYTES + encodeVarint(sibling.dot.counter).length
+    const edited = Buffer.concat([
+      bytes.subarray(actorAt - 1, actorAt),
+      dot.actor,
+      encodeVarint(dot.counter),
+      bytes.subarray(timeAt, attributesAt - encodeVarint(sibling.attributes.length).length),
+      encodeVarint(attributes.length),
+      attributes,
+      bytes.subarray(attributesAt + sibling.attributes.length, bytes.length - sibling.value.length),
+      value,
+    ])
+    parts.push(
+      Buffer.concat([OBJECT_HEAD, clockOf([dot]), encodeVarint(1), encodeVarint(edited.length), edited]),
+    )
+    return undefined
+  })
+  const rest = bare.subarray(CLOCK_AT + objectClock(bare).length)
+  const siblings = parts.reduce((all, part) => joinObjects(all, part)!, emptyObject(EMPTY_CLOCK))
+  const whole = clockOf([], [...clockIn(clock), ...clockIn(objectClock(siblings))])
+  const listed = siblings.subarray(CLOCK_AT + objectClock(siblings).length)
+  // After the count of no siblings come the object's extensions.
+  return Buffer.concat([object.subarray(0, CLOCK_AT), whole, listed, rest.subarray(1)])
 }
 
 const OBJECT_HEAD = Uint8Array.of(OBJECT_VERSION, 0)

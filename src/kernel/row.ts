@@ -271,9 +271,10 @@ export function setIncomplete(row: Uint8Array, incomplete: boolean): void {
   row[1] = others | (incomplete ? ROW_FLAGS.INCOMPLETE : 0)
 }
 
-export function objectAt(row: Uint8Array): number {
-  const flags = rowFlags(row)
-  let at = HEAD_BYTES
+/** Where the object begins in a row, which itself begins at `rowAt`. */
+export function objectAt(row: Uint8Array, rowAt = 0): number {
+  const flags = row[rowAt + 1] ?? 0
+  let at = rowAt + HEAD_BYTES
   if (flags & ROW_FLAGS.HAS_ACTOR) at += ACTOR_BYTES
   if (flags & ROW_FLAGS.HAS_OPERATIONS) at += 1 + (row[at] ?? 0) * OPERATION_HASH_BYTES
   if (at > row.length) badRow()

@@ -49,7 +49,8 @@ export const LOG_EVENTS = {
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
   'index-built': 'this node has built an index',
-  'index-rebuilding': 'an index is built anew after damage or a failed write, and serves meanwhile',
+  'index-rebuilding':
+    'an index is built anew after damage, a failed write or an upgrade, and serves meanwhile',
   'scrub-complete': 'the scrub has read all tables of the database',
   'scrub-put-off': 'the scrub cannot read a table now, and tries again',
   'time-stepped': "the cluster's time has stepped: most clocks have jumped, or this node had it wrong",
@@ -80,6 +81,7 @@ export const LOG_EVENTS = {
   'row-given-up': 'a damaged row is given up, because the only other owner does not have its key',
   'rows-left-behind':
     'partition transfer: a partition moved without unreadable rows that no other member has',
+  'secret-changed': 'a rotation has added a secret, made it the one that signs, or dropped the old one',
   'set-aside':
     'the data directory is an outdated copy or of a mistaken cluster: it was renamed, and the node starts on an empty one',
   'stood-still': 'the process was paused or got no processor time',

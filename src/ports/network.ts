@@ -126,6 +126,8 @@ export interface Network {
   inTheClear?(): readonly string[]
   /** Peers of `setPeers` that answer at their address with another secret. Absent: this network has no secrets. */
   withOtherSecret?(): readonly string[]
+  /** Those at whose address another node answers, with another secret. */
+  withStranger?(): readonly string[]
   /**
    * True if the `data` channel is backed up: senders should hold back bulk until `drained`. The rest of the window is
    * for small messages, such as questions and answers without a value.

@@ -3,12 +3,15 @@
  * time, and appends effects. The node performs them and feeds the results back as inputs. State machines do no I/O.
  */
 import type { Failure } from '../common/errors.js'
-import type { Dot, Write } from '../kernel/index.js'
+import type { Dot, Extension, Write } from '../kernel/index.js'
 import type { Digest64, Message } from '../wire/messages.js'
 import type { Zones } from './membership/zones.js'
 
 /** Why local storage did not keep a row. */
 export type LocalFault = 'unavailable' | 'full' | 'overloaded'
+
+/** Shared, so that a request allocates no empty list. */
+export const NO_NODES: readonly never[] = []
 
 /** The owners of one key in the current ring. */
 export interface Placement {
@@ -38,6 +41,8 @@ export interface WriteFields extends Write {
   readonly firstSentMs?: number | undefined
   /** A digest of what the caller gave (chosen-names.ts). */
   readonly content?: number | undefined
+  /** Of a put: `expiryMs` is only what its client has read, and yields to the key's (replica/lineage.ts). */
+  readonly keepsExpiry?: boolean | undefined
 }
 
 export interface DerivedWrite {
@@ -45,16 +50,22 @@ export interface DerivedWrite {
   readonly context: Uint8Array
   /** Of an exact update: its version has this dot, and covers all lower ones of that actor. */
   readonly dot?: Dot
+  /** For the new version, by rising type. */
+  readonly extensions?: readonly Extension[]
 }
 
 export interface Deriver {
   /**
    * Called once, in the key's queue, with its newest object (empty if there is none) and the actor that will mint the dot.
-   * Returns CODES.ALREADY if the object has the write, or another negative code to refuse. It must not throw.
+   * Returns CODES.ALREADY if the object has the write, or another negative code to refuse. If it throws, the write fails
+   * with INTERNAL.
    */
   derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number
-  /** For a write of several operations: adds their retry marks and chosen names to the object that has them. */
-  withNames?(object: Uint8Array): Uint8Array
+  /**
+   * For a write of several operations: adds their retry marks and chosen names to the object that has them. It is called
+   * before the object is sent, and again once the write `hasCounted`.
+   */
+  withNames?(object: Uint8Array, hasCounted: boolean): Uint8Array
 }
 
 export type Input =
@@ -81,9 +92,14 @@ export type Input =
     }
   /**
    * The local write or merge is as durable as the mode requires, or has failed. `buffered`: it is only in memory so
-   * far.
+   * far. `met`: as in `KeyMerge`.
    */
-  | { readonly kind: 'committed'; readonly fault: LocalFault | undefined; readonly buffered?: boolean }
+  | {
+      readonly kind: 'committed'
+      readonly fault: LocalFault | undefined
+      readonly buffered?: boolean
+      readonly met?: Uint8Array
+    }
   /**
    * The hint for a target. `gone`: there is certainly none. `unknown`: it cannot be read now. `object` and `number`
    * are valid only with `held`.
@@ -119,7 +135,7 @@ export type Effect<Outcome = unknown> =
       readonly rowKey: Uint8Array
       readonly write: WriteFields
       readonly context: Uint8Array
-      /** An object that is merged first. If it is refused, so is the write. */
+      /** An object that is merged first. If that throws, the write fails. */
       readonly base?: Uint8Array | undefined
       readonly hintFor?: readonly string[] | undefined
     }

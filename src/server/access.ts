@@ -3,7 +3,8 @@
  * operation declares the permission it needs.
  *
  * Where tokens are required, only health checks work without credentials. A node on loopback requires them by default
- * once its cluster has had one, and shows only why it waits until it has heard. With --require-auth=false, requests that have
+ * once its cluster has had one, and shows only why it waits until it has heard. Before that it serves
+ * only its own host, and so refuses what a proxy has forwarded. With --require-auth=false, requests that have
  * no token are served too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
  * they require them. What is no token at all may belong to a proxy: it is served, and reported.
  *
@@ -74,6 +75,9 @@ const NO_BYTES = new Uint8Array(0)
 interface Narrow extends NarrowTerms {
   /** The hash of its parent. */
   readonly parent: string
+  /** Its signed part, and the version of the secrets by which that was last checked. */
+  readonly sealed: string
+  checked: number
 }
 
 /** The sender of a request. `hash` is that of its token, once it has sent one, or of the parent of its narrow token. */
@@ -184,6 +188,14 @@ export class Access {
     return this.isOpen && this.#certificateError(certificate) === undefined
   }
 
+  /** Throws FORBIDDEN or NOT_READY for a proxy's request if only listening on loopback protects the node. */
+  refuseForwarded(request: { readonly isForwarded: boolean }): void {
+    const { required, certificateRequired } = this.#parts
+    if (required !== 'once-tokens-exist' || certificateRequired || this.required || !request.isForwarded)
+      return
+    throw this.#isUndecided ? this.#notReady() : new RotundaError('FORBIDDEN', FORWARDED, {}, 'forwarded')
+  }
+
   /** Identifies a caller by certificate and Authorization header. Throws UNAUTHENTICATED. */
   callerBy(certificate: ClientCertificate | undefined, authorization: string | undefined): Caller {
     const caller = new Caller(certificate)
@@ -236,7 +248,7 @@ export class Access {
     if (parent === undefined || opened === undefined) throw this.#unrecognised(INVALID_NARROW)
     try {
       const { subject, endsMs, entries } = decodeTerms(opened.payload)
-      caller.narrow = { parent: parent.hash, subject, endsMs, entries }
+      caller.narrow = { parent: parent.hash, subject, endsMs, entries, sealed, checked: sealer.version }
     } catch (error) {
       throw error instanceof WireError ? this.#unrecognised(INVALID_NARROW) : error
     }
@@ -329,6 +341,13 @@ export class Access {
     const shown = caller.hash === undefined ? 'certificate' : 'token'
     const where = bucket === undefined ? 'all buckets' : bucketText(bucket)
     throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
+  }
+
+  /** The first check of a request whose keys are not known yet: any valid credentials will do. Throws UNAUTHENTICATED. */
+  requireCredentials(caller: Caller): void {
+    if (caller.narrow === undefined) return this.authorize(caller, 'status')
+    this.requireCertificate(caller.certificate)
+    if (!this.#validParent(caller.narrow)) throw this.#refusalOf(caller.narrow.parent, INVALID_NARROW)
   }
 
   #authorizeNarrow(
@@ -449,7 +468,7 @@ export class Access {
   /** A starting node cannot tell whether credentials are good. */
   #unrecognised(message: string, reason?: ErrorReason): RotundaError {
     const isKnown = this.#parts.database.tokenBook !== UNKNOWN_TOKENS
-    return isKnown ? unauthenticated(message, reason) : new RotundaError('NOT_READY')
+    return isKnown ? unauthenticated(message, reason) : this.#notReady()
   }
 
   #certificateError(certificate: ClientCertificate | undefined): string | undefined {
@@ -478,8 +497,15 @@ export class Access {
   }
 
   /** Undefined unless both the narrow token and its parent are valid. */
-  #validParent({ parent, endsMs }: Narrow): TokenRecord | undefined {
-    const leftMs = endsMs - this.#parts.clock.wallMs()
+  #validParent(narrow: Narrow): TokenRecord | undefined {
+    const { parent, endsMs } = narrow
+    const { clock, sealer } = this.#parts
+    // Its secret may have been dropped, also while its connection stays open.
+    if (narrow.checked !== sealer.version) {
+      if (!sealer.open('narrow', Buffer.from(parent), NO_BYTES, narrow.sealed)) return undefined
+      narrow.checked = sealer.version
+    }
+    const leftMs = endsMs - clock.wallMs()
     // A node that could not tell the time may have made it by a clock far ahead.
     const isInTime = leftMs > 0 && leftMs <= limits.narrowSeconds * 1_000 + limits.clockSkewMs
     return isInTime ? this.#parent(parent) : undefined
@@ -520,6 +546,8 @@ export function claimsProof(authorization: string | undefined): boolean {
 
 const NO_TOKEN =
   'This needs an API token, in the header Authorization: Bearer TOKEN; nothing was done. An operator makes one with "rotunda token create", and the first with its flag --secret-file.'
+const FORWARDED =
+  'This request came through a proxy, and the node needs no token only because it listens on loopback; nothing was done. Make a token with "rotunda token create", or start the node with --require-auth=false to serve everyone who reaches the proxy.'
 const NO_SCOPES =
   'The certificate has no scopes here, and there is no API token; nothing was done. An operator can grant scopes to its name: rotunda token create NAME --by-certificate.'
 const NO_CERTIFICATE = 'This node requires a client certificate, and none was shown; nothing was done.'

@@ -11,6 +11,7 @@ import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { ActivitySummary, CallerJson } from '../common/status/activity-json.js'
 import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/status/cluster-json.js'
+import type { TransactionPart } from '../common/values/transaction.js'
 import type { ActivitySource, ThreadLoad } from '../node/1-base/api/administration.js'
 import { ActivityTally, dominantIn } from '../node/6-features/activity/tally.js'
 import type { Clock } from '../ports/clock.js'
@@ -47,6 +48,8 @@ export interface Given {
   readonly bucket?: Uint8Array | undefined
   readonly key?: Uint8Array | undefined
   readonly value?: Uint8Array | undefined
+  /** Of a transaction. */
+  readonly parts?: readonly TransactionPart[]
 }
 
 /** The fields by which results of any kind show their size. */
@@ -54,6 +57,7 @@ interface Result {
   readonly object?: Uint8Array
   readonly documentBytes?: number
   readonly current?: { readonly value: Uint8Array }
+  readonly values?: readonly ({ readonly value: Uint8Array } | undefined)[]
   readonly page?: Uint8Array
   readonly objects?: readonly Uint8Array[]
   readonly keys?: readonly Uint8Array[]
@@ -117,15 +121,24 @@ export class ActivityRecorder implements ActivitySource {
       this.#period.requestMs += ms
       if (ms >= limits.slowRequestMs) this.#addSlow(request, error, Math.round(ms))
     }
-    const rows = given.key === undefined ? rowsOf(result) : 1
-    const bytes = (given.value?.length ?? 0) + bytesOf(result)
+    const { parts } = given
+    const sizes = parts && sizesOf(parts, result)
+    const rows = parts?.length ?? (given.key === undefined ? rowsOf(result) : 1)
+    const bytes = sizes?.reduce((sum, size) => sum + size, 0) ?? (given.value?.length ?? 0) + bytesOf(result)
     const weight = this.#weightOf(rows, bytes)
     if (weight === 0) return
     const row = this.#rowOf(request, weight, rows * weight, bytes * weight)
     if (isRefused) row.refused = weight
     this.#tally.addCaller(row)
-    if (given.key !== undefined)
-      this.#tally.keys.add(Object.assign(keyNameOf(operation, given), { requests: weight, bytes: row.bytes }))
+    if (given.key !== undefined) this.#addKey(operation, given, weight, bytes)
+    else if (parts !== undefined)
+      for (const [at, part] of parts.entries()) this.#addKey(operation, part, weight, sizes![at]!)
+  }
+
+  #addKey(operation: Operation, key: Given, weight: number, bytes: number): void {
+    this.#tally.keys.add(
+      Object.assign(keyNameOf(operation, key), { requests: weight, bytes: bytes * weight }),
+    )
   }
 
   /** Counts the work of a request that goes on: a change that a watch sends, or a step of a clear. */
@@ -191,7 +204,8 @@ export class ActivityRecorder implements ActivitySource {
     this.#period.slowRequests++
     if (!this.#tally.isAmongSlowest(ms)) return
     const { clock, nodeName: member } = this.#deps
-    const { operation, given = NONE } = request
+    const { operation } = request
+    const given: Given = request.given?.parts?.[0] ?? request.given ?? NONE
     const target = given.key ? keyNameOf(operation, given) : given.bucket && bucketNameJson(given.bucket)
     const at = new Date(clock.wallMs() - ms).toISOString()
     this.#tally.addSlow({ at, ms, operation, ...target, ...this.#nameOf(request), member, error })
@@ -242,9 +256,16 @@ function bytesOf(result: Result): number {
   return single ?? (result.objects ?? result.keys)?.reduce((sum, { length }) => sum + length, 0) ?? 0
 }
 
+/** The bytes that a transaction has written or read, by part. */
+function sizesOf(parts: readonly TransactionPart[], { values }: Result): number[] {
+  return parts.map(({ write }, at) => (write ?? values?.[at])?.value?.length ?? 0)
+}
+
+const OF_ATOMIC_KEYS = /^(atomic_|lock_|transaction|snapshot)/
+
 function keyNameOf(operation: Operation, given: Given): KeyNameJson {
   const [bucket, key] = [asBuffer(given.bucket!), asBuffer(given.key!)]
-  const atomic = operation.startsWith('atomic_') || operation.startsWith('lock_')
+  const atomic = OF_ATOMIC_KEYS.test(operation)
   const name = { bucket: bucket.toString(), atomic, key: key.toString() }
   if (!isUtf8(bucket)) Object.assign(name, { bucket64: bucket.toString('base64url') })
   return isUtf8(key) ? name : { ...name, key64: key.toString('base64url') }

@@ -24,6 +24,8 @@ export interface Api {
   listen(host: string, port: number): Promise<{ readonly host: string; readonly port: number }>
   /** Adopts a client connection that another process of this member accepted. */
   take(socket: Socket): void
+  /** Replaces `secrets` of the options. */
+  setSecrets(secrets: readonly Uint8Array[]): void
   /** This process's metrics, for the process that serves those of all. */
   metrics(): readonly MetricFamily[]
   /** As `/health/ready` says. */
@@ -97,6 +99,7 @@ export function createApi(options: ApiOptions): Api {
       return bind(app, host, port)
     },
     take: (socket) => takeConnection(app.server, socket),
+    setSecrets: (secrets) => server.setSecrets(secrets),
     metrics: () => familiesOf(server),
     get isReady() {
       return !server.draining && server.database.health().ready

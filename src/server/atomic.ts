@@ -2,17 +2,21 @@
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import {
+  ABSENT,
   ANY,
   type AtomicOperation,
   type AtomicResult,
   type AtomicValue,
+  type Retry,
 } from '../common/values/atomic-operation.js'
 import type { AtomicDone, AtomicRequest, LockName } from '../node/1-base/api/requests.js'
+import { WIRE_NEEDED } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'
+import { badParameter } from './parameter.js'
 import type { ServerState } from './state.js'
-import { expiresAt, refuseTwoExpiries } from './values.js'
+import { AGE_WITHOUT_OPERATION, expiresAt, refuseTwoExpiries } from './values.js'
 
 export type AtomicKey = Omit<AtomicRequest, 'operation'>
 
@@ -32,6 +36,7 @@ export interface AtomicPut extends AtomicWrite {
   readonly attributes: Uint8Array
   readonly ttlMs: number | 'none' | undefined
   readonly expiresAtMs: number | undefined
+  readonly ageMs: number | undefined
 }
 
 export interface AtomicIncrement extends AtomicKey {
@@ -41,7 +46,7 @@ export interface AtomicIncrement extends AtomicKey {
 
 type Done<Result> = { readonly status: 'ok' } & Extract<AtomicResult, { readonly result: Result }>
 
-export type AtomicRead = Done<'read'>
+export type AtomicRead = Done<'read'> & Pick<AtomicDone, 'outOfTurn'>
 export type Counted = Done<'counted'>
 
 export interface ConditionFailed {
@@ -61,7 +66,7 @@ export type AtomicDeleted =
   AtomicWritten | Done<'taken'> | { readonly status: 'ok'; readonly result: 'missing' }
 
 /** The largest value of an atomic key that this node takes. */
-export function atomicValueBytes({ valueBytes }: ServerState): number {
+export function atomicValueBytes({ valueBytes }: Pick<ServerState, 'valueBytes'>): number {
   return Math.min(valueBytes, limits.atomicValueBytes)
 }
 
@@ -81,9 +86,9 @@ export function valueFields(current: AtomicValue): Record<string, unknown> {
 }
 
 export function atomicGet(server: ServerState, _: Caller | undefined, given: AtomicKey): Start<AtomicRead> {
-  const { bucket, key, deadlineMs } = given
+  const { bucket, key, deadlineMs, waitedMs } = given
   return (done) =>
-    server.database.atomic({ bucket, key, operation: { kind: 'get' }, deadlineMs }, (outcome) =>
+    server.database.atomic({ bucket, key, operation: { kind: 'get' }, deadlineMs, waitedMs }, (outcome) =>
       done(outcome as AtomicRead | Failure),
     )
 }
@@ -95,8 +100,21 @@ export function atomicPut(
 ): Start<AtomicWritten> {
   const { expects, value, attributes, operation: name, expiresAtMs: expiryMs } = given
   refuseTwoExpiries(given.ttlMs, expiryMs)
-  const put = { kind: 'put', expects, value, attributes, ttlMs: ttlMsIn(given), name } as const
+  const first = { kind: 'put', expects, value, attributes, ttlMs: ttlMsIn(given), name } as const
+  const put = given.ageMs === undefined ? first : { ...first, retry: retryOf(server, given, given.ageMs) }
   return conditional(server, caller, given, expiryMs === undefined ? put : { ...put, expiryMs })
+}
+
+/** Throws BAD_PARAM. During an upgrade too, as a node of 0.11.0 does: such a node would apply a void attempt. */
+function retryOf({ clock, database }: ServerState, { expects, operation }: AtomicPut, ageMs: number): Retry {
+  if (expects !== ABSENT)
+    throw badParameter('Of the writes of an atomic key, only a create takes age. Nothing was written')
+  if (operation === undefined) throw new RotundaError('BAD_PARAM', `A create ${AGE_WITHOUT_OPERATION}`)
+  if (database.cluster().versions.wire < WIRE_NEEDED.updateNames)
+    throw badParameter(
+      'A create takes age only once all members run 0.12.0. Repeat it without. Nothing was written',
+    )
+  return { ageMs: Math.ceil(ageMs), firstSentMs: Math.max(0, Math.floor(clock.wallMs() - ageMs)) }
 }
 
 function ttlMsIn({ ttlMs }: AtomicPut | AtomicIncrement): number {

@@ -9,6 +9,7 @@ import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, ListRequest } from '../node/1-base/api/requests.js'
 import { afterPrefix, successor } from '../node/1-base/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { isRecordBucket } from '../protocol/transactions/record.js'
 import type { Caller } from './access.js'
 import { badParameter } from './parameter.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
@@ -102,7 +103,7 @@ export async function bucketList(
     names,
     deadlineMs,
     async (name) => {
-      if (isAtomicBucket(name) !== atomic) return NO_KEYS
+      if (isAtomicBucket(name) !== atomic || isRecordBucket(name)) return NO_KEYS
       return live?.has(name) ? SOME_KEYS : probe(server, name, deadlineMs)
     },
     limits.bucketProbes,
@@ -189,9 +190,10 @@ function bindingOf({
   head.writeUInt16BE(prefix.length, 1)
   head.writeUInt16BE(start.length, 3)
   if (!query) return ['range', Buffer.concat([head, prefix, start, end])]
-  const { field, low, high, group, only } = query
-  const terms = only
-    ? hash('sha256', JSON.stringify([...only]), 'buffer')
+  const { field, low, high, group, only, among } = query
+  const several = only ?? among
+  const terms = several
+    ? hash('sha256', JSON.stringify([...several]), 'buffer')
     : Buffer.from(`${low.length} ${high.length} ${low}${high}`, 'latin1')
   return [
     'query',
@@ -241,8 +243,7 @@ export type PageStart = Pick<ListRequest, 'after' | 'goesBack'>
 export function pageStartOf(server: ServerState, bounds: Bounds, cursor: string | undefined): PageStart {
   if (cursor === FIRST) return { after: undefined }
   if (!cursor?.startsWith(BACK)) return { after: openCursor(server, bounds, cursor)?.payload }
-  // The client gives this for a page that came without `previous`.
-  if (cursor === BACK) throw badParameter('A node of 0.10.0 made this page, and it knows no previous pages')
+  if (cursor === BACK) throw badParameter('This cursor is incomplete: give it as a page has returned it')
   const after = openCursor(server, bounds, cursor.slice(1), backBindingOf)?.payload
   return { after: after?.length ? after : undefined, goesBack: true }
 }

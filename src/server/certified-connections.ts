@@ -57,9 +57,9 @@ export class CertifiedConnections {
       if (shown.endsMs <= nowMs) this.#close(socket, "the client's certificate has expired")
       else if (shown.authorities !== authorities && verdicts.size < CHAINS_PER_CHECK) {
         const key = Buffer.concat(shown.chain).toString('latin1')
-        if (!verdicts.has(key)) verdicts.set(key, leadsTo(shown.chain, authorities))
+        const isTrusted = verdicts.getOrInsertComputed(key, () => leadsTo(shown.chain, authorities))
         shown.authorities = authorities
-        if (!verdicts.get(key)) this.#close(socket, 'the CAs of clients have changed')
+        if (!isTrusted) this.#close(socket, 'the CAs of clients have changed')
       }
     }
     if (this.#open.size > 0) return

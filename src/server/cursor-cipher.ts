@@ -17,11 +17,15 @@ const INFO = 'rotunda watch cursor v1'
 
 export class CursorCipher {
   /** The first encrypts, and all decrypt. */
-  readonly #keys: readonly Buffer[]
+  #keys: readonly Buffer[] = []
   readonly #random: Pick<Random, 'bytes'>
 
   constructor(secrets: readonly Uint8Array[], random: Pick<Random, 'bytes'>) {
     this.#random = random
+    this.setSecrets(secrets)
+  }
+
+  setSecrets(secrets: readonly Uint8Array[]): void {
     this.#keys = secrets.map((secret) => Buffer.from(hkdfSync('sha256', secret, '', INFO, 32)))
   }
 

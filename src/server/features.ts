@@ -14,4 +14,7 @@ export const FEATURES: readonly string[] = [
   'if-unchanged',
   'exact-retries',
   'brief-watches',
+  'keep-expiry',
+  'transactions',
+  'update-turns',
 ]

@@ -23,9 +23,7 @@ import type {
   Written,
 } from '../node/1-base/api/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
-import { isChosen } from '../protocol/coordinator/chosen-names.js'
 import type { Change } from '../protocol/documents/change.js'
-import { WIRE_NEEDED } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
@@ -62,8 +60,9 @@ import {
   lockRelease,
   lockRenew,
 } from './locks.js'
-import { forBothKinds, type NarrowRequest, type Range } from './narrow-token.js'
+import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
+import { type Transacted, type Transaction, transaction } from './transactions.js'
 import {
   AGE_WITHOUT_OPERATION,
   contextOf,
@@ -115,6 +114,7 @@ export interface Arguments {
   'atomic.replace': AtomicPut
   'atomic.delete': AtomicDelete
   'atomic.increment': AtomicIncrement
+  transaction: Transaction
   'lock.acquire': LockAcquire
   'lock.renew': LockRenew
   'lock.release': LockRelease
@@ -147,7 +147,6 @@ export interface Results {
     readonly status: 'ok'
     readonly token: string
     readonly expiresAt: string
-    readonly separatesAtomic: boolean
   }
   'index.create': Recorded
   'index.drop': Recorded
@@ -157,6 +156,7 @@ export interface Results {
   'atomic.replace': AtomicWritten
   'atomic.delete': AtomicDeleted
   'atomic.increment': Counted
+  transaction: Transacted
   'lock.acquire': LockAnswer
   'lock.renew': LockAnswer
   'lock.release': LockAnswer
@@ -191,6 +191,11 @@ export function handle<Name extends RequestName>(
     }
   }
   return HANDLERS[name](server, caller, given)
+}
+
+/** True if this request may write. */
+export function isWrite<Name extends RequestName>(name: Name, given: Arguments[Name]): boolean {
+  return name === 'transaction' ? (given as Transaction).writes : OPERATIONS[name].writes
 }
 
 /** True if a fallback counted towards the quorum of this result. Both transports mark its answer. */
@@ -248,11 +253,13 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     if (given.replaces && given.ifUnchanged)
       throw new RotundaError('BAD_PARAM', 'A put with replace takes no condition; nothing was written.')
-    // A rival may take the place of an update, so its name cannot stand for an event that was handled.
-    if (given.ifUnchanged && given.operation !== undefined && isChosen(given.operation))
+    if (
+      given.keepsExpiry &&
+      (given.context === undefined || (given.ttlMs !== 'none' && given.expiresAtMs === undefined))
+    )
       throw new RotundaError(
         'BAD_PARAM',
-        'A conditional put does not remember its idempotency key. Make one up for each put, and end it with ~; nothing was written.',
+        'A put that keeps the expiry needs the context of its read, and the expiresAt that it has read or ttl none; nothing was written.',
       )
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
     const { seen } = given
@@ -345,13 +352,9 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
 
-  narrow({ access, database }, caller, request) {
-    const { members, versions } = database.cluster()
-    // Without its members, a node cannot tell which tokens they accept.
-    if (members.length === 0) throw new RotundaError('NOT_READY')
-    const separatesAtomic = versions.wire >= WIRE_NEEDED.narrowKinds
-    const { token, endsMs } = access.narrow(caller, separatesAtomic ? request : forBothKinds(request))
-    return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString(), separatesAtomic })
+  narrow({ access }, caller, request) {
+    const { token, endsMs } = access.narrow(caller, request)
+    return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
   },
 
   'index.create': (server, _, given) => (done) =>
@@ -364,6 +367,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   'atomic.replace': atomicPut,
   'atomic.delete': atomicDelete,
   'atomic.increment': atomicIncrement,
+  transaction,
   'lock.acquire': lockAcquire,
   'lock.renew': lockRenew,
   'lock.release': lockRelease,

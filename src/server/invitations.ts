@@ -8,10 +8,13 @@ import { createHmac } from 'node:crypto'
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { hashOf } from './access.js'
+import { secretId } from './rotation.js'
 
 export interface InvitationRecord {
   /** Keyed by the secret, so a new secret ends all invitations. */
   readonly hash: string
+  /** Tells by which secret. Records of 0.11.0 lack it. */
+  readonly secretId?: string
   readonly endsMs: number
   /** How many hosts it admits. */
   readonly hosts: number
@@ -52,9 +55,10 @@ export class Invitations {
     this.#records = ports.stored
   }
 
-  /** Those that have not expired. */
+  /** Those that have not expired, and that no new secret has ended. */
   get valid(): readonly InvitationRecord[] {
-    return this.#records.filter(({ endsMs }) => endsMs > this.#wallMs())
+    const own = secretId(this.secret)
+    return this.#records.filter((one) => one.endsMs > this.#wallMs() && (one.secretId ?? own) === own)
   }
 
   get secret(): string {
@@ -71,7 +75,8 @@ export class Invitations {
       throw refusal(
         `A member holds at most ${limits.invitations} invitations. Revoke some, or make one for several hosts`,
       )
-    const record = { hash, endsMs: Math.floor(this.#wallMs() + validMs), hosts, uses: [] }
+    const endsMs = Math.floor(this.#wallMs() + validMs)
+    const record = { hash, secretId: secretId(this.secret), endsMs, hosts, uses: [] }
     this.#records = [...valid, record]
     return record
   }
@@ -93,6 +98,10 @@ export class Invitations {
     if (others.length >= record.hosts)
       throw new RotundaError('UNAUTHENTICATED', 'The invitation has been used by another host.')
     this.#refuseDuringRotation()
+    if (others.some((use) => use.name === name))
+      throw refusal(
+        `This invitation has been used under the name ${name}, so this host needs a new one, or another --name`,
+      )
     check()
     const used = { ...record, uses: [...others, { name, keyHash }] }
     this.#records = this.#records.map((one) => (one === record ? used : one))

@@ -9,9 +9,6 @@
  *   terms:  end (8) │ subject │ entries (1) │ { flags (1) │ bucket │ key or prefix } …
  *
  * The terms are not encrypted: the holder can read them.
- *
- * A token means the same for its whole life, on every node that accepts it. Nodes of 0.10.0 know only entries that cover
- * both kinds of keys, and refuse a token with others. So all entries are made that way while a member runs 0.10.0.
  */
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
@@ -28,12 +25,11 @@ export type KeyKind = 'plain' | 'atomic'
 /** Names have one character for each byte. A buffer that is kept would hold on to its whole pool. */
 export interface NarrowEntry {
   readonly bucket: string
-  /** A key if `exact`, else a prefix. */
+  /** A key if `exact`, else a prefix, which is empty for all keys. */
   readonly keys: string
   readonly exact: boolean
   readonly write: boolean
-  /** `both`: it was made below `WIRE_NEEDED.narrowKinds`. */
-  readonly kind: KeyKind | 'both'
+  readonly kind: KeyKind
 }
 
 export interface NarrowTerms {
@@ -69,7 +65,7 @@ export function covers(
     if ((writes && !entry.write) || bucket.length !== entry.bucket.length) continue
     if (!startsWith(bucket, entry.bucket)) continue
     if (keys === 'some') return true
-    if (entry.kind !== kind && entry.kind !== 'both') continue
+    if (entry.kind !== kind) continue
     if (ArrayBuffer.isView(keys) ? hasKey(entry, keys) : hasRange(entry, keys)) return true
   }
   return false
@@ -99,8 +95,8 @@ function startsWith(bytes: Uint8Array, prefix: string): boolean {
 
 const EXACT = 1
 const WRITE = 2
-/** By the value of the flags above these two. */
-const KINDS = ['both', 'plain', 'atomic'] as const
+/** By the value of the flags above these two. 0 stood for both kinds. */
+const KINDS = [undefined, 'plain', 'atomic'] as const
 const KIND_SHIFT = 2
 
 export function encodeTerms({ subject, endsMs, entries }: NarrowTerms): Buffer {
@@ -157,7 +153,7 @@ export function narrowRequestOf(fields: Readonly<Record<string, unknown>>): Narr
     refuse(
       `allow is a list of 1 to ${limits.narrowEntries} entries, such as {"bucket":"carts","key":"alice"}`,
     )
-  const name = (subject ?? undefined) === undefined ? '' : bytesOf('subject', subject, 1, limits.subjectBytes)
+  const name = (subject ?? undefined) === undefined ? '' : bytesOf('subject', subject, limits.subjectBytes)
   // The doctor prints it.
   if (/[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/u.test(name.toString()))
     refuse('subject has control characters')
@@ -167,46 +163,47 @@ export function narrowRequestOf(fields: Readonly<Record<string, unknown>>): Narr
   return request
 }
 
-/** The request in the only form that nodes of 0.10.0 accept. */
-export function forBothKinds(request: NarrowRequest): NarrowRequest {
-  return { ...request, entries: request.entries.map((entry) => ({ ...entry, kind: 'both' })) }
-}
-
 function entryOf(given: unknown, index: number): NarrowEntry {
   const name = `allow[${index}]`
   const {
     bucket,
     key,
     prefix,
+    all,
     write = false,
     atomic = false,
     ...others
   } = Object(given) as Record<string, unknown>
-  // A key that is missing by mistake must not open the whole bucket.
-  if (typeof given !== 'object' || (key === undefined) === (prefix === undefined))
-    refuse(`${name} needs a bucket, and either a key or a prefix ("" for all keys)`)
+  // A key that is missing or a prefix that is empty by mistake must not open the whole bucket.
+  if (typeof given !== 'object' || [key, prefix, all].filter((one) => one !== undefined).length !== 1)
+    refuse(`${name} needs a bucket, and one of key, prefix and all`)
+  if (prefix === '') refuse(`${name}.prefix is empty; "all": true grants a whole bucket`)
+  if (all !== undefined && all !== true) refuse(`${name}.all is true, or left out`)
   const [unknown] = Object.keys(others)
   if (unknown !== undefined)
-    refuse(`${name} takes bucket, key, prefix, write and atomic, not ${JSON.stringify(unknown.slice(0, 40))}`)
+    refuse(
+      `${name} takes bucket, key, prefix, all, write and atomic, not ${JSON.stringify(unknown.slice(0, 40))}`,
+    )
   if (typeof write !== 'boolean') refuse(`${name}.write is true or false`)
   if (typeof atomic !== 'boolean') refuse(`${name}.atomic is true or false`)
   const bucketBytes = atomic ? limits.atomicBucketBytes : limits.bucketBytes
   const exact = key !== undefined
   return {
-    bucket: bytesOf(`${name}.bucket`, bucket, 1, bucketBytes).toString('latin1'),
-    keys: (exact
-      ? bytesOf(`${name}.key`, key, 1, limits.keyBytes)
-      : bytesOf(`${name}.prefix`, prefix, 0, limits.keyBytes)
-    ).toString('latin1'),
+    bucket: bytesOf(`${name}.bucket`, bucket, bucketBytes).toString('latin1'),
+    keys: all
+      ? ''
+      : bytesOf(`${name}.${exact ? 'key' : 'prefix'}`, exact ? key : prefix, limits.keyBytes).toString(
+          'latin1',
+        ),
     exact,
     write,
     kind: atomic ? 'atomic' : 'plain',
   }
 }
 
-function bytesOf(name: string, text: unknown, least: number, most: number): Buffer {
+function bytesOf(name: string, text: unknown, most: number): Buffer {
   const bytes = typeof text === 'string' && text.isWellFormed() ? Buffer.from(text) : undefined
-  if (bytes === undefined || bytes.length < least || bytes.length > most)
-    refuse(`${name} is a text of ${least} to ${most} bytes`)
+  if (bytes === undefined || bytes.length === 0 || bytes.length > most)
+    refuse(`${name} is a text of 1 to ${most} bytes`)
   return bytes
 }

@@ -20,6 +20,7 @@ export const LABEL_OF = {
   'atomic.replace': 'atomic_put',
   'atomic.delete': 'atomic_delete',
   'atomic.increment': 'atomic_increment',
+  transaction: 'transaction',
   'lock.acquire': 'lock_acquire',
   'lock.renew': 'lock_renew',
   'lock.release': 'lock_release',

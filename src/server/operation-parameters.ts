@@ -68,11 +68,7 @@ function clearPrefix(): SharedParameter<Uint8Array> {
   return {
     description,
     schema: TEXT,
-    read(raw, name, texts, isBase64) {
-      // The client of 0.10.0 asks for all keys in this form.
-      const meansAll = isBase64 && texts.has('cursor')
-      return checked(read(raw, name, texts, isBase64), raw !== undefined && !meansAll)
-    },
+    read: (raw, name, texts, isBase64) => checked(read(raw, name, texts, isBase64), raw !== undefined),
     readField: (fields, name) => checked(readField(fields, name), fields[name] !== undefined),
   }
 }
@@ -80,23 +76,27 @@ function clearPrefix(): SharedParameter<Uint8Array> {
 const OF_QUERY = {
   index: queryText(
     'index',
-    'An indexed field. Lists the keys that have a term in it, by term and then by key.',
+    'An indexed field, or several as .city,.status. Lists the keys that have a term in the first, by their terms and then by key.',
   ),
   grouped: flag(
-    'With index: the grouped index of that field. prefix is then one group, such as acme/, and goes with every condition.',
+    'With index: the grouped index of that field. prefix then begins with one group, such as acme/, and goes with every condition.',
     false,
   ),
   equals: queryText(
     'equals',
-    'With index: only this term, as JSON, such as "paid" or 5. Only this condition and oneOf go with prefix, start and end.',
+    'With index: only this term, as JSON, such as "paid" or 5. With several fields: an array with the terms of the first ones, such as ["bonn","open"]; from, below and startsWith apply to the next. Only this condition and oneOf, with a term for each field, go with prefix, start and end.',
   ),
   oneOf: queryText(
     'oneOf',
-    `With index: only these terms, as a JSON array of up to ${limits.queryTerms}, such as ["open","paid"].`,
+    `With index: only these terms, as a JSON array of up to ${limits.queryTerms}, such as ["open","paid"]. With several fields: arrays as in equals, all of one length.`,
   ),
   from: queryText('from', 'With index: the lowest number or text, as JSON.'),
   below: queryText('below', 'With index: only numbers or texts below this one, as JSON.'),
   startsWith: queryText('startsWith', 'With index: only texts that begin with this one, as JSON.'),
+  aside: queryText(
+    'aside',
+    'With index, instead of a condition: lacks:FIELD for the keys that lack this field of the index, or siblings for those with several values.',
+  ),
 }
 
 const OF_INDEX_LIST = {
@@ -112,6 +112,11 @@ const OF_ATOMIC_PUT = {
   timeout: TIMEOUT,
   ttl: { ...TTL, description: 'The value expires after this many seconds. Default: never.' },
   expiresAt: EXPIRES_AT,
+  age: {
+    ...AGE,
+    description:
+      'For the retry of a create: milliseconds since its first attempt. After a 412 without forgotten, no attempt so far has created the key, or ever will.',
+  },
 }
 
 function lockText(name: string, description: string, maxBytes: number): SharedParameter<string | undefined> {
@@ -215,6 +220,7 @@ export const PARAMETERS = {
     ...OF_QUERY,
     reverse: optional(flag('', false)),
     limit: number('', 1, limits.windowKeys, undefined),
+    page: rawText('For a live window: the cursor or the previous of a page, at which it then begins.'),
   },
   'index.create': OF_INDEX_CHANGE,
   'index.drop': OF_INDEX_CHANGE,
@@ -233,6 +239,14 @@ export const PARAMETERS = {
     increment: INCREMENT,
     ttl: { ...TTL, description: 'Only if the key is missing: it expires after this many seconds.' },
     timeout: TIMEOUT,
+  },
+  transaction: {
+    timeout: TIMEOUT,
+    age: {
+      ...AGE,
+      description:
+        'For a repeat: milliseconds since the first attempt. After ten minutes the answer is REPEAT_TOO_LATE.',
+    },
   },
   'lock.acquire': {
     ttl: leaseTime('The lease: the lock expires after this many seconds unless it is renewed. Default: 30.'),

@@ -30,7 +30,7 @@ import {
 import type { Restored } from '../node/1-base/api/administration.js'
 import type { AtomicDone, Found, WriteRequest, Written } from '../node/1-base/api/requests.js'
 import { clockBallot } from '../protocol/atomic/floor.js'
-import { atomicBucket, isAtomicRowKey } from '../protocol/atomic/key-space.js'
+import { atomicBucket, atomicBucketName, isAtomicRowKey } from '../protocol/atomic/key-space.js'
 import { placeInBlock } from '../protocol/atomic/streak.js'
 import { type Change, checkChange } from '../protocol/documents/change.js'
 import { isTouch } from '../protocol/documents/deletes/tombstone.js'
@@ -51,8 +51,8 @@ import type { ServerState } from './state.js'
 import { versionsOf, writeRequest } from './values.js'
 
 export interface Overwrite {
-  /** Where the keys go, whichever bucket the rows are from. Rows of atomic keys go to the atomic bucket of this name. */
-  readonly bucket: Uint8Array
+  /** Where the keys go; undefined: where they are from. Rows of atomic keys go to the atomic bucket of this name. */
+  readonly bucket: Uint8Array | undefined
   /** An empty object stands for a key that the backup lacks, which is deleted. */
   readonly rows: readonly CopiedRow[]
   /** Keys that have a value stay as they are. */
@@ -105,9 +105,10 @@ export async function overwrite(server: ServerState, request: Overwrite): Promis
   const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
   const atOnce = Math.min(limits.bulkConcurrency, fitting)
   const work = async (row: CopiedRow): Promise<Outcome> => {
-    const bucket = server.database.bucket(request.bucket)
-    if (bucket === undefined) return { status: 'error', code: 'NOT_READY' }
-    return new KeyOverwrite(server, request, row, bucket.newest === true).run()
+    const bucket = request.bucket ?? bucketNameOf(row.rowKey)
+    const properties = server.database.bucket(bucket)
+    if (properties === undefined) return { status: 'error', code: 'NOT_READY' }
+    return new KeyOverwrite(server, { ...request, bucket }, row, properties.newest === true).run()
   }
   const outcomes = await inBatches(server, rows, deadlineMs, work, atOnce)
   const effects = rows.map((_, index) => {
@@ -120,15 +121,23 @@ export async function overwrite(server: ServerState, request: Overwrite): Promis
   return { status: 'ok', effects, undated: counted('undated'), spared: counted('spared'), failure }
 }
 
+/** The name that clients use for the bucket of a row. */
+export function bucketNameOf(rowKey: Uint8Array): Uint8Array {
+  const { bucket } = splitRowKey(rowKey)
+  return isAtomicRowKey(rowKey) ? atomicBucketName(bucket) : bucket
+}
+
+type OfOneBucket = Overwrite & { readonly bucket: Uint8Array }
+
 class KeyOverwrite {
   readonly #server: ServerState
-  readonly #request: Overwrite
+  readonly #request: OfOneBucket
   readonly #saved: Uint8Array
   readonly #isAtomic: boolean
   readonly #key: Uint8Array
   readonly #wanted: readonly Sibling[]
 
-  constructor(server: ServerState, request: Overwrite, { rowKey, object }: CopiedRow, newest: boolean) {
+  constructor(server: ServerState, request: OfOneBucket, { rowKey, object }: CopiedRow, newest: boolean) {
     this.#server = server
     this.#request = request
     this.#saved = object

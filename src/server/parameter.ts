@@ -277,7 +277,7 @@ export const AGE: SharedParameter<number | undefined> = {
 
 export const SEEN: SharedParameter<string | undefined> = {
   ...parameter(
-    'Makes a put with a context the update of a document, which a concurrent delete wins over. It is the Rotunda-Seen of the read, or none.',
+    'Makes a put with a context the update of a document, which a concurrent delete wins over. It is the Rotunda-Seen of the read, or none. With Rotunda-If-Unchanged, it says that the read has found a value: the put is refused if that has expired.',
     TEXT,
     'the Rotunda-Seen of a read, or none',
     (text) => text || undefined,

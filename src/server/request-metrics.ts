@@ -9,7 +9,7 @@ import { LABEL_OF } from './operation-labels.js'
 
 const LABELS = [
   ...new Set(OPERATION_NAMES.map((name) => LABEL_OF[name])),
-  ...(['explain', 'cluster', 'backup', 'restore', 'metrics', 'health', 'other'] as const),
+  ...(['snapshot', 'explain', 'cluster', 'backup', 'restore', 'metrics', 'health', 'other'] as const),
 ]
 
 export type Operation = (typeof LABELS)[number]
@@ -19,7 +19,8 @@ const KEY_ACCESS = new Map<unknown, 'read' | 'write'>(
     LABEL_OF[name],
     OPERATIONS[name].writes ? 'write' : 'read',
   ]),
-)
+  // A transaction without writes.
+).set('snapshot', 'read')
 
 /** Whether requests with this label read keys or write them. Undefined for all others. */
 export function keyAccessOf(label: unknown): 'read' | 'write' | undefined {

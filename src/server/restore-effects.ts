@@ -1,5 +1,6 @@
 /** What a restore changes for readers of a key. The command and the server judge by the same rules. */
-import { joinObjects, liveCount, type Sibling } from '../kernel/index.js'
+import { liveCount, type Sibling } from '../kernel/index.js'
+import { mergedRow } from '../protocol/backups/merged-row.js'
 import { visibleVersions } from '../protocol/documents/versions.js'
 import { versionsOf } from './values.js'
 
@@ -70,7 +71,7 @@ export function effectOfMerge(
 ): RestoreEffect {
   const wanted = shownIn(saved, nowMs, newest)
   const before = shownIn(present, nowMs, newest)
-  const after = present === undefined ? wanted : shownIn(joinObjects(present, saved), nowMs, newest)
+  const after = present === undefined ? wanted : shownIn(mergedRow(saved, present), nowMs, newest)
   if (!readAlike(before, after)) return changeOf(before, after)
   if (wanted.length === 0 && liveCount(saved) > 0) return 'expired'
   if (readAlike(before, wanted)) return 'same'

@@ -121,10 +121,14 @@ function writeNamed(
 
 /** Makes and opens tokens with the cluster's secrets: the first signs, all verify. */
 export class TokenSealer {
-  readonly #secrets: readonly Uint8Array[]
+  #secrets: readonly Uint8Array[]
+  /** How many of them, at the end, open no narrow tokens. */
+  #dropped = 0
+  /** Counts the changes of the secrets. */
+  version = 0
   readonly #clusterId: () => string
   /** The cluster id that the keys were derived from. */
-  #keysOf = ''
+  #keysOf: string | undefined = ''
   /** All keys, the signing one first. */
   #keys: Buffer
   /** The buffer for MAC inputs. The token is read and written in place, after bucket and key. It never shrinks. */
@@ -141,6 +145,13 @@ export class TokenSealer {
     this.#scratch = Buffer.allocUnsafeSlow(
       limits.contextTokenBytes * 2 + limits.bucketBytes + limits.keyBytes,
     )
+  }
+
+  setSecrets(secrets: readonly Uint8Array[], dropped: readonly Uint8Array[]): void {
+    this.#secrets = [...secrets, ...dropped]
+    this.#dropped = dropped.length
+    this.#keysOf = undefined
+    this.version++
   }
 
   /** A token for `payload`, bound to bucket and key. */
@@ -169,7 +180,9 @@ export class TokenSealer {
     const scratch = this.#scratch
     // Written as UTF-8, because Latin-1 would truncate a wide character into a valid one.
     if (scratch.write(token, start) !== token.length) return undefined
-    const end = openToken(this.#keys, scratch, start, token.length)
+    const isStrict = purpose === 'narrow' && this.#dropped > 0
+    const keys = isStrict ? this.#keys.subarray(0, -this.#dropped * TOKEN_KEY_BYTES) : this.#keys
+    const end = openToken(keys, scratch, start, token.length)
     if (end < start + FIXED_BYTES || scratch[start] !== VERSION) return undefined
     const at = start + 1 + KEY_ID_BYTES
     const isNamed = purpose === 'context' && scratch[at] !== NO_HINT && scratch[at + 1] === FINGERPRINTS

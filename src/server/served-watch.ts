@@ -12,18 +12,11 @@ import { valueFields } from './atomic.js'
 import { type Holder, idsOf, type Share } from './fair-shares.js'
 import { digestText } from './http/representation.js'
 import type { Keys } from './narrow-token.js'
-import type { ServerState } from './state.js'
-import { expiresAt } from './values.js'
+import { logBug, type ServerState } from './state.js'
+import { expiresAt, textOrBytes } from './values.js'
 import type { Permit, PermitHolder } from './watch-access.js'
-import {
-  type Answer,
-  briefEntry,
-  errorAnswer,
-  textOrBytes,
-  thrown,
-  versionsAnswer,
-} from './websocket/answers.js'
-import { takeWindowShare } from './windows.js'
+import { type Answer, briefEntry, errorAnswer, thrown, versionsAnswer } from './websocket/answers.js'
+import { takeWindowShare, windowStartOf } from './windows.js'
 
 export interface WatchQuery extends KeyRange {
   readonly initial: boolean
@@ -32,6 +25,8 @@ export interface WatchQuery extends KeyRange {
   readonly brief?: boolean
   /** Makes it a live window, which ignores the cursor. */
   readonly live?: WindowRequest['window'] | undefined
+  /** The cursor of the page at which the window begins. */
+  readonly page?: string | undefined
 }
 
 export interface WatchHolder extends Holder {
@@ -42,8 +37,8 @@ export interface WatchHolder extends Holder {
 const START_AGAIN = '0'
 const NO_CURSOR = new Uint8Array(0)
 
-/** Answers to changes that other watches have still to show. */
-const SHARED = { whole: new WeakMap<WatchEvent, Answer>(), brief: new WeakMap<WatchEvent, Answer>() }
+/** Answers to changes that other watches have still to show: whole and brief ones, and each of them with `more`. */
+const SHARED = Array.from({ length: 4 }, () => new WeakMap<WatchEvent, Answer>())
 
 export class ServedWatch implements PermitHolder {
   readonly keys: Keys
@@ -55,6 +50,7 @@ export class ServedWatch implements PermitHolder {
   readonly #wake: () => void
   readonly #isWindow: boolean
   readonly #isBrief: boolean
+  #marks = 0
   #share: Share | undefined
   #windowShare: Share | undefined
   #failure: Omit<Failure, 'status'> | undefined
@@ -77,8 +73,16 @@ export class ServedWatch implements PermitHolder {
       : undefined
     const ids = idsOf(holder)
     const headroom = server.watchShares.headroom(...ids)
+    const [token, subject, host] = ids
+    const page =
+      live && query.page ? windowStartOf(server, { ...range, window: live }, query.page) : undefined
     const request = live
-      ? { ...range, window: { ...live, ...bounds }, headroom: server.windowShares.headroom(...ids) }
+      ? {
+          ...range,
+          window: { ...live, ...bounds, page },
+          headroom: server.windowShares.headroom(...ids),
+          holder: { token, part: subject === undefined ? `host ${host}` : `subject ${subject}` },
+        }
       : { ...range, initial, cursor, headroom }
     this.#windowShare = live && takeWindowShare(server.windowShares, holder)
     const watch = server.database.watch(request, wake)
@@ -127,7 +131,9 @@ export class ServedWatch implements PermitHolder {
         return this.#change(event)
       case 'ready':
       case 'cursor':
-        return { status: event.type, cursor: this.#isWindow ? START_AGAIN : this.#seal(event.cursor) }
+        if (!this.#isWindow) return { status: event.type, cursor: this.#seal(event.cursor) }
+        // Clients take a new cursor as a sign of progress.
+        return { status: event.type, cursor: event.type === 'ready' ? START_AGAIN : `${++this.#marks}` }
       case 'isolated':
         return { status: 'cursor', isolated: true }
       case 'error':
@@ -142,26 +148,36 @@ export class ServedWatch implements PermitHolder {
     this.#wake()
   }
 
+  /** Never throws. */
   close(): void {
     if (this.#share !== undefined) this.#server.watchShares.release(this.#share)
     if (this.#windowShare !== undefined) this.#server.windowShares.release(this.#windowShare)
     this.#share = undefined
     this.#windowShare = undefined
     this.#server.watchAccess.delete(this, this.#permit)
-    this.#watch.close()
+    try {
+      this.#watch.close()
+    } catch (error) {
+      logBug(this.#server, 'watch', error)
+    }
   }
 
   #change(event: WatchEvent & { type: 'change' }): Answer {
-    const shared = this.#isBrief ? SHARED.brief : SHARED.whole
+    const more = this.#watch.isAmid === true
+    const shared = SHARED[Number(this.#isBrief) + 2 * Number(more)]!
     const known = shared.get(event)
     if (known !== undefined) return known
     const { key, object, holders, position } = event
+    const state = this.#stateOf(key, object)
+    const versions = (state.versions ?? [state]) as readonly { readonly expiresAt?: unknown }[]
     const answer = {
       status: 'change',
       key: textOrBytes(key),
-      ...this.#stateOf(key, object),
+      ...state,
       position: position && Buffer.from(position, 'latin1').toString('hex'),
       cursor: event.cursor && this.#seal(event.cursor),
+      ...(more && { more }),
+      ...(versions.some((one) => one.expiresAt) && { atMs: Math.floor(this.#server.clock.wallMs()) }),
     }
     if (holders > 0) shared.set(event, answer)
     return answer

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import { type ErrorCode, type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import { setTimeout } from '../common/real-timers.js'
+import { clearTimeout, setTimeout } from '../common/real-timers.js'
 import type { ShortageJson } from '../common/status/cluster-json.js'
 import type { Database } from '../node/1-base/api/database.js'
 import type { NextStart } from '../node/1-base/options.js'
@@ -20,6 +20,7 @@ import { Connections } from './connections.js'
 import { CursorCipher } from './cursor-cipher.js'
 import { FairShares, type Holder, idOf, isSubject, type Share } from './fair-shares.js'
 import { type InvitationPorts, Invitations } from './invitations.js'
+import { KeyShares } from './key-shares.js'
 import {
   keyAccessOf,
   type MetricFamily,
@@ -27,6 +28,7 @@ import {
   READ_VERSIONS,
   RequestMetrics,
 } from './request-metrics.js'
+import type { RotationPorts } from './rotation.js'
 import { TokenSealer } from './sealed-token.js'
 import { WatchAccess } from './watch-access.js'
 import { WatchSlices } from './watch-slices.js'
@@ -91,6 +93,8 @@ export interface ServerOptions {
   readonly certificate?: ServerCertificate | undefined
   /** Absent: this process invites no hosts. */
   readonly invitations?: InvitationPorts | undefined
+  /** Absent: this process takes no steps of a rotation. */
+  readonly rotation?: RotationPorts | undefined
   readonly nextStart?: NextStart | undefined
   readonly version: string
   readonly nodeName: string
@@ -100,6 +104,8 @@ export interface ServerOptions {
   readonly valueBytes?: number
   readonly bounds?: Partial<ServerLimits>
 }
+
+const DROPPED_SECRET_MS = 3_600_000
 
 export class ServerState {
   readonly database: Database
@@ -134,6 +140,7 @@ export class ServerState {
   hosts: Hosts
   readonly certificate: ServerCertificate | undefined
   readonly invitations: Invitations | undefined
+  readonly rotation: RotationPorts | undefined
   readonly nextStart: NextStart | undefined
   handshakes: { readonly failed: number } | undefined
   /** Once true, balancers are told to send nothing more. */
@@ -158,10 +165,14 @@ export class ServerState {
   /** The open streams of server-sent events. */
   readonly eventStreams = new Set<{ fail(error: RotundaError): void }>()
   readonly #shares = new FairShares()
+  readonly keyShares = new KeyShares()
   readonly #awaitingRoom = new Set<() => void>()
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
   #requests = 0
+  /** `access` and `invitations` read this list each time. */
+  readonly #secrets: Uint8Array[]
+  #forgetting: NodeJS.Timeout | undefined
 
   constructor(options: ServerOptions) {
     this.database = options.database
@@ -170,7 +181,10 @@ export class ServerState {
     this.log = options.log
     this.audit = options.audit
     this.tokens = new TokenSealer(options.secrets, () => options.database.clusterId)
-    const { database, clock, secrets, requireAuth: required = false } = options
+    const secrets = [...options.secrets]
+    this.#secrets = secrets
+    this.rotation = options.rotation
+    const { database, clock, requireAuth: required = false } = options
     const { requireClientCertificate: certificateRequired = false, anonymousNarrowTokens = false } = options
     this.invitations =
       options.invitations && new Invitations(options.invitations, secrets, () => clock.wallMs())
@@ -202,6 +216,17 @@ export class ServerState {
     this.hosts = new Hosts(this.#allowedHosts)
     // The time only makes ids differ between restarts. It implies no order.
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
+  }
+
+  /** A dropped secret opens contexts and cursors for a while, since calls may be under way with them. It admits nobody. */
+  setSecrets(secrets: readonly Uint8Array[]): void {
+    const dropped = this.#secrets.filter((one) => !secrets.some((kept) => Buffer.compare(one, kept) === 0))
+    this.#secrets.splice(0, this.#secrets.length, ...secrets)
+    this.tokens.setSecrets(secrets, dropped)
+    this.cursorCipher.setSecrets([...secrets, ...dropped])
+    clearTimeout(this.#forgetting)
+    if (dropped.length > 0)
+      this.#forgetting = setTimeout(() => this.setSecrets(secrets), DROPPED_SECRET_MS).unref()
   }
 
   /** True while unsent answers take half of their limit. Watches then yield to requests. */
@@ -342,10 +367,35 @@ export function chargedBytes(bytes: number, budgetBytes: number): number {
     : Math.min(bytes, Math.max(limits.valueBytesCeiling, Math.floor(budgetBytes / 2)) + 1)
 }
 
-/** Logs an unexpected exception. Returns the request id under which the log has it. */
+/**
+ * Calls the database through `start`. `ended` is called once: before `done` gets the first outcome, or when `start`
+ * throws. The exception is passed on.
+ */
+export function startOnce<Outcome>(
+  start: (done: (outcome: Outcome) => void) => void,
+  ended: () => void,
+  done: (outcome: Outcome) => void,
+): void {
+  let isOpen = true
+  try {
+    start((outcome) => {
+      if (!isOpen) return
+      isOpen = false
+      ended()
+      done(outcome)
+    })
+  } catch (error) {
+    if (isOpen) ended()
+    isOpen = false
+    throw error
+  }
+}
+
+/** Logs and counts an unexpected exception. Returns the request id under which the log has it. */
 export function logBug(server: ServerState, operation: string, error: unknown): string {
   const requestId = server.requestId()
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  server.database.countBug()
   server.log.error('request-failed', { requestId, operation, reason })
   return requestId
 }

@@ -1,5 +1,7 @@
 /** Reading and writing values, for HTTP and WebSocket alike: contexts, the write request, versions and expiry. */
 
+import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../common/encoding/bytes.js'
 import { LAST_TIME_MS, parseTime } from '../common/encoding/iso-time.js'
 import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
@@ -80,6 +82,8 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly returnObject?: boolean
   readonly isOrdered?: boolean
   readonly ifUnchanged?: boolean
+  readonly seen?: string | undefined
+  readonly keepsExpiry?: boolean
   readonly ageMs?: number | undefined
   readonly writtenUpToMs?: number | undefined
   readonly isStrict?: boolean
@@ -112,6 +116,8 @@ export function writeRequest(
     returnObject: given.returnObject ?? kind === 'touch',
     isOrdered: given.isOrdered,
     ifUnchanged: given.ifUnchanged,
+    mustExist: given.ifUnchanged && given.seen !== undefined,
+    keepsExpiry: given.keepsExpiry,
     ageMs: given.ageMs,
     operationDigest: given.operationDigest,
     writtenUpToMs: given.writtenUpToMs,
@@ -180,6 +186,13 @@ export function attributesOf(sibling: Pick<Sibling, 'attributes'>): Attributes {
     if (error instanceof KernelError) return PLAIN
     throw error
   }
+}
+
+/** Text where the key is UTF-8. */
+export function textOrBytes(key: Uint8Array): string | Uint8Array {
+  const text = asBuffer(key).toString()
+  // Invalid bytes are decoded as U+FFFD, so other keys need no second native call.
+  return !text.includes('\ufffd') || isUtf8(key) ? text : key
 }
 
 // Expiry

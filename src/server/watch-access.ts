@@ -56,10 +56,9 @@ export class WatchAccess {
       narrow: caller.narrow,
     }
     if (caller.isOwner) return fresh
-    const permits = this.#permits.get(caller) ?? new Map<string, Permit>()
-    const permit = permits.get(nameOf(fresh)) ?? fresh
+    const permits = this.#permits.getOrInsertComputed(caller, () => new Map())
+    const permit = permits.getOrInsert(nameOf(fresh), fresh)
     permit.holders.add(holder)
-    this.#permits.set(caller, permits.set(nameOf(permit), permit))
     this.#timer ??= setInterval(() => this.#checkAll(), CHECK_EVERY_MS).unref()
     return permit
   }

@@ -1,5 +1,5 @@
 /**
- * An embedded node that can be paused and cut off. The node itself is unchanged: the faults are in what surrounds it.
+ * An embedded node that can be paused, cut off and restarted. The node itself is unchanged: the faults are in what surrounds it.
  *
  *     clients ── ClientRelay ── node ── FaultyNetwork ── other nodes
  *                                │
@@ -8,10 +8,13 @@
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import { type StartedNode, startNode } from '../embedded/start-node.js'
 import { eventLoopScheduler } from '../io/clock.js'
+import type { TokenChange } from '../node/1-base/api/administration.js'
+import type { NodePorts } from '../node/1-base/options.js'
 import { RotundaNode } from '../node/7-assembly/node.js'
 import type {
   Channel,
@@ -23,49 +26,89 @@ import type {
   SendResult,
 } from '../ports/network.js'
 import type { Scheduler } from '../ports/scheduler.js'
+import type { TokenRecord } from '../protocol/tokens/tokens.js'
+import type { LostAnswers } from './lost-answers.js'
 
 /** Replicas compare their trees this often, so that `heal()` is quick. */
 const EXCHANGE_EVERY_MS = 200
+const HOST = '127.0.0.1'
+
+/** The memory engine, which outlasts a restart as a disk would. */
+type Storage = Pick<NodePorts, 'engine' | 'sideFile' | 'space'>
 
 export class FaultyNode {
   readonly name: string
+  readonly #wallMs: () => number
+  readonly #lostAnswers: LostAnswers
   readonly #relay = new ClientRelay()
   readonly #scheduler = new PausableScheduler()
+  /** The ids of the nodes that it is cut off from, also after a restart. */
+  readonly #cut = new Set<string>()
+  #settings!: NodeSettings
+  #storage: Storage | undefined
   #network!: FaultyNetwork
   #node!: RotundaNode
   #started: StartedNode | undefined
-  #stopped: Promise<void> | undefined
+  #id = ''
+  #isStopped = false
+  /** Its last start or stop. Each waits for the one before. */
+  #change: Promise<unknown> = Promise.resolve()
 
-  constructor(name: string) {
+  constructor(name: string, wallMs: () => number, lostAnswers: LostAnswers) {
     this.name = name
+    this.#wallMs = wallMs
+    this.#lostAnswers = lostAnswers
   }
 
-  async start(settings: Omit<NodeSettings, 'name'>, wallMs: () => number): Promise<StartedNode> {
-    const addresses = {
-      advertise: await this.#relay.listen(),
-      listen: '127.0.0.1:0',
-      peerListen: '127.0.0.1:0',
-    }
-    this.#started = await startNode(
-      { ...settings, ...addresses, name: this.name, engine: 'memory', peerLinks: 'clear' },
-      {
-        makeNode: (ports, options, config) => {
-          this.#relay.targetPort = config.listen.port
-          this.#network = new FaultyNetwork(ports.network, this.#scheduler)
-          this.#node = new RotundaNode(
-            {
-              ...ports,
-              clock: { ...ports.clock, wallMs },
-              scheduler: this.#scheduler,
-              network: this.#network,
-            },
-            { ...options, exchangeEveryMs: EXCHANGE_EVERY_MS, sharesClock: true },
-          )
-          return this.#node
-        },
+  /** Resolves with its address for other nodes. */
+  async start(settings: Omit<NodeSettings, 'name'>): Promise<string> {
+    const advertise = await this.#relay.listen()
+    const addresses = { advertise, listen: `${HOST}:0`, peerListen: `${HOST}:0` }
+    this.#settings = { ...settings, ...addresses, name: this.name, engine: 'memory', peerLinks: 'clear' }
+    const { peerAddress } = await this.#run()
+    this.#id = this.#node.nodeId
+    this.#settings = { ...this.#settings, peerListen: peerAddress }
+    return peerAddress
+  }
+
+  /** Starts a stopped node again, with its data and its addresses. */
+  startAgain(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.#isStopped) return
+      await this.#run()
+      this.#isStopped = false
+      await this.#relay.listen()
+    })
+  }
+
+  async #run(): Promise<StartedNode> {
+    this.#started = await startNode(this.#settings, {
+      makeNode: (ports, options, config) => {
+        const { engine, sideFile, space } = this.#storage ?? ports
+        this.#storage = { engine, sideFile, space }
+        this.#relay.targetPort = config.listen.port
+        this.#network = new FaultyNetwork(ports.network, this.#scheduler, this.#cut)
+        this.#node = new RotundaNode(
+          {
+            ...ports,
+            ...this.#storage,
+            clock: { ...ports.clock, wallMs: this.#wallMs },
+            scheduler: this.#scheduler,
+            network: this.#network,
+          },
+          { ...options, exchangeEveryMs: EXCHANGE_EVERY_MS, sharesClock: true },
+        )
+        this.#lostAnswers.applyTo(this.#node, () => this.#relay.breakConnections())
+        return this.#node
       },
-    )
+    })
     return this.#started
+  }
+
+  #inTurn(change: () => Promise<void>): Promise<void> {
+    const changed = this.#change.then(change)
+    this.#change = changed.catch(() => {})
+    return changed
   }
 
   get url(): string {
@@ -73,7 +116,13 @@ export class FaultyNode {
   }
 
   get isStopped(): boolean {
-    return this.#stopped !== undefined
+    return this.#isStopped
+  }
+
+  /** False if a fault or a stop is between the two. */
+  reaches(other: FaultyNode): boolean {
+    const run = [this, other].every((node) => !node.#isStopped && !node.#scheduler.isPaused)
+    return run && !this.#cut.has(other.#id)
   }
 
   /** True if the node is ready and knows of no partition that moves. */
@@ -100,6 +149,25 @@ export class FaultyNode {
     return this.#node.treeRoots()
   }
 
+  /** True while it refuses writes after a pause. */
+  get readsBacklog(): boolean {
+    return this.#node.pauseMark?.hasWaited === true
+  }
+
+  /** Undefined unless it knows this token as valid. */
+  tokenWith(hash: string): TokenRecord | undefined {
+    return this.#node.tokenBook.live.find((record) => record.hash === hash)
+  }
+
+  changeToken(change: Pick<TokenChange, 'kind' | 'record'>): Promise<void> {
+    const deadlineMs = this.#node.clock.monotonicMs() + limits.defaultTimeoutMs
+    return new Promise((resolve, reject) =>
+      this.#node.changeToken({ ...change, deadlineMs }, (outcome) =>
+        outcome.status === 'ok' ? resolve() : reject(new RotundaError(outcome.code, outcome.message)),
+      ),
+    )
+  }
+
   forgetSickness(): void {
     this.#node.forgetSickness()
   }
@@ -111,22 +179,22 @@ export class FaultyNode {
   }
 
   cutFrom(other: FaultyNode): void {
-    if (!this.isStopped) this.#network.cut(other.#node.nodeId)
+    this.#network.cut(other.#id)
   }
 
   endFaults(): void {
-    if (this.isStopped) return
     this.#scheduler.resume()
     this.#network.heal()
     this.#relay.resume()
   }
 
   stop(): Promise<void> {
-    this.#stopped ??= this.#relay.close().then(() => {
+    return this.#inTurn(async () => {
+      this.#isStopped = true
+      await this.#relay.close()
       this.#scheduler.resume()
-      return this.#started?.stop()
+      await this.#started?.stop()
     })
-    return this.#stopped
   }
 }
 
@@ -134,6 +202,10 @@ export class FaultyNode {
 class PausableScheduler implements Scheduler {
   /** Undefined while the node runs. A paused node sets no new timers, and FaultyNetwork bounds the frames. */
   #held: (() => void)[] | undefined
+
+  get isPaused(): boolean {
+    return this.#held !== undefined
+  }
 
   afterTurn(work: () => void): void {
     eventLoopScheduler.afterTurn(() => this.run(work))
@@ -171,12 +243,13 @@ class FaultyNetwork implements Network {
   readonly #scheduler: PausableScheduler
   /** The peers with a real connection. */
   readonly #connected = new Map<string, Hello>()
-  readonly #cut = new Set<string>()
+  readonly #cut: Set<string>
   #sink: NetworkSink | undefined
   /** Bytes of frames that wait for the end of a pause. */
   #heldBytes = 0
 
-  constructor(real: Network, scheduler: PausableScheduler) {
+  constructor(real: Network, scheduler: PausableScheduler, cut: Set<string>) {
+    this.#cut = cut
     this.#real = real
     this.#scheduler = scheduler
   }
@@ -279,7 +352,6 @@ class FaultyNetwork implements Network {
   }
 }
 
-const HOST = '127.0.0.1'
 const SOCKETS = { noDelay: true, allowHalfOpen: true }
 
 /** A TCP relay in front of a node's client port. While it is paused it accepts connections and moves no byte, like the kernel of a frozen process. */
@@ -290,11 +362,13 @@ class ClientRelay {
   /** Each open socket, and the one to which its bytes go. */
   readonly #pipes = new Map<Socket, Socket>()
   #isPaused = false
+  #port = 0
 
-  /** Resolves with the address for clients, as host:port. */
+  /** Resolves with the address for clients, as host:port. After `close` it takes the same one again. */
   async listen(): Promise<string> {
-    await once(this.#server.listen(0, HOST), 'listening')
-    return `${HOST}:${(this.#server.address() as AddressInfo).port}`
+    await once(this.#server.listen(this.#port, HOST), 'listening')
+    this.#port = (this.#server.address() as AddressInfo).port
+    return `${HOST}:${this.#port}`
   }
 
   pause(): void {
@@ -308,8 +382,16 @@ class ClientRelay {
     for (const [from, to] of this.#pipes) from.pipe(to)
   }
 
+  /** False if there was none. */
+  breakConnections(): boolean {
+    const open = [...this.#pipes.keys()].filter(({ destroyed }) => !destroyed)
+    for (const socket of open) socket.destroy()
+    return open.length > 0
+  }
+
   close(): Promise<void> {
-    for (const socket of this.#pipes.keys()) socket.destroy()
+    this.breakConnections()
+    this.#isPaused = false
     return new Promise((resolve) => this.#server.close(() => resolve()))
   }
 

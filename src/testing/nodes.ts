@@ -4,11 +4,21 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { sleep } from '../common/real-timers.js'
+import { hashOf } from '../server/access.js'
 import { FaultyNode } from './faulty-node.js'
+import { LostAnswers } from './lost-answers.js'
 import type { NodeName, TestClusterSettings } from './settings.js'
+import { newToken } from './tokens.js'
 
 const MOST_NODES = 9
-const SETTINGS: readonly (keyof TestClusterSettings)[] = ['log', 'allowOrigin', 'valueBytes', 'sites', 'n']
+const SETTINGS: readonly (keyof TestClusterSettings)[] = [
+  'log',
+  'allowOrigin',
+  'valueBytes',
+  'sites',
+  'n',
+  'requireAuth',
+]
 
 /** Few partitions move and compare quickly. */
 const PARTITIONS = 16
@@ -23,9 +33,9 @@ export async function startNodes(settings: TestClusterSettings, wallMs: () => nu
     throw new TypeError(
       `startTestCluster starts three nodes or those of its sites, and takes only the settings ${SETTINGS.join(', ')}`,
     )
-  const nodes = new Nodes(zonesOf(settings))
+  const nodes = new Nodes(zonesOf(settings), wallMs)
   try {
-    await nodes.start(settings, wallMs)
+    await nodes.start(settings)
     return nodes
   } catch (error) {
     await nodes.stopAll()
@@ -45,22 +55,27 @@ function zonesOf({ sites = { default: 3 } }: TestClusterSettings): string[] {
 }
 
 export class Nodes {
+  /** A token with the scope admin, if the nodes require one. */
+  adminToken: string | undefined
+  readonly #lostAnswers = new LostAnswers()
+  readonly #wallMs: () => number
   readonly #zones: readonly string[]
   readonly #names: readonly NodeName[]
   readonly #all: readonly FaultyNode[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'rotunda-test-'))
 
-  constructor(zones: readonly string[]) {
+  constructor(zones: readonly string[], wallMs: () => number) {
+    this.#wallMs = wallMs
     this.#zones = zones
     this.#names = zones.map((_, at) => `n${at + 1}` as NodeName)
-    this.#all = this.#names.map((name) => new FaultyNode(name))
+    this.#all = this.#names.map((name) => new FaultyNode(name, wallMs, this.#lostAnswers))
   }
 
   get urls(): string[] {
     return this.#all.map(({ url }) => url)
   }
 
-  async start({ sites: _, n, ...settings }: TestClusterSettings, wallMs: () => number): Promise<void> {
+  async start({ sites: _, n, requireAuth = false, ...settings }: TestClusterSettings): Promise<void> {
     // A separate secret isolates the cluster from others on this host, and leaves the user's home directory alone.
     const secretFile = join(this.#folder, 'secret')
     writeFileSync(secretFile, randomBytes(32).toString('base64'), { mode: 0o600 })
@@ -69,24 +84,60 @@ export class Nodes {
     for (const [at, node] of this.#all.entries()) {
       const cluster = seed === undefined ? shape : { join: seed }
       const data = join(this.#folder, node.name)
-      const { peerAddress } = await node.start(
-        {
-          requireAuth: false,
-          ...settings,
-          ...cluster,
-          zone: this.#zones[at],
-          secretFile,
-          data,
-          anonymousNarrowTokens: true,
-        },
-        wallMs,
-      )
+      const access = { secretFile, requireAuth, anonymousNarrowTokens: !requireAuth }
+      const peerAddress = await node.start({
+        ...settings,
+        ...cluster,
+        ...access,
+        zone: this.#zones[at],
+        data,
+      })
       seed ??= peerAddress
     }
     await until(
       'its nodes have not all joined',
       () => this.#areConnected() && this.#all.every((node) => node.isStable),
     )
+    if (requireAuth) this.adminToken = await this.createToken(['admin'])
+  }
+
+  async createToken(scopes: readonly string[]): Promise<string> {
+    const { token, record } = newToken(scopes, this.#wallMs())
+    const reached = this.#largestSide()
+    await reached[0]!.changeToken({ kind: 'add', record })
+    await until('its nodes have not all got the token', () =>
+      reached.every((node) => node.tokenWith(record.hash) !== undefined),
+    )
+    return token
+  }
+
+  async revokeToken(token: string): Promise<void> {
+    const reached = this.#largestSide()
+    const record = typeof token === 'string' ? reached[0]!.tokenWith(hashOf(token)) : undefined
+    if (record === undefined) throw new TypeError('the test cluster has no such token')
+    await reached[0]!.changeToken({ kind: 'revoke', record })
+    await until('a node still takes the token', () =>
+      reached.every((node) => node.tokenWith(record.hash) === undefined),
+    )
+  }
+
+  /** The most nodes that one of them reaches, that one first. */
+  #largestSide(): FaultyNode[] {
+    const sides = this.#all
+      .filter((node) => node.reaches(node))
+      .map((node) => [node, ...this.#all.filter((other) => other !== node && node.reaches(other))])
+    if (sides.length === 0) throw new Error('all nodes of the test cluster are paused or stopped')
+    return sides.sort((one, other) => other.length - one.length)[0]!
+  }
+
+  get lostAnswers(): number {
+    return this.#lostAnswers.count
+  }
+
+  loseAnswers(count: number): void {
+    if (!(count >= 0 && (Number.isInteger(count) || count === Number.POSITIVE_INFINITY)))
+      throw new TypeError('loseAnswers takes a number of answers, or Infinity')
+    this.#lostAnswers.left = count
   }
 
   named(name: NodeName): FaultyNode {
@@ -124,12 +175,14 @@ export class Nodes {
   }
 
   endFaults(): void {
+    this.#lostAnswers.left = 0
     for (const node of this.#all) node.endFaults()
   }
 
   async heal(): Promise<void> {
     this.endFaults()
     await until('its nodes do not see each other', () => this.#areConnected())
+    await until('a node still refuses writes', () => !this.#running().some((node) => node.readsBacklog))
     for (const node of this.#running()) node.forgetSickness()
     // Each partition has to agree once, not all at one moment: the test may go on writing.
     const agreed = new Set<number>()
@@ -146,6 +199,18 @@ export class Nodes {
 
   async stop(names: readonly NodeName[]): Promise<void> {
     await Promise.all(this.#some(names).map((node) => node.stop()))
+  }
+
+  async restart(names: readonly NodeName[]): Promise<void> {
+    const nodes = this.#some(names)
+    await Promise.all(nodes.map((node) => Promise.all([node.stop(), node.startAgain()])))
+    await until('a restarted node does not see the others', () =>
+      nodes.every((node) =>
+        this.#all.every(
+          (other) => other === node || !node.reaches(other) || (node.sees(other) && other.sees(node)),
+        ),
+      ),
+    )
   }
 
   async stopAll(): Promise<void> {

@@ -17,25 +17,25 @@ export interface TestSite extends Omit<TestNode, 'name' | 'url'> {
   readonly urls: readonly string[]
   /** Cuts the site off from all others until `heal()`. Its nodes still reach each other, and clients reach them. */
   cut(): void
-  /** Stops its nodes for good. */
+  /** Stops its nodes. */
   stop(): Promise<void>
 }
 
-export interface TestNode extends Pick<Client, 'buckets' | 'narrowToken'> {
+export interface TestNode extends Pick<Client, 'transaction' | 'buckets' | 'narrowToken'> {
   readonly name: NodeName
   readonly url: string
   /** A bucket whose calls all go to this node, also while it is paused or cut off. */
   bucket<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options?: BucketOptions<Value, Input>,
-  ): Bucket<Value, Declared<Input>>
+  ): Bucket<Value, Declared<Input, Value>>
   /** Documents whose calls all go to this node. */
   documents: Client['documents']
   /** The same for atomic keys. */
   atomic<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options?: ValueOptions<Value, Input>,
-  ): AtomicBucket<Value, Declared<Input>>
+  ): AtomicBucket<Value, Declared<Input, Value>>
 }
 
 export class TestCluster {
@@ -55,7 +55,7 @@ export class TestCluster {
   bucket<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options?: BucketOptions<Value, Input>,
-  ): Bucket<Value, Declared<Input>> {
+  ): Bucket<Value, Declared<Input, Value>> {
     return this.#client(this.urls).bucket(name, options)
   }
 
@@ -67,14 +67,17 @@ export class TestCluster {
   atomic<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options?: ValueOptions<Value, Input>,
-  ): AtomicBucket<Value, Declared<Input>> {
+  ): AtomicBucket<Value, Declared<Input, Value>> {
     return this.#client(this.urls).atomic(name, options)
   }
+
+  /** A transaction over buckets of this object's `atomic`. Those of a `node` or `site` need its own `transaction`. */
+  transaction: Client['transaction'] = (work, options) => this.#client(this.urls).transaction(work, options)
 
   /** The names of the buckets that hold keys, in byte order. */
   buckets: Client['buckets'] = (options) => this.#client(this.urls).buckets(options)
 
-  /** Makes a narrow token, without an API token. The nodes hold a client that has it to its keys. */
+  /** Makes a narrow token; the test needs no API token for that. The nodes hold a client that has it to its keys. */
   narrowToken: Client['narrowToken'] = (options) => this.#client(this.urls).narrowToken(options)
 
   node(name: NodeName): TestNode {
@@ -96,6 +99,7 @@ export class TestCluster {
       documents: ((bucket: string, options?: object) =>
         this.#client(urls).documents(bucket, options)) as Client['documents'],
       atomic: (bucket, options) => this.#client(urls).atomic(bucket, options),
+      transaction: (work, options) => this.#client(urls).transaction(work, options),
       buckets: (options) => this.#client(urls).buckets(options),
       narrowToken: (options) => this.#client(urls).narrowToken(options),
     }
@@ -111,7 +115,38 @@ export class TestCluster {
     this.#nodes.cut(names)
   }
 
-  /** Ends all pauses and cuts. Resolves when the running nodes see each other and their replicas agree. */
+  /**
+   * The next writes are carried out, but then their node's connections to clients break, so no answer arrives. With
+   * Infinity that goes on until `heal()`.
+   */
+  loseAnswers(count = 1): void {
+    this.#nodes.loseAnswers(count)
+  }
+
+  /** How many answers have been lost so far. */
+  get lostAnswers(): number {
+    return this.#nodes.lostAnswers
+  }
+
+  /** Stops these nodes if they run, and starts them with their data and URLs. Resolves when they are back. Cuts stay. */
+  async restart(...names: [NodeName, ...NodeName[]]): Promise<void> {
+    this.#refuseIfStopped()
+    return this.#nodes.restart(names)
+  }
+
+  /** Makes an API token with these scopes, such as `read` or `write:carts`. */
+  async createToken(...scopes: [string, ...string[]]): Promise<string> {
+    this.#refuseIfStopped()
+    return this.#nodes.createToken(scopes)
+  }
+
+  /** Ends a token of `createToken`, and the narrow tokens that were made with it. */
+  async revokeToken(token: string): Promise<void> {
+    this.#refuseIfStopped()
+    return this.#nodes.revokeToken(token)
+  }
+
+  /** Ends all pauses, cuts and lost answers. Resolves when the running nodes see each other and their replicas agree. */
   heal(): Promise<void> {
     return this.#nodes.heal()
   }
@@ -129,7 +164,7 @@ export class TestCluster {
     for (const value of values) await target.put(key, value, { context })
   }
 
-  /** Stops these nodes for good. Without names it stops the cluster and its clients, and leaves nothing behind. May be repeated. */
+  /** Stops these nodes until `restart`. Without names it stops the cluster and its clients, and leaves nothing behind. May be repeated. */
   async stop(...names: NodeName[]): Promise<void> {
     if (names.length > 0) return this.#nodes.stop(names)
     this.#stopped ??= this.#stopAll()
@@ -147,9 +182,14 @@ export class TestCluster {
     await this.#nodes.stopAll()
   }
 
-  #client(urls: readonly string[]): Client {
+  #refuseIfStopped(): void {
     if (this.#stopped !== undefined) throw new Error('the test cluster was stopped')
-    const client = this.#clients.get(urls.join()) ?? open(urls, { direct: urls === this.urls })
+  }
+
+  #client(urls: readonly string[]): Client {
+    this.#refuseIfStopped()
+    const options = { direct: urls === this.urls, token: this.#nodes.adminToken }
+    const client = this.#clients.get(urls.join()) ?? open(urls, options)
     this.#clients.set(urls.join(), client)
     return client
   }

@@ -1,10 +1,19 @@
 /** Messages for atomic keys (types 130 to 135 and 140), and their codecs. */
 
-import { LAST_TIME_MS } from '../common/encoding/iso-time.js'
 import { limits } from '../common/limits.js'
-import { ANY, type AtomicOperation, type AtomicResult } from '../common/values/atomic-operation.js'
+import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../common/values/atomic-operation.js'
 import { isLease, type LockClaim, type LockStep } from '../common/values/lock-value.js'
-import { readContent, readInteger, readResult, writeResult } from '../formats/atomic-result.js'
+import {
+  readContent,
+  readExpiry,
+  readHolder,
+  readInteger,
+  readNewContent,
+  readResult,
+  writeHolder,
+  writeNewContent,
+  writeResult,
+} from '../formats/atomic-result.js'
 import {
   asFlag,
   type ByteReader,
@@ -107,7 +116,20 @@ export type AtomicMessage =
 
 /** The orders are the wire's: append only. */
 const PHASES = ['read', 'prepare', 'accept'] as const
-const KINDS = ['get', 'put', 'delete', 'increment', 'set', 'remove', 'take', 'lock'] as const
+const KINDS = [
+  'get',
+  'put',
+  'delete',
+  'increment',
+  'set',
+  'remove',
+  'take',
+  'lock',
+  'retry',
+  'record',
+  'hold',
+  'release',
+] as const
 const STEPS = ['acquire', 'renew', 'release'] as const
 
 const FAILURE = 255
@@ -224,8 +246,12 @@ function readTicket(body: ByteReader): ForwardTicket {
   return { node: body.u53(), number: body.u53(), oldestOpen: body.u53(), sentMs: body.u53() }
 }
 
+/** `retry` needs `WIRE_NEEDED.updateNames`, and the kinds after it `WIRE_NEEDED.transactions`. */
 function kindOf(operation: AtomicOperation): (typeof KINDS)[number] {
-  if (!('expects' in operation) || operation.expects !== ANY) return operation.kind
+  if ('retry' in operation) return 'retry'
+  if ('isRecord' in operation) return 'record'
+  if (operation.kind === 'hold' || !('expects' in operation) || operation.expects !== ANY)
+    return operation.kind
   return operation.kind === 'put' ? 'set' : operation.takes ? 'take' : 'remove'
 }
 
@@ -233,12 +259,16 @@ function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
   writer.u8(KINDS.indexOf(kindOf(operation)))
   if (operation.kind === 'get') return
   if (operation.kind === 'lock') return writeStep(writer, operation)
+  if (operation.kind === 'hold' || operation.kind === 'release') return writeHolding(writer, operation)
   if (operation.kind === 'increment') {
     writer.f64(operation.by)
     writer.u53(Math.ceil(operation.ttlMs))
     return
   }
-  if (operation.expects !== ANY) writer.u53(operation.expects)
+  if ('retry' in operation) {
+    writer.u53(operation.retry.ageMs)
+    writer.u53(operation.retry.firstSentMs)
+  } else if (operation.expects !== ANY) writer.u53(operation.expects)
   writeShortBytes(writer, operation.name ?? NOTHING)
   if (operation.kind === 'delete') return
   writer.u53(Math.ceil(operation.ttlMs))
@@ -251,16 +281,50 @@ function readOperation(body: ByteReader): AtomicOperation {
   const kind = readChoice(body, KINDS)
   if (kind === 'get') return { kind }
   if (kind === 'lock') return { kind, ...readStep(body) }
+  if (kind === 'hold' || kind === 'release') return readHolding(kind, body)
   if (kind === 'increment') return { kind, by: readInteger(body), ttlMs: readTtl(body) }
-  const expects = kind === 'put' || kind === 'delete' ? body.u53() : ANY
+  const retry = kind === 'retry' && { retry: { ageMs: body.u53(), firstSentMs: body.u53() } }
+  const expects = kind === 'put' || kind === 'delete' || kind === 'record' ? body.u53() : retry ? ABSENT : ANY
   const given = bounded(body.raw(body.u16()), limits.operationBytes)
   const name = given.length > 0 ? given : undefined
+  if (retry && name === undefined) throw new WireError('a retry has no name')
   if (kind === 'take') return { kind: 'delete', expects, name, takes: true }
   if (kind === 'delete' || kind === 'remove') return { kind: 'delete', expects, name }
   const ttlMs = readTtl(body)
-  const expiryMs = body.u53()
-  if (expiryMs > LAST_TIME_MS) throw new WireError('an expiry is out of range')
-  return { kind: 'put', expects, name, ttlMs, ...(expiryMs > 0 && { expiryMs }), ...readContent(body) }
+  const expiryMs = readExpiry(body)
+  const isRecord = kind === 'record'
+  return {
+    kind: 'put',
+    expects,
+    name,
+    ttlMs,
+    ...(expiryMs > 0 && { expiryMs }),
+    ...retry,
+    ...(isRecord && { isRecord }),
+    ...readContent(body, isRecord ? limits.transactionRecordBytes : limits.atomicValueBytes),
+  }
+}
+
+type Holding = Extract<AtomicOperation, { kind: 'hold' | 'release' }>
+
+function writeHolding(writer: ByteWriter, operation: Holding): void {
+  writeHolder(writer, operation)
+  if (operation.kind === 'release') {
+    writer.u53(operation.stamp)
+    writer.u8(Number(operation.write !== undefined))
+    if (operation.write !== undefined) writeNewContent(writer, operation.write)
+    return
+  }
+  const { expects, writes, reads, waits } = operation
+  for (const flag of [writes, reads, waits, expects !== ANY]) writer.u8(Number(flag))
+  if (expects !== ANY) writer.u53(expects)
+}
+
+function readHolding(kind: Holding['kind'], body: ByteReader): Holding {
+  const [holder, flag] = [readHolder(body), () => asFlag(body.u8())]
+  if (kind === 'release')
+    return { kind, ...holder, stamp: body.u53(), write: flag() ? readNewContent(body) : undefined }
+  return { kind, ...holder, writes: flag(), reads: flag(), waits: flag(), expects: flag() ? body.u53() : ANY }
 }
 
 function writeStep(writer: ByteWriter, step: LockStep): void {
@@ -314,8 +378,11 @@ function readTtl(body: ByteReader): number {
 export function atomicValueBytes(
   message: AtomicAsk | AtomicVote | ForwardAtomic | ForwardAtomicDone,
 ): number {
-  if (message.type === 'forwardAtomic')
-    return message.operation.kind === 'put' ? message.operation.value.length : 0
+  if (message.type === 'forwardAtomic') {
+    const { operation } = message
+    if (operation.kind === 'release') return operation.write?.value?.length ?? 0
+    return operation.kind === 'put' ? operation.value.length : 0
+  }
   if (message.type !== 'forwardAtomicDone') return message.object.length
   if ('removed' in message.outcome) return message.outcome.removed.value.length
   return 'current' in message.outcome ? (message.outcome.current?.value.length ?? 0) : 0

@@ -25,7 +25,7 @@ import type { Channel } from '../ports/network.js'
 const HANDSHAKE_VERSION = 1
 export const NONCE_BYTES = 32
 export const LINK_BYTES = 16
-const MAC_BYTES = 32
+export const MAC_BYTES = 32
 const NODE_ID_BYTES = 16
 const INCARNATION_BYTES = 8
 const SESSION_BYTES = 8
@@ -197,7 +197,6 @@ function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.u16(hello.storageMin)
   writer.u16(hello.storageMax)
   writeText(writer, hello.build)
-  if (hello.births === true) writeExtension(writer, EXTENSION.births, NOTHING)
   // These two bytes always fit. Without them an attacker could downgrade the link to plain text.
   if (hello.encrypts === true) writeExtension(writer, EXTENSION.encrypts, NOTHING)
   if (hello.marks !== undefined) writeMarks(writer, hello.marks)
@@ -261,9 +260,9 @@ function readIdentity(extensions: ReadonlyMap<number, Buffer>): Partial<Hello> {
 
 /**
  * Optional fields after the Hello: u8 type, u8 length, bytes. Every build skips those that it does not know, so that
- * it can still tell a later build that it is too new.
+ * it can still tell a later build that it is too new. Releases up to 0.11.0 use the type 2.
  */
-const EXTENSION = { seeks: 1, births: 2, encrypts: 3, identity: 4, summary: 5, marks: 6 } as const
+const EXTENSION = { seeks: 1, encrypts: 3, identity: 4, summary: 5, marks: 6 } as const
 const NOTHING = new Uint8Array(0)
 
 function writeExtension(writer: ByteWriter, extension: number, content: Uint8Array): void {
@@ -303,7 +302,6 @@ function readHello(reader: ByteReader): { readonly hello: Hello; readonly seeks:
   const versions = { wireMin, wireMax, storageMin, storageMax, build }
   const extensions = readExtensions(reader)
   const said = {
-    ...(extensions.has(EXTENSION.births) && { births: true as const }),
     ...(extensions.has(EXTENSION.encrypts) && { encrypts: true as const }),
     ...(extensions.has(EXTENSION.marks) && {
       marks: MARKS.read(new ByteReader(extensions.get(EXTENSION.marks)!)),

@@ -17,7 +17,7 @@ import {
   u53,
 } from '../formats/layout.js'
 import { PROGRESS, TOKEN_USES, type TokenUse } from '../formats/record-fields.js'
-import { familyCodec, writeSentence } from './fields.js'
+import { familyCodec, trailing, writeSentence } from './fields.js'
 
 export interface GossipDigest {
   readonly type: 'gossipDigest'
@@ -43,7 +43,7 @@ export interface JoinRequest {
   readonly weight: number
   readonly boot: number
   readonly incarnation: string
-  /** Set if the node joins to replace a member. */
+  /** Set if the node joins to replace a member, which may have its own name. */
   readonly place?: ReplacedMember | undefined
 }
 /** The member that a joining node replaces. */
@@ -58,8 +58,7 @@ export interface ReplacedMember {
 export interface JoinAnswer {
   readonly type: 'joinAnswer'
   readonly id: number
-  /** `warned`: the replacement would lose data. Only 0.10.0 sends it, and makes it if the node asks again. */
-  readonly verdict: 'accepted' | 'later' | 'refused' | 'warned'
+  readonly verdict: 'accepted' | 'later' | 'refused'
   /** A sentence, unless accepted. */
   readonly reason: string
   /**
@@ -104,7 +103,7 @@ export interface GossipNews {
   readonly news: Uint8Array
 }
 
-/** Decides which of several new nodes creates the cluster. Sent only to nodes whose Hello has `births`. */
+/** Decides which of several new nodes creates the cluster. */
 export interface BootstrapMessage {
   readonly type: 'birth'
   /** Chosen by the asker; an answer quotes it. */
@@ -232,21 +231,18 @@ const idText = text(64)
 const longText = text(1024)
 const sentence: Field<string> = { write: writeSentence, read: longText.read }
 
-/** Absent if the message ends before it. */
-const replacedMember: Field<ReplacedMember | undefined> = {
+const replacedMember = trailing<ReplacedMember>({
   write(writer, place) {
-    if (place === undefined) return
     writer.text(place.of)
     writer.u8((place.weight ? 1 : 0) | (place.zone ? 2 : 0))
   },
   read(body) {
-    if (body.left === 0) return undefined
     const of = longText.read(body)
     const bits = body.u8()
     if (bits > 3) throw new WireError('a place has weight and zone, and nothing else')
     return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
   },
-}
+})
 
 export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   gossipDigest: { digest: fixed(16) },
@@ -265,7 +261,7 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
     place: replacedMember,
   },
   joinAnswer: {
-    verdict: choice('accepted', 'later', 'refused', 'warned'),
+    verdict: choice('accepted', 'later', 'refused'),
     reason: sentence,
     nodeId: idText,
     bootBase: u53,

@@ -68,6 +68,11 @@ export interface ListKeys extends Timed {
    * written behind `leftMs`, and needs that.
    */
   readonly omitsEnded?: boolean | undefined
+  /**
+   * The digest of the asker's own page (protocol/coordinator/page-digest.ts). The asker owns all keys of the range, so
+   * nobody else sends values. Empty when it asks itself. It needs `leftMs` and `WIRE_NEEDED.pageDigests`.
+   */
+  readonly digest?: Uint8Array | undefined
 }
 /** Like `ListKeys`, and answered like it. */
 export interface ListRange extends Omit<ListKeys, 'type'> {
@@ -104,6 +109,13 @@ export interface KeyState {
   readonly conflict?: boolean
   /** Only if values were asked for, and this member is the one to send it. */
   readonly object?: Uint8Array
+  /** Of an object in this node's own cache. It is never sent. */
+  readonly note?: Note | undefined
+}
+/** Room for one mark of 64 bits beside a cached row. */
+export interface Note {
+  hasMark(high: number, low: number): boolean
+  setMark(high: number, low: number): void
 }
 export interface KeyPage {
   readonly type: 'keyPage'
@@ -116,6 +128,8 @@ export interface KeyPage {
   readonly done: boolean
   /** Why the member cannot list an index. The page is then empty and incomplete. */
   readonly index?: 'unknown' | 'building'
+  /** The page has the question's digest, so its keys are left out. */
+  readonly isSame?: true | undefined
 }
 /** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
 export interface BucketRange {
@@ -156,11 +170,22 @@ const keyStates = counted(keyState, 4)
 const ofPrefix = { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes }
 const leftMs = trailing(u32)
 const omitsEnded = trailing(flag)
+/** Its tag is no value of the flag that follows. */
+const DIGEST_TAG = 2
+const digest: Field<Uint8Array | undefined> = {
+  write(writer, value) {
+    if (value === undefined) return
+    writer.u8(DIGEST_TAG)
+    writer.raw(value)
+  },
+  read: (body) => (body.skipIf(DIGEST_TAG) ? body.raw(16) : undefined),
+}
+const IS_SAME = 16
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   partitionRead: { ring: digest64, maxRows: u32, maxBytes: u32, end: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
-  listKeys: { ...ofPrefix, leftMs, omitsEnded },
+  listKeys: { ...ofPrefix, leftMs, digest, omitsEnded },
   listRange: {
     ...ofPrefix,
     start: keyBytes,
@@ -169,6 +194,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     valueBytes: u32,
     skipped: nodeIds,
     leftMs,
+    digest,
     omitsEnded,
   },
   listIndex: {
@@ -182,6 +208,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     skipped: nodeIds,
     field: text(limits.indexFieldBytes),
     leftMs,
+    digest,
     omitsEnded,
     spans: trailing(counted(record({ prefix: position, start: position, end: position }), 12)),
   },
@@ -207,9 +234,8 @@ function decodeRangeRows(body: ByteReader): Body<RangeRows> {
 
 function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)
-  writer.u8(
-    (message.incomplete ? 1 : 0) | (message.done ? 2 : 0) | (INDEX_STATES.indexOf(message.index) << 2),
-  )
+  const why = message.isSame ? IS_SAME : INDEX_STATES.indexOf(message.index) << 2
+  writer.u8((message.incomplete ? 1 : 0) | (message.done ? 2 : 0) | why)
   writer.bytes(message.state)
   keyStates.write(writer, message.keys)
 }
@@ -218,10 +244,12 @@ function decodeKeyPage(body: ByteReader): Body<KeyPage> {
   const code = readStatus(body)
   const flags = body.u8()
   const index = INDEX_STATES[flags >> 2]
-  if (flags > 3 && index === undefined) throw new WireError('an unknown flag is set')
+  const isSame = (flags & ~3) === IS_SAME
+  if (flags > 3 && index === undefined && !isSame) throw new WireError('an unknown flag is set')
   const state = body.bytes()
   const keys = keyStates.read(body)
   const page = { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
+  if (isSame) return { isSame, ...page }
   return index === undefined ? page : { ...page, index }
 }
 

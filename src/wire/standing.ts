@@ -3,7 +3,7 @@ import type { StallJson } from '../common/status/cluster-json.js'
 import { JOBS, STALL_REASONS } from '../common/status/terms.js'
 import { WireError } from '../formats/bytes.js'
 import { choice, type Field, f64, flag, record, repeated, text, u53 } from '../formats/layout.js'
-import { familyCodec } from './fields.js'
+import { familyCodec, trailing } from './fields.js'
 
 /** Sent on every new connection, and again when it changes. */
 export interface SettlingReport {
@@ -87,17 +87,9 @@ const share: Field<number> = {
   },
 }
 
-/** Absent if the message ends before it. */
-const secondsLeft: Field<number | undefined> = {
-  write(writer, seconds) {
-    if (seconds !== undefined) writer.u53(seconds)
-  },
-  read: (body) => (body.left === 0 ? undefined : body.u53()),
-}
-
 export const STANDING_CODEC = familyCodec<StandingMessage>({
   standing: { hasHints: flag, reason: text(0xffff) },
-  refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft },
+  refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft: trailing(u53) },
   onlyCrashed: { isSo: flag },
   largePartitions: {
     partitions: u53,

@@ -13,24 +13,24 @@
  */
 import { rangeText, type SupportedVersions, type VersionRange } from '../formats/version-ranges.js'
 
-export const SPEAKS: SupportedVersions = { wire: { min: 19, max: 20 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 20, max: 21 }, storage: { min: 1, max: 1 } }
 
 /** The wire version that each feature needs. Once the lowest of SPEAKS reaches it, delete the row and its checks. */
 export const WIRE_NEEDED = {
-  /** An entry of a narrow token covers either atomic keys or the others. */
-  narrowKinds: 20,
-  /** Reads and writes carry the ballots of exact updates, and a forwarded put may be ordered. */
-  ballots: 20,
-  /** A query of an index names several terms. */
-  oneOf: 20,
-  /** The pages of a listing leave out rows that are deleted or expired. */
-  omitsEnded: 20,
-  /** A forwarded write carries the digest of its content, so that an owner remembers its chosen name. */
-  contentDigests: 20,
+  /** Each flag of a forwarded write has one meaning, so an ordered put carries its content's digest and its age. */
+  updateNames: 21,
+  /** Atomic keys have holds, which every coordinator must heed. */
+  transactions: 21,
+  /** An index may have several fields. */
+  severalFields: 21,
+  /** A node on another host asks for the place of the member with its own name. Earlier sponsors give it unasked. */
+  ownPlace: 21,
+  /** The question for a page may carry the digest of the asker's own. */
+  pageDigests: 21,
 } as const
 
 /** The first release with the lowest wire version of SPEAKS. */
-export const OLDEST_LINKED = '0.10.0'
+export const OLDEST_LINKED = '0.11.0'
 
 /** The ranges as fields of a Hello. */
 export function announced({ wire, storage }: SupportedVersions) {

@@ -1,19 +1,18 @@
 /** The verdict of .ci/run on checks that did not run. A copy of the script runs one part, with a fake npm. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { scratchFolder } from '../support/scratch.js'
 import { ROOT } from './repository.js'
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 
 /** The exit code and the last line of a run whose part `start` prints `says`, and then runs `end`. */
 function verdict(t: ExecutionContext, strict: boolean, says: string, end = 'exit 0', more = {}) {
-  const folder = mkdtempSync(path.join(tmpdir(), 'rotunda-ci-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = scratchFolder(t)
   cpSync(path.join(ROOT, '.ci'), path.join(folder, '.ci'), { recursive: true })
-  const npm = `#!/bin/sh\n[ "$3" = try ] || exit 0\nprintf '%s\\n' "$SAYS"\n${end}\n`
+  const npm = `#!/bin/sh\n[ "$5" = start ] || exit 0\nprintf '%s\\n' "$SAYS"\n${end}\n`
   writeFileSync(path.join(folder, 'npm'), npm, { mode: 0o755 })
   const env = { PATH: `${folder}:/usr/bin:/bin`, SAYS: says, STRICT: strict ? '1' : '', ...more }
   const { status, stdout } = spawnSync('bash', ['.ci/run', 'start'], { cwd: folder, env, encoding: 'utf8' })

@@ -47,5 +47,5 @@ test('the manual names the tested versions of each store', (t) => {
   )
   t.true(stores.length > 0)
   for (const store of stores.map((subpath) => subpath.slice(2)))
-    t.regex(manual, new RegExp(`\\| (\\^[\\d.]+,? )+\\| \`rotunda-client/${store}\` \\|`), store)
+    t.regex(manual, new RegExp(`\\| (\\^[\\w.-]+,? )+\\| \`rotunda-client/${store}\` \\|`), store)
 })

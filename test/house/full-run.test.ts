@@ -1,10 +1,10 @@
 /** The jobs of full.yml together are the full run. A copy of .ci/run says what it runs, with tools that do nothing. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { parse } from 'yaml'
+import { scratchFolder } from '../support/scratch.js'
 import { ROOT } from './repository.js'
 
 const onLinux = process.platform === 'linux' ? test : test.skip
@@ -18,8 +18,7 @@ function jobsOf(workflow: string) {
 }
 
 function fullRun(t: ExecutionContext) {
-  const cwd = mkdtempSync(path.join(tmpdir(), 'rotunda-full-'))
-  t.teardown(() => rmSync(cwd, { recursive: true, force: true }))
+  const cwd = scratchFolder(t)
   cpSync(path.join(ROOT, '.ci'), path.join(cwd, '.ci'), { recursive: true })
   execFileSync('bash', ['-c', `ln -s $(type -P ${REAL}) .`], { cwd })
   for (const tool of ['npm', 'npx', 'node', 'cargo'])

@@ -4,7 +4,6 @@ import test from 'ava'
 import { CANARIES_OF_ROWS } from '../generated/sim/canaries/guarantees.js'
 import { EXCUSES } from '../generated/sim/check/excuses.js'
 import { INVARIANTS, type Invariant } from '../generated/sim/check/violation.js'
-import { VARIANTS } from '../support/runner/variants.js'
 
 interface Guarantee {
   /** The wording on the page. */
@@ -33,10 +32,10 @@ const GUARANTEES: readonly Guarantee[] = [
         'all nodes killed at once: every acknowledged write is there again',
         'a node whose directory was wiped is let back in, and filled by the others',
       ],
-      'real/cluster/storage/storage-faults.test.ts': [
+      'real/cluster/storage/busy/storage-faults.test.ts': [
         'killed while writing: every acknowledged write is there, under a new incarnation',
       ],
-      'real/conformance/engine.test.ts': [
+      'real/engines/engine.test.ts': [
         'where its own sync is not enough, a batch is on the disk when the drive was flushed, and not if that failed',
       ],
     },
@@ -45,7 +44,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'in the memory of W nodes',
     simulated: ['A1'],
     tests: {
-      'real/cluster/storage/buffered.test.ts': [
+      'real/cluster/storage/busy/buffered.test.ts': [
         'memory: any one node is killed under load, one after the other; nothing acknowledged is lost',
         'memory: writes do not wait for disks that are slow',
       ],
@@ -55,7 +54,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'on the disk of one node, and in memory on the others',
     simulated: ['A1', 'A6'],
     tests: {
-      'real/cluster/storage/buffered.test.ts': [
+      'real/cluster/storage/busy/buffered.test.ts': [
         'buffered: any one node is killed under load, one after the other; nothing acknowledged is lost',
         'buffered: all nodes are killed at once; what was acknowledged is on one disk each, and found',
         'each node has its own mode: one in memory, one synced, one in between',
@@ -74,7 +73,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A single node in mode `buffered`',
     simulated: [],
     tests: {
-      'real/cluster/storage/buffered.test.ts': [
+      'real/cluster/storage/busy/buffered.test.ts': [
         'buffered: a node that is stopped has everything on its disk, also a single one',
       ],
       'unit/protocol/coordinator/durable-copy.test.ts': ['a single node has nothing but its memory'],
@@ -94,7 +93,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A full or failing disk',
     simulated: ['A6'],
     tests: {
-      'real/cluster/storage/storage-full.test.ts': [
+      'real/cluster/storage/busy/storage-full.test.ts': [
         'the disk fills up: fenced, read, reopened when there is room; nothing acknowledged is lost by a kill',
         'a sync that fails once: fenced, reopened, and nothing acknowledged is lost by a kill',
       ],
@@ -129,7 +128,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A node that lost data never answers "not found" for it',
     simulated: ['A12'],
     tests: {
-      'real/cluster/storage/storage-faults.test.ts': [
+      'real/cluster/storage/busy/storage-faults.test.ts': [
         'a flipped bit in a table: each row is right or unreadable, no row is missing, no scan pretends to be whole',
         'a missing table: its rows are unreadable, never missing',
       ],
@@ -149,7 +148,7 @@ const GUARANTEES: readonly Guarantee[] = [
     simulated: ['A5'],
     tests: {
       'generated/liveness/liveness.test.ts': ['no call keeps failing or waiting beside slow links'],
-      'real/cluster/replication/paused.test.ts': [
+      'real/cluster/replication/busy/paused.test.ts': [
         'nothing waits for a paused node once it is suspected; it is up again when it answers',
       ],
     },
@@ -158,7 +157,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'No write replaces a value that its client has not seen',
     simulated: ['A2'],
     tests: {
-      'real/cluster/replication/causality.test.ts': [
+      'real/basics/causality.test.ts': [
         'causality on three nodes',
         'a hundred clients at once on one key through one node leave as many siblings as there are conflicts',
       ],
@@ -200,6 +199,9 @@ const GUARANTEES: readonly Guarantee[] = [
     tests: {
       'real/manual/indexes.test.ts': [
         'an index is created and queried while a node is cut off, which then catches up',
+      ],
+      'unit/node/listing/index-merges.test.ts': [
+        'a query finds changes that have met before the index was created',
       ],
     },
   },
@@ -300,7 +302,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A write counts once or says that it does not know',
     simulated: [],
     tests: {
-      'real/conformance/client-atomic-faults.test.ts': [
+      'real/client/client-atomic-faults.test.ts': [
         'a write whose answer was lost is repeated, and counts once',
         'an increment is repeated only while it cannot have begun',
       ],
@@ -310,7 +312,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'aborts before its lease can have ended',
     simulated: [],
     tests: {
-      'real/conformance/client-atomic-faults.test.ts': [
+      'real/client/client-atomic-faults.test.ts': [
         'a lock that cannot be renewed aborts before its lease ends',
       ],
     },
@@ -331,16 +333,10 @@ test('the guarantees stand in the page, and what tests them is there', (t) => {
   }
 })
 
-test('each variant of the full run exists, and none is the test of a guarantee', (t) => {
-  const needed = GUARANTEES.flatMap(({ tests }) => Object.values(tests).flat())
-  for (const [file, starts] of Object.entries(VARIANTS))
-    for (const start of starts) {
-      t.true(read(`test/${file}.test.ts`).includes(start), `${file} has no test "${start}"`)
-      t.false(
-        needed.some((title) => title.startsWith(start)),
-        start,
-      )
-    }
+test('no variant of the full run is the test of a guarantee', (t) => {
+  for (const [file, titles] of GUARANTEES.flatMap(({ tests }) => Object.entries(tests)))
+    for (const title of titles)
+      t.notRegex(read(`test/${file}`), new RegExp(`variant\\([\\w.]+\\)\\(\\s*.${RegExp.escape(title)}`))
 })
 
 test('the page names every excuse of the checkers', (t) => {

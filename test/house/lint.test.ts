@@ -75,6 +75,7 @@ const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = 
   ['src/node/turn.ts', 'node:fs/promises'],
   ['src/node/turn.ts', '@scope/package'],
   ['src/common/fifo.ts', '../node/turn.js'],
+  ['test/unit/law.ts', '../../bench/support/load/xorshift.js'],
 ]
 
 const REFUSED_CODE: readonly (readonly [path: string, code: string])[] = [
@@ -122,6 +123,8 @@ const ALLOWED: readonly (readonly [path: string, line: string])[] = [
   ['src/kernel/binding.ts', `import x from '#native'`],
   ['src/kernel/binding.ts', `import type * as G from '../../native/kernel/index.js'`],
   ['src/client/connect.ts', `import x from '../common/limits.js'`],
+  ['test/unit/law.ts', `import x from '../../src/cli/commands/bench/load.js'`],
+  ['bench/main.ts', `import x from '../test/support/full-run.js'`],
   ['src/io/clock.ts', 'Date.now()'],
   ['test/unit/law.ts', 'await fc.assert(law)\nawait t.notThrowsAsync(fc.assert(law, runs))'],
   ['src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'],

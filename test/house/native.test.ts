@@ -1,24 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import os from 'node:os'
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { findBinary, type Runtime, thisRuntime, wouldAbort } from '#native'
+import { scratchFolder } from '../support/scratch.js'
 import { ROOT } from './repository.js'
 
 /** Tests the native loaders in scratch folders: their errors for missing parts, and what they must never do. */
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-native-'))
-test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
+const scratch = scratchFolder()
 
 let folders = 0
 

@@ -6,20 +6,18 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { thisRuntime } from '#native'
+import { scratchFolder } from '../support/scratch.js'
 import { ROOT } from './repository.js'
 import { documents } from './rules/documents.js'
 
 /** Imitates an install from a git URL: npm clones into its cache, runs `prepare`, and packs the result. */
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-packaging-'))
-test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
+const scratch = scratchFolder()
 
 /** A clone before `prepare`, with the slow build outputs already in place. */
 function clone(folder: string): string {
@@ -71,8 +69,8 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   }))
   const leadNowhere = documents(sources).filter(({ what }) => !what.startsWith('no such file'))
   t.deepEqual(leadNowhere, [])
-  const recipe = sources.find(({ path: file }) => file === 'docs/recipes/cart.md')!.text
-  t.true(recipe.includes('(../../examples/recipes/cart.mjs)'))
+  const recipe = sources.find(({ path: file }) => file === 'docs/recipes/devices.md')!.text
+  t.true(recipe.includes('(../../examples/recipes/devices.mjs)'))
   const readme = sources.find(({ path: file }) => file === 'README.md')!.text
   t.regex(readme, /npx rotunda dev/)
   t.regex(readme, /\[JavaScript client\]\(docs\/develop\/client\.md\)/)

@@ -44,7 +44,7 @@ test('each release that the changelog has dated has an archive of its stored dat
     ({ version }) => !read('CHANGELOG.md').includes(`## [${version}] - unreleased`),
   )
   const missing = released.filter((release) => !existsSync(archiveOf(release)))
-  t.deepEqual(missing, [], 'run "npm run archive", and commit its file')
+  t.deepEqual(missing, [], 'run "npm run part -- archive", and commit its file')
 })
 
 test('every file that names the version names that of the package', (t) => {

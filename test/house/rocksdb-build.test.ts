@@ -3,7 +3,6 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -11,20 +10,19 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createRequire } from 'node:module'
-import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { findBinary } from '#native'
+import { scratchFolder } from '../support/scratch.js'
 import { ROOT } from './repository.js'
 
 /**
  * `prepare` patches a copy of RocksDB's stock binary if that would abort, and compiles the source if there is none.
  * These tests give it a fake node-gyp, which leaves a real binary in milliseconds instead of minutes.
  */
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-build-'))
-test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
+const scratch = scratchFolder()
 
 const onGlibc = process.platform === 'linux' && process.arch === 'x64' ? test : test.skip
 const rocksdbVersion = (createRequire(import.meta.url)('rocksdb/package.json') as { version: string }).version

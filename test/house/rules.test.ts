@@ -50,8 +50,8 @@ test('names: wrong case and empty words are found', (t) => {
 })
 
 test('assertions: a test that asserts nothing is found, one that leans on a suite is not', (t) => {
-  const suite = file('test/real/conformance/engine.ts', 'export function suite(t) { t.is(1, 1) }')
-  const leans = file('test/real/conformance/memory.test.ts', `import { suite } from './engine.js'`)
+  const suite = file('test/real/engines/engine.ts', 'export function suite(t) { t.is(1, 1) }')
+  const leans = file('test/real/engines/memory.test.ts', `import { suite } from './engine.js'`)
   const empty = file('test/unit/empty.test.ts', `import test from 'ava'\ntest('x', () => {}) // t.is(1, 1)`)
   t.deepEqual(printed(assertions([suite, leans, empty])), ['test/unit/empty.test.ts:1 asserts nothing'])
 })

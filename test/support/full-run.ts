@@ -1,5 +1,6 @@
 /** What differs between the run for each change and the full one of each night (docs/internals/testing.md). */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Declare } from './needing.js'
 
 export const IS_FULL = process.env.FULL === '1'
 
@@ -24,4 +25,12 @@ export function inFullRun<const Variant>(...variants: Variant[]): Variant[] {
  */
 export async function thinkTime(meanMs = 100): Promise<void> {
   if (!IS_FULL) await sleep(2 * meanMs * Math.random())
+}
+
+/**
+ * Declares a further case, on real processes, of what another test checks in every run. The slow tests have it only in
+ * the full run. A file that is run by name has all its tests.
+ */
+export function variant(declare: Declare): Declare {
+  return process.env.TEST_WITHOUT_VARIANTS === '1' ? () => {} : declare
 }

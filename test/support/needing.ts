@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 
-type Declare = (title: string, run: (t: ExecutionContext) => void | Promise<void>) => void
+export type Declare = (title: string, run: (t: ExecutionContext) => void | Promise<void>) => void
 
 /** Declares tests that need something of the host. Without it they are skipped, and their titles say what is missing. */
 export function needing(what: string, isThere: boolean, declare: Declare = test): Declare {

@@ -1,7 +1,6 @@
 /** The ways in which rows move. Each ends with a count of the rows in the databases that they moved to. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { Missing } from '../../requests/peers/system.js'
 import { FILLED_BUCKET } from '../../storage/full-node/fill.js'
 import { ROTUNDA } from '../../support/harness/cluster.js'
 import { HINTED_BUCKET, type Load, putHinted } from './clients.js'
@@ -115,10 +114,7 @@ export async function leave(trial: Trial, name: string, load?: Load): Promise<Mo
   return { ...measured, startSeconds: Number.NaN, rows, missing: await missingOn(trial, NODES) }
 }
 
-/** Throws Missing if the command fails. */
 export async function setPace({ cluster }: Trial, pace: string): Promise<void> {
   const command = [ROTUNDA, 'pace', pace, '--url', cluster.urls[0]!]
-  await promisify(execFile)(process.execPath, command).catch(({ stderr }: { stderr: string }) => {
-    throw new Missing(`rotunda pace failed: ${stderr.trim().split('\n')[0]}`)
-  })
+  await promisify(execFile)(process.execPath, command)
 }

@@ -17,8 +17,7 @@ export interface DataSet extends Census {
   readonly ports: readonly number[]
 }
 
-interface Wish extends Pick<DataSet, 'keys' | 'valueBytes'> {
-  readonly firstPort: number
+interface Wish extends Pick<DataSet, 'keys' | 'valueBytes' | 'ports'> {
   readonly limitSeconds: number
 }
 
@@ -42,8 +41,7 @@ export async function dataSetIn(parent: string, wish: Wish) {
 }
 
 /** Rows are written once, straight into the first node's database. The other nodes get links to its tables. */
-async function fill(directory: string, { keys, valueBytes, firstPort, limitSeconds }: Wish) {
-  const ports = Array.from({ length: 2 * NODES.length }, (_, at) => firstPort + at)
+async function fill(directory: string, { keys, valueBytes, ports, limitSeconds }: Wish) {
   await checkFree(ports)
   const cluster = await Cluster.start({ directory, ports })
   const stopAll = () => Promise.all(NODES.map((node) => cluster.stopNode(node)))

@@ -1,10 +1,11 @@
 /** How fast rows move in a refill, a join, a leave and a replay of hints, compared with a plain copy of the database. */
+
 import { rmSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
-import { Missing } from '../../requests/peers/system.js'
+import { freePorts } from '../../../test/support/processes/free-ports.js'
 import * as option from '../../support/harness/options.js'
 import { writeJson } from '../../support/harness/report.js'
-import { fail, freshDirectory, options } from '../../support/harness/run.js'
+import { fail, freshDirectory, isSmoke, leaveOut, Missing, options } from '../../support/harness/run.js'
 import { hints, join, leave, type Moved, refill, restart, setPace } from './cases.js'
 import { type DataSet, databaseOf, dataSetIn } from './data-set.js'
 import { copyRows, linkedCopy } from './databases.js'
@@ -20,22 +21,31 @@ const USUAL = [
 const CASES = [...USUAL, 'join-clients', 'leave-clients', 'restart'] as const
 type CaseName = (typeof CASES)[number]
 
-const given = options({
-  only: option.someOf(CASES, USUAL, 'cases'),
-  keys: option.whole(300_000, 'keys, all of which are on each of the three nodes', 100),
-  valueBytes: option.listOf(option.valueBytes(), [100, 1_024]),
-  data: option.text(undefined, 'a folder that keeps the filled nodes for the next run, on the disk of --dir'),
-  hints: option.whole(undefined, 'keys written while a node is down; default: a third of --keys'),
-  rate: option.whole(200, 'requests a second beside a transfer'),
-  inFlight: option.whole(128, 'requests in flight of the saturating load', 1, 1_000),
-  roundTrip: option.whole(100, 'ms between the refilled node and the others, in the case far'),
-  warmup: option.real(10, 'seconds of requests before a transfer', 0.1),
-  limit: option.whole(undefined, 'seconds after which a case is given up; default: by the size of the data'),
-  cacheBytes: option.text('64MiB', "each node's cache of rows"),
-  profile: option.text(undefined, 'a folder that gets a CPU profile of each node in each case'),
-  port: option.whole(7_940, 'the first of six ports; filled nodes keep theirs', 1_024, 65_530),
-  json: option.json,
-})
+const given = options(
+  {
+    only: option.someOf(CASES, USUAL, 'cases'),
+    keys: option.whole(300_000, 'keys, all of which are on each of the three nodes', 100),
+    valueBytes: option.listOf(option.valueBytes(), [100, 1_024]),
+    data: option.text(
+      undefined,
+      'a folder that keeps the filled nodes for the next run, on the disk of --dir',
+    ),
+    hints: option.whole(undefined, 'keys written while a node is down; default: a third of --keys'),
+    rate: option.whole(200, 'requests a second beside a transfer'),
+    inFlight: option.whole(128, 'requests in flight of the saturating load', 1, 1_000),
+    roundTrip: option.whole(100, 'ms between the refilled node and the others, in the case far'),
+    warmup: option.real(10, 'seconds of requests before a transfer', 0.1),
+    limit: option.whole(
+      undefined,
+      'seconds after which a case is given up; default: by the size of the data',
+    ),
+    cacheBytes: option.text('64MiB', "each node's cache of rows"),
+    profile: option.text(undefined, 'a folder that gets a CPU profile of each node in each case'),
+    port: option.whole(7_940, 'the first of six ports; filled nodes keep theirs', 1_024, 65_530),
+    json: option.json,
+  },
+  { only: CASES, keys: 300, valueBytes: [100], inFlight: 8, warmup: 0.1 },
+)
 
 /** Two minutes, and the time for the data at 1,000 rows and 1 MB a second. */
 function limitSecondsOf(valueBytes: number): number {
@@ -99,7 +109,7 @@ async function resultOf(name: CaseName, set: DataSet): Promise<Moved | string> {
       fail(`${name}: ${moved.during.failed} requests failed: ${moved.during.firstFailure}`)
     return moved
   } catch (error) {
-    if (error instanceof Missing) return `not run: ${error.message}`
+    if (error instanceof Missing) return leaveOut(name, error) ?? 'not run'
     fail(`${name}: ${error instanceof TooSlow ? error.message : (error as Error).stack}`)
     return error instanceof TooSlow ? `not done: ${error.message}` : 'failed'
   }
@@ -110,7 +120,7 @@ for (const valueBytes of given.valueBytes) {
   const wish = {
     keys: given.keys,
     valueBytes,
-    firstPort: given.port,
+    ports: isSmoke ? await freePorts(6) : Array.from({ length: 6 }, (_, at) => given.port + at),
     limitSeconds: limitSecondsOf(valueBytes),
   }
   const set = await dataSetIn(given.data ?? freshDirectory(), wish)

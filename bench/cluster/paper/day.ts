@@ -6,6 +6,7 @@ import { createHistogram } from 'node:perf_hooks'
 import { recordUs } from '../../../src/cli/commands/bench/histogram.js'
 import { Pace } from '../../../src/cli/commands/bench/load.js'
 import type { Client } from '../../../src/client/client.js'
+import { isSmoke } from '../../support/harness/run.js'
 import { XorShift } from '../../support/load/xorshift.js'
 import { busyness } from './figure6.js'
 
@@ -13,7 +14,8 @@ import { busyness } from './figure6.js'
 export const TIMES = Array.from({ length: 12 }, (_, time) => 2 * time)
 /** The hours with at least 90% of the peak rate. */
 const PEAK = [14, 16, 18]
-const CARTS = 10_000
+/** Among many, a smoke run would read no cart that it has written. */
+const CARTS = isSmoke ? 5 : 10_000
 const CART_BYTES = 1_024
 /** Robots that fill carts faster than people do: one visit in fifty is theirs. */
 const ROBOTS = 20

@@ -2,8 +2,10 @@
  * The runs for figures 4 and 5: one day for each disk and durability. Each takes some minutes and can run alone. The
  * results are kept in docs/internals/paper/days.ndjson, the source of the tables and pictures.
  */
+
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { Missing } from '../../support/harness/run.js'
 import type { Day, Hour, Latencies } from './day.js'
 import { dayWith } from './measured.js'
 
@@ -51,7 +53,7 @@ type KeptDay = DayName & DayFigures
 /** Runs a day and saves its results as a line of the file. Returns all days if none is missing. */
 export async function live({ disk, durability }: DayName, file: URL): Promise<Days | undefined> {
   if (DISKS[disk] > 0 && spawnSync('strace', ['true']).status !== 0)
-    throw new Error('A busy disk is made with strace, which does not run here: install it (Linux).')
+    throw new Missing('a busy disk is made with strace, which does not run here: install it (Linux)')
   const day = await dayWith(durability, DISKS[disk])
   if (day.failed > 0) throw new Error(`${day.failed} visits failed: this machine is too busy to measure.`)
   const others = keptIn(file).filter((kept) => kept.disk !== disk || kept.durability !== durability)

@@ -3,9 +3,11 @@
  * of docs/internals/paper; `-- busy-fsync` and the like rerun one day of fig4. Figures 6 and 8 are deterministic simulations.
  * The others are measured on real nodes.
  */
+
 import { readFileSync, writeFileSync } from 'node:fs'
+import { manualFolder } from '../../support/harness/manual.js'
 import { UsageError } from '../../support/harness/options.js'
-import { options } from '../../support/harness/run.js'
+import { isSmoke, leaveOut, options } from '../../support/harness/run.js'
 import { DAYS, type DayName, live } from './days.js'
 import { DAY, figure6 } from './figure6.js'
 import { distributions, EXTENT, figure8, SIZES } from './figure8.js'
@@ -25,7 +27,7 @@ import {
   withTable,
 } from './pictures.js'
 
-const FOLDER = new URL('../../../../docs/internals/paper/', import.meta.url)
+const FOLDER = manualFolder('internals/paper/')
 const PAGE = new URL('README.md', FOLDER)
 
 function write(name: string, text: string): void {
@@ -46,24 +48,25 @@ async function liveAndShow(day: DayName): Promise<void> {
 const FIGURES: Readonly<Record<string, () => void | Promise<void>>> = {
   /** With figure 5 and section 6.3: they are about the same days. */
   fig4: async () => {
-    for (const day of DAYS.values()) await liveAndShow(day)
+    for (const [name, day] of DAYS) await liveAndShow(day).catch((error) => leaveOut(name, error))
   },
   fig6: () => {
-    const windows = figure6(DAY)
+    const windows = figure6(isSmoke ? { ...DAY, rings: 1 } : DAY)
     write('figure 6', figure6Table(windows))
     writeFileSync(new URL('figure6.svg', FOLDER), figure6Picture(windows))
   },
   fig8: () => {
-    const rows = figure8(EXTENT, SIZES)
+    const extent = isSmoke ? { keys: 10_000, rings: 1 } : EXTENT
+    const rows = figure8(extent, SIZES)
     write('figure 8', figure8Table(rows))
     writeFileSync(new URL('figure8.svg', FOLDER), figure8Picture(rows))
-    write('other distributions', distributionTable(distributions(EXTENT.rings)))
+    write('other distributions', distributionTable(distributions(extent.rings)))
   },
   table2: async () => write('table 2', table2(await drivenBy())),
 }
 
 const known = [...Object.keys(FIGURES), ...DAYS.keys()]
-const asked = options({}, `[${known.join(' | ')}] …`).words
+const asked = options({}, {}, `[${known.join(' | ')}] …`).words
 const unknown = asked.filter((name) => !known.includes(name))
 if (unknown.length > 0) throw new UsageError(`There is no figure ${unknown.join(', ')}.`)
 for (const name of asked.length > 0 ? asked : Object.keys(FIGURES)) {

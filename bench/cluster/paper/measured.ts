@@ -6,12 +6,13 @@
 import type { Client } from '../../../src/client/client.js'
 import { connect } from '../../../src/client/node.js'
 import { Cluster, type ClusterOptions } from '../../support/harness/cluster.js'
+import { isSmoke } from '../../support/harness/run.js'
 import { XorShift } from '../../support/load/xorshift.js'
 import { anyCart, type Business, CART, type Day, Hour, livedDay, visit } from './day.js'
 
-const COUNTED: Business = { seconds: 10, peak: 250 }
+const COUNTED: Business = { seconds: isSmoke ? 0.1 : 10, peak: 250 }
 /** Runs before each day, to compile the nodes' code and create the carts. */
-const WARM_UP: Business = { seconds: 2, peak: 250 }
+const WARM_UP: Business = { seconds: isSmoke ? 0.05 : 2, peak: 250 }
 
 async function upon<Value>(nodes: ClusterOptions, use: (urls: string[]) => Promise<Value>): Promise<Value> {
   const cluster = await Cluster.start(nodes)
@@ -35,7 +36,7 @@ export interface Driven {
 }
 
 const ROUNDS = 6
-const ROUND_MS = 5_000
+const ROUND_MS = isSmoke ? 100 : 5_000
 const UNDER_WAY = 8
 
 async function visits(random: XorShift, clientOf: () => Client, into: Hour): Promise<void> {

@@ -16,15 +16,18 @@ const SMALL = 3
 /** For the last rounds of a turn to end. */
 const SLACK_MS = 4_000
 
-const given = options({
-  nodes: whole(12, 'members of the large cluster', SMALL + 1, 100),
-  rows: someOf(ROWS, ROWS, 'what to measure; delete takes one minute, and expiry three'),
-  rate: whole(20, 'calls a second for each member; a quarter as many mirrors'),
-  seconds: whole(6, 'the length of each measurement'),
-  warm: whole(100, 'calls for each member before a measurement', 0),
-  bucket: text('orders@grouped', 'the bucket of the orders'),
-  build: text(undefined, 'the folder of another build to measure'),
-})
+const given = options(
+  {
+    nodes: whole(12, 'members of the large cluster', SMALL + 1, 100),
+    rows: someOf(ROWS, ROWS, 'what to measure; delete takes one minute, and expiry three'),
+    rate: whole(20, 'calls a second for each member; a quarter as many mirrors'),
+    seconds: whole(6, 'the length of each measurement'),
+    warm: whole(100, 'calls for each member before a measurement', 0),
+    bucket: text('orders@grouped', 'the bucket of the orders'),
+    build: text(undefined, 'the folder of another build to measure'),
+  },
+  { nodes: SMALL + 1, rows: [...CALLS, 'delete'], rate: 4, seconds: 1, warm: 0 },
+)
 const { intervalMs } = cadenceOf(limits.gcEveryMs, given.nodes)
 /** Keys go for a whole interval of tombstone GC, so that its rounds are as full as under a steady load. */
 const GOING_PER_MEMBER = Math.round((given.rate * intervalMs) / 1_000)

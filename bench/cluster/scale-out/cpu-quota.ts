@@ -1,8 +1,7 @@
 /** Gives processes a fixed share of a core, through a control group of Linux, version 1 or 2. */
 import { existsSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { UsageError } from '../../support/harness/options.js'
-import { atEnd } from '../../support/harness/run.js'
+import { atEnd, Missing } from '../../support/harness/run.js'
 
 /** A process that has used its share stands still for the rest of a period, so periods are short. */
 const PERIOD_US = 20_000
@@ -17,16 +16,14 @@ export function defaultParentGroup(): string {
 export class CpuQuota {
   readonly #group: string
 
-  /** Make it before its processes: it can only be removed after them. Throws a UsageError without the right to. */
+  /** Make it before its processes: it can only be removed after them. Throws Missing without the right to. */
   constructor(parent: string) {
     try {
       this.#group = mkdtempSync(join(parent, 'rotunda-bench-'))
       atEnd(() => rmdirSync(this.#group))
       this.limit(undefined)
     } catch (error) {
-      throw new UsageError(
-        `No CPU quota can be set below ${parent}: run as root, or give --cgroup (${error})`,
-      )
+      throw new Missing(`no CPU quota can be set below ${parent}: run as root, or give --cgroup (${error})`)
     }
   }
 

@@ -19,18 +19,21 @@ const COLOURS = ['#2f6f9f', '#b5562b', '#2c7a3f', '#c9a227', '#7a4f9f', '#2b9a9a
 const RAMP_MS = 1_000
 const WARM_WIDTH = 16
 
-const given = options({
-  sizes: listOf(whole(3, 'numbers of nodes, ascending', 1, 100), [3, 6, 12]),
-  calls: someOf(CALLS, ['get', 'put', 'page'], 'what to measure'),
-  quota: real(0.1, 'cores for each node', 0.05, 64),
-  width: whole(16, 'calls in flight for each node'),
-  // After a shorter warm-up, the rates under so small a quota vary tenfold.
-  warm: whole(7_000, 'calls for each node before a measurement, without the quota', 0),
-  seconds: whole(15, 'the length of each measurement'),
-  bucket: text('orders@grouped', 'the bucket of the orders'),
-  cgroup: text(defaultParentGroup(), 'the control group below which the quotas are made'),
-  plot: text(undefined, 'an SVG file to write'),
-})
+const given = options(
+  {
+    sizes: listOf(whole(3, 'numbers of nodes, ascending', 1, 100), [3, 6, 12]),
+    calls: someOf(CALLS, ['get', 'put', 'page'], 'what to measure'),
+    quota: real(0.1, 'cores for each node', 0.05, 64),
+    width: whole(16, 'calls in flight for each node'),
+    // After a shorter warm-up, the rates under so small a quota vary tenfold.
+    warm: whole(7_000, 'calls for each node before a measurement, without the quota', 0),
+    seconds: whole(15, 'the length of each measurement'),
+    bucket: text('orders@grouped', 'the bucket of the orders'),
+    cgroup: text(defaultParentGroup(), 'the control group below which the quotas are made'),
+    plot: text(undefined, 'an SVG file to write'),
+  },
+  { sizes: [3, 4], quota: 0.3, width: 2, warm: 0, seconds: 1 },
+)
 const quotas = Array.from({ length: Math.max(...given.sizes) }, () => new CpuQuota(given.cgroup))
 
 async function measure(shops: readonly Shop[], name: CallName) {

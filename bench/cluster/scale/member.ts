@@ -70,8 +70,8 @@ export class Member {
     const { membership, peers, counts } = this
     const clock = { monotonicMs: () => timeline.nowMs, wallMs: () => 1 + Math.floor(timeline.nowMs) }
     const tell = (to: string, message: Message) => this.#tell(to, message)
-    this.#peerMonitor = new PeerMonitor(0, {
-      ...{ random: prng, log: QUIET_LOG, peers, counts },
+    this.#peerMonitor = new PeerMonitor({
+      ...{ clock, random: prng, log: QUIET_LOG, peers, counts },
       ...{ probe: tell, reply: tell, paused: () => {}, suspected: () => {} },
     })
     this.membershipService = new MembershipService({

@@ -10,31 +10,42 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import * as option from '../../support/harness/options.js'
 import { writeJson } from '../../support/harness/report.js'
-import { atEnd, ENDING_SIGNALS, fail, options, withCleanup } from '../../support/harness/run.js'
+import {
+  atEnd,
+  ENDING_SIGNALS,
+  fail,
+  isSmoke,
+  leaveOut,
+  Missing,
+  needLinux,
+  options,
+  withCleanup,
+} from '../../support/harness/run.js'
 import { CALL_MS, CONTENDERS, VARIANTS } from './contenders.js'
 import type { Loaded, LoadPlan } from './load-thread.js'
 import { columnOf, HEALTHY_SECONDS, type Outcome, pictureOf, printTables } from './report.js'
 import { type Case, FAULTS, Stage } from './stage.js'
 
-const given = options({
-  systems: option.someOf(Object.keys(CONTENDERS), Object.keys(CONTENDERS), 'systems, side by side'),
-  faults: option.someOf(FAULTS, FAULTS, 'faults, one after the other; with none, each system runs alone'),
-  variants: option.someOf(VARIANTS, VARIANTS, "Rotunda's kind of keys, and the others' sick node"),
-  seconds: option.whole(30, 'how long each fault lasts', 5),
-  rate: option.whole(100, 'calls a second on each system, half of them writes'),
-  delayMs: option.whole(400, 'the delay of slow links, each way'),
-  valueBytes: option.valueBytes(),
-  json: option.text(undefined, 'a file that gets every call'),
-  picture: option.text(undefined, 'an SVG file that gets the plot over time'),
-})
-if (process.platform !== 'linux') throw new option.UsageError('This benchmark needs Linux.')
-if (given.faults.includes('hung-disk') && process.getuid?.() !== 0)
-  throw new option.UsageError('A hung disk needs root. Leave it out with --faults.')
+const given = options(
+  {
+    systems: option.someOf(Object.keys(CONTENDERS), Object.keys(CONTENDERS), 'systems, side by side'),
+    faults: option.someOf(FAULTS, FAULTS, 'faults, one after the other; with none, each system runs alone'),
+    variants: option.someOf(VARIANTS, VARIANTS, "Rotunda's kind of keys, and the others' sick node"),
+    seconds: option.whole(30, 'how long each fault lasts', 5),
+    rate: option.whole(100, 'calls a second on each system, half of them writes'),
+    delayMs: option.whole(400, 'the delay of slow links, each way'),
+    valueBytes: option.valueBytes(),
+    json: option.text(undefined, 'a file that gets every call'),
+    picture: option.text(undefined, 'an SVG file that gets the plot over time'),
+  },
+  { seconds: 1 },
+)
+needLinux()
 
 /** Steady load that is not measured. */
-const CALM_MS = 2_000
+const CALM_MS = isSmoke ? 0 : 2_000
 /** The same without a fault, where the tail would otherwise show the compiler and the rest of the fill. */
-const WARM_MS = 20_000
+const WARM_MS = isSmoke ? 0 : 20_000
 /** The leader is looked up this long before the fault, so that no election is likely to come between. */
 const CHOICE_MS = 500
 const SHORT_ATTEMPT_MS = 1_000
@@ -92,12 +103,14 @@ const outcomes: Outcome[] = []
 
 /** No cluster starts or stops while another is measured. One that fails to start does not end the run. */
 async function playSideBySide(cases: readonly Case[]): Promise<void> {
-  const leaveOut = (played: Case) => (error: unknown) =>
-    void fail(`${played.fault}: ${columnOf(played)}: left out: ${error}`)
-  const ready = await Promise.all(cases.map((played) => prepare(played).catch(leaveOut(played))))
+  const giveUp = (played: Case) => (error: unknown) =>
+    error instanceof Missing
+      ? leaveOut(played.fault, error)
+      : void fail(`${played.fault}: ${columnOf(played)}: left out: ${error}`)
+  const ready = await Promise.all(cases.map((played) => prepare(played).catch(giveUp(played))))
   const before = processorTimes()
   const measured = await Promise.all(
-    ready.map((one) => one && measure(one.stage, one.load).catch(leaveOut(one.stage.played))),
+    ready.map((one) => one && measure(one.stage, one.load).catch(giveUp(one.stage.played))),
   )
   outcomes.push(...measured.filter((outcome) => outcome !== undefined))
   const now = processorTimes()

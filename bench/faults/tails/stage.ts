@@ -7,7 +7,7 @@ import { freePorts } from '../../../test/support/processes/free-ports.js'
 import { hostsFrom } from '../../requests/peers/programs.js'
 import type { Peer } from '../../requests/peers/system.js'
 import { startSystem } from '../../requests/peers/systems.js'
-import { atEnd, freshDirectory } from '../../support/harness/run.js'
+import { atEnd, freshDirectory, Missing } from '../../support/harness/run.js'
 import { threadStates } from '../../support/measure/cpu.js'
 import type { Contender, Variant } from './contenders.js'
 import { DelayProxy } from './delay-proxy.js'
@@ -124,6 +124,7 @@ function signal(pids: readonly number[], name: NodeJS.Signals): void {
 
 /** Puts `dataDirectory` on a file system of its own, and returns the mount point. */
 async function mountDisk(dataDirectory: string): Promise<string> {
+  if (process.getuid?.() !== 0) throw new Missing('only root can freeze a disk')
   const parent = freshDirectory()
   const disk = new NodeDisk(parent, 'data', 'loop')
   await undoneAtEnd(disk.prepare(), () => disk.end())

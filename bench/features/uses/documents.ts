@@ -1,5 +1,6 @@
 /** Documents, beside plain values with the same JSON. Each lane has its own key, so no two calls share a write. */
 import { deepEqual, equal } from 'node:assert/strict'
+import { z } from 'zod'
 import { type Item, keyOf, LANES, type Stage, times, type Use } from './use.js'
 
 type Fields = Record<string, Item>
@@ -88,6 +89,27 @@ export const DOCUMENTS: Record<string, Use> = {
         use: { run: append(documents) },
         baseline: { run: append(plain) },
         check: async () => equal((await documents.get(keyOf(0))).value!.items.length, size),
+      }
+    },
+  },
+  'schema-change': {
+    text: ['`change` through a schema of # fields', 'the same without a schema'],
+    size: 25,
+    async prepare(stage, size) {
+      const value = { ...fieldsOf(size), n: 0 }
+      const types = Object.entries(value).map(([name, item]) => [
+        name,
+        typeof item === 'string' ? z.string() : z.number(),
+      ])
+      const { documents } = await twins(stage, value)
+      const checked = stage.db.documents(`${stage.name}-checked`, {
+        schema: z.object(Object.fromEntries(types)),
+      })
+      await checked.setMany(times(LANES, (lane) => [keyOf(lane), value]))
+      const change = { increment: { n: 1 } }
+      return {
+        use: { run: (_, lane) => checked.change(keyOf(lane), change) },
+        baseline: { run: (_, lane) => documents.change(keyOf(lane), change) },
       }
     },
   },

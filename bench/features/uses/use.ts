@@ -1,5 +1,6 @@
 /** A use of a feature, and the plainer work that it is compared with. */
-import type { Client } from '../../../src/client/node.js'
+import { ok } from 'node:assert/strict'
+import type { Client, ClientOptions } from '../../../src/client/node.js'
 import type { Cluster } from '../../support/harness/cluster.js'
 
 export interface Job {
@@ -9,6 +10,8 @@ export interface Job {
   readonly lanes?: number
   /** The operations of one call. Default: 1. */
   readonly operations?: number
+  /** The servers whose CPU time counts. Default: the nodes. */
+  pids?(): readonly number[]
 }
 
 export interface Stage {
@@ -20,6 +23,10 @@ export interface Stage {
   item(i: number): Item
   /** The URL of an entry point of the build under test, such as `client`. */
   moduleOf(name: string): string
+  /** Another client, which is closed after the use. */
+  connect(options: ClientOptions): Promise<Client>
+  /** Runs a command against the cluster, and resolves with its output. Rejects if it fails. */
+  rotunda(...words: string[]): Promise<string>
 }
 
 export type Item = number | string | { readonly [field: string]: Item }
@@ -35,6 +42,8 @@ export interface Use {
   /** The use and its baseline in words. `#` stands for the size. */
   readonly text: readonly [use: string, baseline: string]
   readonly size?: number
+  /** The smallest size at which its calls work. */
+  readonly leastSize?: number
   /** The largest size that nodes take. */
   readonly mostSize?: number
   prepare(stage: Stage, size: number): Promise<Pair>
@@ -65,13 +74,25 @@ export function recordsOf({ item }: Stage, count: number, first = 0): [string, I
   return times(count, (i) => [keyOf(first + i), item(first + i)])
 }
 
-/** The baseline of most writes: small values, 32 at a time. */
-export async function smallSets({ db, name, item }: Stage, setsPerOperation = 1): Promise<Job> {
+async function smallValues({ db, name, item }: Stage) {
   const bucket = db.bucket(`${name}-sets`)
   await bucket.setMany(times(KEYS, (i) => [keyOf(i), item(i)]))
+  return bucket
+}
+
+/** The baseline of most writes: small values, 32 at a time. */
+export async function smallSets(stage: Stage, setsPerOperation = 1): Promise<Job> {
+  const bucket = await smallValues(stage)
   return {
-    run: (turn) => bucket.set(keyOf(turn % KEYS), item(turn)),
+    run: (turn) => bucket.set(keyOf(turn % KEYS), stage.item(turn)),
     lanes: 32,
     operations: 1 / setsPerOperation,
   }
+}
+
+/** `reader` needs no right to write. */
+export async function smallGets(stage: Stage, reader = stage.db): Promise<Job> {
+  await smallValues(stage)
+  const bucket = reader.bucket(`${stage.name}-sets`)
+  return { run: async (turn) => ok((await bucket.get(keyOf(turn % KEYS))).found), lanes: 32 }
 }

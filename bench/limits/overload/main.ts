@@ -8,21 +8,25 @@ import { spawnSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { Cluster } from '../../support/harness/cluster.js'
 import * as option from '../../support/harness/options.js'
-import { fail, options } from '../../support/harness/run.js'
+import { figure, percentilesMs, printRow, printTable } from '../../support/harness/report.js'
+import { fail, missGoal, options } from '../../support/harness/run.js'
 import { fill, Generator, type Tally } from '../../support/load/generator.js'
 import { KeyedWorkload, KeySet, Values } from '../../support/load/workload.js'
 import { residentBytes } from '../../support/measure/cpu.js'
 import { type Metrics, metricsOf, sum, Watcher } from './metrics.js'
 
-const given = options({
-  keys: option.whole(6_000, 'keys; more than there will be clients'),
-  valueBytes: option.valueBytes(),
-  gets: option.real(0.5, 'the share of gets', 0, 1),
-  seconds: option.seconds(15),
-  factor: option.real(5, 'times as many clients as saturate the nodes', 0.1),
-  most: option.whole(512, 'the most clients in the search for saturation', 6),
-  durability: option.durability,
-})
+const given = options(
+  {
+    keys: option.whole(6_000, 'keys; more than there will be clients'),
+    valueBytes: option.valueBytes(),
+    gets: option.real(0.5, 'the share of gets', 0, 1),
+    seconds: option.seconds(15),
+    factor: option.real(5, 'times as many clients as saturate the nodes', 0.1),
+    most: option.whole(512, 'the most clients in the search for saturation', 6),
+    durability: option.durability,
+  },
+  { keys: 200, seconds: 0.5, most: 12 },
+)
 const measureMs = given.seconds * 1000
 const RAMP_WARMUP_MS = 1_000
 const RAMP_MS = 2_500
@@ -47,10 +51,10 @@ function milliseconds(us: number): string {
   return (us / 1000).toFixed(1)
 }
 
-function line(clients: number, tally: Tally): string {
+function printTally(clients: number, tally: Tally): void {
   const { latency, shedLatency, seconds } = tally
-  const shares = [latency.percentile(50), latency.percentile(99)].map(milliseconds)
-  return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shedLatency.count / seconds).toFixed(0)} /s`
+  const [served, shed] = [perSecond(tally), shedLatency.count / seconds].map((rate) => figure([rate]))
+  printRow([`${clients}`, served!, ...percentilesMs(latency, [50, 99]), shed!])
 }
 
 /** Doubles the clients until throughput stops rising. Returns the peak, and the fewest clients that come near it. */
@@ -59,7 +63,7 @@ async function ramp(pool: Generator, workload: KeyedWorkload): Promise<{ peak: n
   for (let clients = FIRST_CLIENTS; clients <= given.most; clients *= 2) {
     const tally = await pool.run(workload, clients, { warmupMs: RAMP_WARMUP_MS, measureMs: RAMP_MS })
     refuseFaults(tally)
-    console.log(line(clients, tally))
+    printTally(clients, tally)
     steps.push({ clients, goodput: perSecond(tally) })
     const [before, last] = steps.slice(-2)
     if (last !== undefined && last.goodput < (before?.goodput ?? 0) * 1.02 && steps.length > 2) break
@@ -77,12 +81,13 @@ function report(before: readonly Metrics[], after: readonly Metrics[], tally: Ta
   const share = perSecond(tally) / peak
   const suspicions = sum(after, 'rotunda_suspicions_total') - sum(before, 'rotunda_suspicions_total')
   const shed = sum(after, 'rotunda_requests_shed_total') - sum(before, 'rotunda_requests_shed_total')
-  console.log(`goodput ${(share * 100).toFixed(0)} % of the peak of ${peak.toFixed(0)} /s`)
+  console.log(`\ngoodput ${(share * 100).toFixed(0)} % of the peak of ${peak.toFixed(0)} /s`)
   console.log(
     `shed by the nodes in all ${shed}; a refusal took p99 ${milliseconds(tally.shedLatency.percentile(99))} ms`,
   )
   console.log(`suspicions ${suspicions}`)
-  if (share < LEAST_GOODPUT || suspicions > 0) process.exitCode = 1
+  if (share < LEAST_GOODPUT) missGoal('The overload has cost too much goodput.')
+  if (suspicions > 0) missGoal('The overload has made a node suspect another.')
 }
 
 async function measure(cluster: Cluster): Promise<void> {
@@ -98,12 +103,12 @@ async function measure(cluster: Cluster): Promise<void> {
     keys,
     values,
     shareOfGets: given.gets,
-    exactVersions: true,
     mayBeShed: true,
   })
   const pool = new Generator(ports, given.valueBytes)
-  console.log(
-    `three nodes on one core, clients on another (${pinned}); values of ${given.valueBytes} bytes, ${given.gets} gets`,
+  printTable(
+    `Three nodes and their clients (${pinned}); values of ${given.valueBytes} bytes, ${given.gets} gets. The last row has ${given.factor} × the clients that saturate.`,
+    ['clients', 'served a second', 'p50 ms', 'p99 ms', 'shed a second'],
   )
   const { peak, saturating } = await ramp(pool, workload)
   const clients = Math.ceil(saturating * given.factor)
@@ -111,7 +116,6 @@ async function measure(cluster: Cluster): Promise<void> {
   const rssBefore = residentBytes(cluster.pids)
   const before = await Promise.all(ports.map(metricsOf))
   const watcher = new Watcher(ports, [PROBE, LIMIT, LATE], 500)
-  console.log(`${given.factor} × the ${saturating} that saturate:`)
   const warm = await pool.run(workload, clients, { warmupMs: 2_000, measureMs: 2_000 })
   const rss = [rssBefore]
   const sampler = setInterval(() => rss.push(residentBytes(cluster.pids)), measureMs / 5)
@@ -119,7 +123,7 @@ async function measure(cluster: Cluster): Promise<void> {
   watcher.stop()
   refuseFaults(warm)
   const after = await Promise.all(ports.map(metricsOf))
-  console.log(line(clients, tally))
+  printTally(clients, tally)
   report(before, after, tally, peak)
   refuseFaults(tally)
   const highest = (name: string) => watcher.most.get(name) ?? Number.NaN

@@ -17,7 +17,7 @@ export function sum(nodes: readonly Metrics[], name: string): number {
   return nodes.reduce((total, metrics) => total + (metrics.get(name) ?? 0), 0)
 }
 
-export function most(nodes: readonly Metrics[], name: string): number {
+function most(nodes: readonly Metrics[], name: string): number {
   return Math.max(...nodes.map((metrics) => metrics.get(name) ?? 0))
 }
 

@@ -1,6 +1,9 @@
 /** Detects leaks: compares a process's memory and open files after the warm-up and at the end. */
+
 import { readdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { figure, printTable } from '../../support/harness/report.js'
+import { missGoal } from '../../support/harness/run.js'
 import { residentBytes } from '../../support/measure/cpu.js'
 import { median } from '../../support/measure/statistics.js'
 
@@ -35,21 +38,22 @@ export class Growth {
     this.#bugs = Number(/^rotunda_bugs_total (\d+)/m.exec(metrics)?.[1] ?? Number.NaN)
   }
 
-  faults(): string[] {
-    const [before, after] = [this.#between(0.25, 0.5), this.#between(0.75, 1)]
-    const faults: string[] = []
-    if (after.bytes > before.bytes + MORE_BYTES) faults.push('the first node takes more and more memory')
-    if (after.files > before.files + MORE_FILES) faults.push('the first node opens more and more files')
-    if (this.#bugs !== 0) faults.push(`the first node met ${this.#bugs} bugs`)
-    return faults
+  /** What the node has counted, at the end. */
+  get bugs(): number {
+    return this.#bugs
   }
 
-  lines(): string[] {
+  /** Prints the quarters of the time, and fails the run if the last has much more than the second. */
+  report(): void {
     const quarters = [0, 0.25, 0.5, 0.75].map((from) => this.#between(from, from + 0.25))
-    return [
-      `the first node’s memory, by quarters: ${quarters.map(({ bytes }) => (bytes / MiB).toFixed(0)).join(', ')} MiB`,
-      `its open files: ${quarters.map(({ files }) => files).join(', ')}`,
-    ]
+    printTable(
+      'The first node',
+      ['quarter', 'memory, MiB', 'open files'],
+      quarters.map(({ bytes, files }, at) => [`${at + 1}`, figure([bytes / MiB]), figure([files])]),
+    )
+    const [before, after] = [quarters[1]!, quarters[3]!]
+    if (after.bytes > before.bytes + MORE_BYTES) missGoal('The first node takes more and more memory.')
+    if (after.files > before.files + MORE_FILES) missGoal('The first node opens more and more files.')
   }
 
   /** The median of a part of the time. */

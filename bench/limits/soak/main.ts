@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/node.js'
 import { Cluster } from '../../support/harness/cluster.js'
 import * as option from '../../support/harness/options.js'
-import { options } from '../../support/harness/run.js'
+import { isSmoke, options } from '../../support/harness/run.js'
 import { Growth } from './growth.js'
 import { createIndexes, Shop } from './shop.js'
 import { PlainWorker } from './worker.js'
@@ -15,22 +15,25 @@ import { PlainWorker } from './worker.js'
 /** The default cache may take an eighth of the host's memory, and would grow for hours. */
 const CACHE = '128MiB'
 /** 400 MB in all. */
-const FILL_VALUES = 6_400
+const FILL_VALUES = isSmoke ? 16 : 6_400
 const FILL_VALUE_BYTES = 64 * 1024
 const FILL_AT_ONCE = 16
 /** An update that a kill leaves in doubt ends this soon after it, well before its deadline. */
 const DOUBT_MS = 5_000
 
-const given = options({
-  minutes: option.real(60, 'how long', 0.01, 30_000),
-  restartEvery: option.real(120, 'seconds between restarts of a node', 0.1, 100_000),
-  workers: option.whole(
-    16,
-    'clients; each comes and goes, and every second one uses groups, indexes and rerun',
-    1,
-    100_000,
-  ),
-})
+const given = options(
+  {
+    minutes: option.real(60, 'how long', 0.01, 30_000),
+    restartEvery: option.real(120, 'seconds between restarts of a node', 0.1, 100_000),
+    workers: option.whole(
+      16,
+      'clients; each comes and goes, and every second one uses groups, indexes and rerun',
+      1,
+      100_000,
+    ),
+  },
+  { minutes: 0.25, restartEvery: 2, workers: 2 },
+)
 
 /** The second and the third node in turn, until it is over. */
 async function restart(cluster: Cluster, everyMs: number, over: AbortSignal) {
@@ -81,7 +84,8 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
 
   const calls = workers.reduce((sum, worker) => sum + worker.calls, 0)
   const doubts = workers.flatMap((worker) => (worker instanceof Shop ? worker.doubts : []))
-  const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
+  const faults = workers.flatMap((worker) => worker.faults)
+  if (growth.bugs !== 0) faults.push(`the first node met ${growth.bugs} bugs`)
   for (const { fromMs, toMs, message } of doubts) {
     const kill = kills.findLast((one) => one.fromMs <= toMs)
     if (kill !== undefined && fromMs <= kill.toMs && toMs <= kill.toMs + DOUBT_MS) continue
@@ -92,11 +96,11 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   }
   console.log(`${durationMs / 60_000} min, ${restarts} restarts (${kills.length} by a kill), ${calls} calls`)
   console.log(`updates of the shared document that ended in doubt: ${doubts.length}`)
-  for (const line of growth.lines()) console.log(line)
+  growth.report()
   for (const fault of faults.slice(0, 20)) console.log(`✘ ${fault}`)
-  console.log(faults.length === 0 ? 'nothing failed, is missing or grows' : `${faults.length} faults`)
+  console.log(faults.length === 0 ? 'nothing failed or is missing' : `${faults.length} faults`)
   return faults.length === 0
 }
 
 const cluster = await Cluster.start({ moreArguments: ['--cache-bytes', CACHE] })
-process.exitCode = (await soak(cluster, given.minutes * 60_000, given.restartEvery * 1_000)) ? 0 : 1
+if (!(await soak(cluster, given.minutes * 60_000, given.restartEvery * 1_000))) process.exitCode = 1

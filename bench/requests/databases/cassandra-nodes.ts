@@ -1,10 +1,18 @@
 /** Fetches Cassandra from Maven Central into target/, and starts its nodes on 127.0.0.1, 127.0.0.2 and so on. */
-import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../../test/support/processes/free-ports.js'
-import { atEnd, freshDirectory, hasEnded, launch, stop } from '../../support/harness/run.js'
+import { atEnd, freshDirectory, hasEnded, launch, Missing, stop } from '../../support/harness/run.js'
 import { programOf } from '../peers/programs.js'
 import { TIMEOUT_MS } from './database.js'
 
@@ -74,7 +82,7 @@ export async function startCassandraNodes(
   count: number,
   hasSmallCaches: boolean,
 ): Promise<{ pids: number[]; port: number; directory: string }> {
-  const java = programOf('java', 'Cassandra needs Java 17')
+  const java = java17()
   const jars = fetchJars()
   const directory = freshDirectory()
   const [port, peerPort] = await freePorts(2)
@@ -128,6 +136,15 @@ function settingsOf(number: number, count: number, port: number, peerPort: numbe
       { class_name: 'org.apache.cassandra.locator.SimpleSeedProvider', parameters: [{ seeds }] },
     ],
   }
+}
+
+/** Cassandra 5.0 starts on no later one. */
+function java17(): string {
+  const found = ['java', ...globSync('/usr/lib/jvm/*/bin/java')].find((java) =>
+    /version "17\b/.test(`${spawnSync(java, ['-version']).stderr}`),
+  )
+  if (found === undefined) throw new Missing('Java 17 is neither on the PATH nor in /usr/lib/jvm')
+  return found
 }
 
 function fetchJars(): string {

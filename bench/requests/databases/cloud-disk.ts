@@ -9,10 +9,10 @@ import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as option from '../../support/harness/options.js'
 import { figure, printRow, printTable, ratio } from '../../support/harness/report.js'
-import { freshDirectory, options, withCleanup } from '../../support/harness/run.js'
+import { freshDirectory, leaveOut, needLinux, options, withCleanup } from '../../support/harness/run.js'
 import { ownBytes } from '../../support/measure/cpu.js'
-import { inTurns, median } from '../../support/measure/statistics.js'
-import { Missing } from '../peers/system.js'
+import { inTurns, median, WARMUP_CALLS } from '../../support/measure/statistics.js'
+import { programOf } from '../peers/programs.js'
 import type { Database } from './database.js'
 import { Load } from './load.js'
 import { startPostgres } from './postgres.js'
@@ -29,17 +29,21 @@ const LOADS = {
 const NAMES = Object.keys(LOADS) as (keyof typeof LOADS)[]
 const ORDERS = Object.keys(FILLS) as (keyof typeof FILLS)[]
 
-const given = options({
-  only: option.someOf(NAMES, NAMES, 'workloads'),
-  fills: option.someOf(ORDERS, ORDERS, 'the orders in which the records are written'),
-  readUs: option.whole(1_000, 'microseconds that a read of the slow disk takes'),
-  memory: option.whole(256, 'MiB by which each server sizes its caches', 256),
-  keys: option.whole(200_000, `records of 1 KB in each table, a multiple of ${OWNER_RECORDS}`, 500),
-  inFlight: option.whole(64, 'requests in flight'),
-  seconds: option.seconds(1),
-  rounds: option.rounds(10),
-  build: option.build,
-})
+const given = options(
+  {
+    only: option.someOf(NAMES, NAMES, 'workloads'),
+    fills: option.someOf(ORDERS, ORDERS, 'the orders in which the records are written'),
+    readUs: option.whole(1_000, 'microseconds that a read of the slow disk takes'),
+    memory: option.whole(256, 'MiB by which each server sizes its caches', 256),
+    keys: option.whole(200_000, `records of 1 KB in each table, a multiple of ${OWNER_RECORDS}`, 500),
+    inFlight: option.whole(64, 'requests in flight'),
+    warmup: option.whole(WARMUP_CALLS, 'calls that warm up each workload, on the quick disk'),
+    seconds: option.seconds(1),
+    rounds: option.rounds(10),
+    build: option.build,
+  },
+  { keys: 500, inFlight: 8, warmup: 1, seconds: 0.1, rounds: 1 },
+)
 if (given.keys % OWNER_RECORDS !== 0) throw new option.UsageError(`--keys: a multiple of ${OWNER_RECORDS}`)
 
 /** A read that continues the thread's last one of that file is free, since the kernel would have read ahead. */
@@ -67,9 +71,12 @@ ssize_t pread(int fd, void *into, size_t bytes, off_t at) {
 }
 ssize_t pread64(int, void *, size_t, off_t) __attribute__((alias("pread")));`
 
+needLinux()
 const directory = freshDirectory()
 const [library, delayFile] = [join(directory, 'read.so'), join(directory, 'read-us')]
-execFileSync('cc', ['-shared', '-fPIC', '-o', library, '-x', 'c', '-'], { input: READ_SOURCE })
+execFileSync(programOf('cc', 'install a C compiler'), ['-shared', '-fPIC', '-o', library, '-x', 'c', '-'], {
+  input: READ_SOURCE,
+})
 writeFileSync(delayFile, Uint32Array.of(0, 0))
 // PostgreSQL may run as another user.
 chmodSync(delayFile, 0o666)
@@ -92,8 +99,7 @@ async function startAll(): Promise<Map<string, Database>> {
     const connections = Math.min(given.inFlight, 100)
     systems.set('PostgreSQL', await startPostgres(plan, { buffers, connections }))
   } catch (error) {
-    if (!(error instanceof Missing)) throw error
-    console.error(`PostgreSQL is left out: ${error.message}`)
+    leaveOut('PostgreSQL', error)
   }
   return systems
 }
@@ -103,14 +109,14 @@ async function measure(database: Database, { run, ...workload }: Workload) {
   let calls = 0
   const counted: Workload['run'] = (...call) => run(...call).then(() => calls++)
   const window = await load.measure(database, { ...workload, run: counted }, given.seconds)
-  return { ...window, reads: (readCount() - before) / calls, ownMiB: ownBytes(database.pids()) / MiB }
+  return { ...window, calls, reads: (readCount() - before) / calls, ownMiB: ownBytes(database.pids()) / MiB }
 }
 
 async function compare(systems: Map<string, Database>, name: keyof typeof LOADS, readUs: number) {
   writeFileSync(delayFile, Uint32Array.of(readUs), { flag: 'r+' })
   const runs = [...systems.values()].map((database) => () => measure(database, LOADS[name]))
-  // Warm-up.
-  await inTurns(2, runs)
+  const calls = readUs === 0 ? given.warmup : 1
+  for (const run of runs.toReversed()) for (let made = 0; made < calls;) made += (await run()).calls
   const bySystem = await inTurns(given.rounds, runs)
   for (const [place, title] of [...systems.keys()].entries()) {
     const series = (column: 'perSecond' | 'p99' | 'cpuUs' | 'reads' | 'ownMiB', of = place) =>

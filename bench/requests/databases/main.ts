@@ -1,9 +1,9 @@
 /** Rotunda beside Cassandra and PostgreSQL: the same records, each through its usual Node.js client, in turns within one run. */
 import * as option from '../../support/harness/options.js'
 import { figure, printRow, printTable, ratio, writeJson } from '../../support/harness/report.js'
-import { fail, options, withCleanup } from '../../support/harness/run.js'
-import { inTurns, median } from '../../support/measure/statistics.js'
-import { Missing } from '../peers/system.js'
+import { leaveOut, Missing, missGoal, options, withCleanup } from '../../support/harness/run.js'
+import { proportionalBytes } from '../../support/measure/cpu.js'
+import { inTurns, median, WARMUP_CALLS } from '../../support/measure/statistics.js'
 import { startCassandra } from './cassandra.js'
 import type { Database, Plan } from './database.js'
 import { Load, type Window } from './load.js'
@@ -18,6 +18,7 @@ const SYSTEMS: Readonly<Record<string, System>> = {
   rotunda: ['Rotunda', startRotunda],
   cassandra: ['Cassandra', startCassandra],
   postgres: ['PostgreSQL', startPostgres],
+  'rotunda-newest': ['Rotunda with resolve: newest', (plan) => startRotunda({ ...plan, resolve: 'newest' })],
   'rotunda-clear': [
     'Rotunda with clear links',
     (plan) => startRotunda(plan, { moreArguments: ['--peer-links', 'clear'] }),
@@ -26,23 +27,26 @@ const SYSTEMS: Readonly<Record<string, System>> = {
 }
 const NAMES = Object.keys(WORKLOADS) as (keyof typeof WORKLOADS)[]
 
-const given = options({
-  systems: option.someOf(
-    Object.keys(SYSTEMS),
-    ['rotunda', 'cassandra', 'postgres'],
-    'the first is compared with the others',
-  ),
-  build: option.build,
-  only: option.someOf(NAMES, NAMES, 'workloads'),
-  keys: option.whole(40_000, `records in each table, a multiple of ${OWNER_RECORDS}`, 500),
-  diskKeys: option.whole(250_000, 'records of the workload disk', 500),
-  nodes: option.whole(3, 'nodes of Rotunda and of Cassandra; PostgreSQL always has three', 3, 16),
-  inFlight: option.whole(64, 'requests in flight'),
-  maxWarmup: option.real(300, 'seconds after which a warm-up that is not steady fails the run'),
-  seconds: option.seconds(1.5),
-  rounds: option.rounds(10),
-  json: option.json,
-})
+const given = options(
+  {
+    systems: option.someOf(
+      Object.keys(SYSTEMS),
+      ['rotunda', 'cassandra', 'postgres', 'rotunda-newest'],
+      'the first is compared with the others',
+    ),
+    build: option.build,
+    only: option.someOf(NAMES, NAMES, 'workloads'),
+    keys: option.whole(40_000, `records in each table, a multiple of ${OWNER_RECORDS}`, 500),
+    diskKeys: option.whole(250_000, 'records of the workload disk', 500),
+    nodes: option.whole(3, 'nodes of Rotunda and of Cassandra; PostgreSQL always has three', 3, 16),
+    inFlight: option.whole(64, 'requests in flight'),
+    maxWarmup: option.real(300, 'seconds after which a warm-up that is not steady fails the run'),
+    seconds: option.seconds(1.5),
+    rounds: option.rounds(10),
+    json: option.json,
+  },
+  { keys: 500, diskKeys: 500, inFlight: 8, maxWarmup: 0.1, seconds: 0.1, rounds: 1 },
+)
 if (given.keys % OWNER_RECORDS !== 0) throw new option.UsageError(`--keys: a multiple of ${OWNER_RECORDS}`)
 
 const systems = given.systems.map((name) => SYSTEMS[name]!)
@@ -63,11 +67,10 @@ async function startAll(plan: Plan, load: Load): Promise<Running[]> {
       running.push({ title, database })
       console.error(`${title} is filled after ${Math.round(process.uptime())} s`)
     } catch (error) {
-      if (!(error instanceof Missing)) throw error
-      console.error(`${title} is left out: ${error.message}`)
+      leaveOut(title, error)
     }
   }
-  if (running.length === 0) throw new option.UsageError('None of these systems is installed.')
+  if (running.length === 0) throw new Missing('none of these systems is installed')
   return running
 }
 
@@ -75,9 +78,11 @@ const WARMUP_WINDOW_SECONDS = 2 * given.seconds
 
 async function warmUp({ title, database }: Running, workload: Workload, load: Load): Promise<Window[]> {
   const windows: Window[] = []
-  while (!isSteady(windows) && windows.length * WARMUP_WINDOW_SECONDS < given.maxWarmup)
+  const calls = () => windows.reduce((sum, { perSecond }) => sum + perSecond * WARMUP_WINDOW_SECONDS, 0)
+  const isWarm = () => calls() >= WARMUP_CALLS && isSteady(windows)
+  while (!isWarm() && windows.length * WARMUP_WINDOW_SECONDS < given.maxWarmup)
     windows.push(await load.measure(database, workload, WARMUP_WINDOW_SECONDS))
-  if (!isSteady(windows)) fail(`${title} is not steady in "${workload.title}": raise --max-warmup.`)
+  if (!isWarm()) missGoal(`${title} is not steady in "${workload.title}": raise --max-warmup.`)
   return windows
 }
 
@@ -110,7 +115,7 @@ async function compare(running: readonly Running[], workload: Workload, load: Lo
     const cells = [...medians, warmups[place]!.length * WARMUP_WINDOW_SECONDS].map((value) => figure([value]))
     printRow([place === 0 ? workload.title : '', title, ...cells])
     if (workload.isOnDisk && median(seriesOf(windows, 'diskKiB')) < LEAST_DISK_KIB)
-      fail(`${title} has read from memory: raise --disk-keys.`)
+      missGoal(`${title} has read from memory: raise --disk-keys.`)
   }
   return { workload: workload.title, systems: running.map(({ title }) => title), warmups, bySystem }
 }
@@ -134,6 +139,8 @@ for (const hasSmallCaches of [false, true]) {
       results.push(await compare(running, workload, load))
       writeJson(given.json, { options: given, results })
     }
+    for (const { title, database } of running)
+      console.log(`${title}: ${figure([proportionalBytes(database.pids()) / 2 ** 20])} MiB on all servers`)
   })
 }
 

@@ -12,6 +12,7 @@ interface Pool {
   query(
     query: string | { name: string; text: string; values: unknown[] },
   ): Promise<{ rows: { value: Fields }[] }>
+  connect(): Promise<Pick<Pool, 'query'> & { release(): void }>
   end(): Promise<void>
 }
 
@@ -25,7 +26,7 @@ random_page_cost = 1.1
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 `
-const WITH_STANDBYS = "synchronous_standby_names = 'ANY 1 (*)'\n"
+export const WITH_STANDBYS = "synchronous_standby_names = 'ANY 1 (*)'\n"
 
 /** A plan with one node gets no standbys. */
 export async function startPostgres(
@@ -35,7 +36,7 @@ export async function startPostgres(
   const directory = freshDirectory()
   const { pids, pool } = await startServers(
     directory,
-    `${SETTINGS}shared_buffers = ${buffers}\n${nodes > 1 ? WITH_STANDBYS : ''}`,
+    `shared_buffers = ${buffers}\n${nodes > 1 ? WITH_STANDBYS : ''}`,
     nodes > 1 ? 3 : 1,
     connections,
   )
@@ -64,7 +65,7 @@ export async function startPostgres(
   }
 }
 
-async function startServers(
+export async function startServers(
   cwd: string,
   settings: string,
   servers: number,
@@ -80,7 +81,7 @@ async function startServers(
   const serve = (own: number) =>
     launch(server, ['-D', `${own}`, '-p', `${own}`], join(cwd, `${own}.log`), { ...user, cwd }).pid!
   tool('initdb', '--auth=trust', '--locale=C', '-D', `${port}`)
-  appendFileSync(join(cwd, `${port}`, 'postgresql.conf'), settings)
+  appendFileSync(join(cwd, `${port}`, 'postgresql.conf'), SETTINGS + settings)
   const pids = [serve(port!)]
   const pool = new driver.Pool({
     host: '127.0.0.1',

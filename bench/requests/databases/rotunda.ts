@@ -1,4 +1,4 @@
-/** Rotunda with its defaults. As in the other databases, the later of two writes of a record wins. */
+/** Rotunda with its defaults, unless the plan has `resolve`. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as ownClient from '../../../src/client/node.js'
@@ -11,7 +11,7 @@ import { type Database, type Fields, PAGE_RECORDS, type Plan, TIMEOUT_MS } from 
 const RECORDS = 'records@grouped'
 
 export async function startRotunda(
-  { nodes, tables, hasSmallCaches }: Plan,
+  { nodes, tables, hasSmallCaches, resolve: rule }: Plan & { readonly resolve?: 'newest' },
   options: ClusterOptions = {},
 ): Promise<Database> {
   // RocksDB's block cache and write buffer have 64 MiB each.
@@ -22,8 +22,8 @@ export async function startRotunda(
   const cluster = await Cluster.start({ ...options, nodes, moreArguments })
   for (const url of cluster.urls) {
     await eventually(() => request(`${url}/health/settled`))
-    for (const bucket of [RECORDS, 'orders'])
-      await request(`${url}/v1/buckets/${bucket}`, { method: 'PUT', body: '{"resolve":"newest"}' })
+    for (const bucket of rule === undefined ? [] : [RECORDS, 'orders'])
+      await request(`${url}/v1/buckets/${bucket}`, { method: 'PUT', body: JSON.stringify({ resolve: rule }) })
   }
   const { connect }: typeof ownClient =
     options.build === undefined

@@ -29,9 +29,13 @@ import {
   writtenContext,
 } from '../../../src/kernel/index.js'
 import * as option from '../../support/harness/options.js'
+import { printRow, printTable } from '../../support/harness/report.js'
 import { options } from '../../support/harness/run.js'
 
-const { rounds: ROUNDS } = options({ rounds: option.whole(7, 'rounds of each call; the best counts') })
+const { rounds: ROUNDS } = options(
+  { rounds: option.whole(7, 'rounds of each call; the best counts') },
+  { rounds: 1 },
+)
 const NONE = Buffer.alloc(0)
 const ACTOR = Buffer.alloc(14, 1)
 const LIMITS = { maxSiblings: 128, maxBytes: 8 << 20 }
@@ -129,8 +133,9 @@ const CALLS: readonly (readonly [name: string, calls: number, call: () => unknow
   ['placementTable, 256 partitions, 12 joins', FEW, () => placementTable(256, 3, twelve)],
 ]
 
+printTable('Calls of the native core', ['call', 'CPU time'])
 for (const [name, calls, call] of CALLS) {
   const ns = cpuNs(calls, call)
   const figure = ns < 10_000 ? `${Math.round(ns)} ns` : `${(ns / 1_000).toFixed(0)} µs`
-  process.stdout.write(`${name.padEnd(44)} ${figure.padStart(10)}\n`)
+  printRow([name, figure])
 }

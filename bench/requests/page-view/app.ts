@@ -5,7 +5,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { type BareLink, linkTo } from './bare-link.js'
 import { packages } from './packages.js'
 import type { Store } from './stores.js'
 
@@ -22,7 +21,6 @@ interface Application {
 }
 
 type Adapters = Promise<{ sessions?: unknown; limits?: unknown }>
-type Callback = (error: unknown, value?: unknown) => void
 
 const { express, session, rateLimit, redis, connectRedis, rateLimitRedis } = await packages()
 
@@ -42,27 +40,6 @@ async function onRedis({ ports }: Store): Adapters {
   }
 }
 
-async function onBare({ ports }: Store): Adapters {
-  const links = await Promise.all(ports.map((port) => linkTo(port)))
-  const ask: BareLink = (call) => links[call.key.charCodeAt(call.key.length - 1) % links.length]!(call)
-  const unused = () => Promise.reject(new Error('the bare nodes only count up'))
-  return {
-    sessions: Object.assign(new session.Store(), {
-      get: async (key: string, done: Callback) => done(null, await ask({ kind: 'get', key })),
-      set: async (key: string, value: unknown, done: Callback) =>
-        done(null, await ask({ kind: 'put', key, value })),
-    }),
-    limits: {
-      increment: async (key: string) => ({
-        totalHits: await ask({ kind: 'increment', key }),
-        resetTime: new Date(),
-      }),
-      decrement: unused,
-      resetKey: unused,
-    },
-  }
-}
-
 async function onRotunda({ ports, build }: Store): Adapters {
   const load = (file: string) => import(pathToFileURL(join(resolve(build!), 'dist/src', file)).href)
   const db = await (await load('client/node.js')).connect(ports.map((port) => `http://127.0.0.1:${port}`))
@@ -72,7 +49,7 @@ async function onRotunda({ ports, build }: Store): Adapters {
   }
 }
 
-const ADAPTERS = { memory: async (): Adapters => ({}), redis: onRedis, bare: onBare, rotunda: onRotunda }
+const ADAPTERS = { memory: async (): Adapters => ({}), redis: onRedis, rotunda: onRotunda }
 const userOf = ({ headers }: IncomingMessage) => headers['x-user'] as string
 
 for (const served of JSON.parse(process.argv[2]!) as Served[]) {

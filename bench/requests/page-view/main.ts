@@ -1,6 +1,6 @@
 /**
- * What a page view pays for its session and its rate limit: one Express application on its own memory, on Redis, on
- * bare nodes (bare-node.ts) and on Rotunda with its defaults. They take turns at a steady rate, and every answer is checked.
+ * What a page view pays for its session and its rate limit: one Express application on its own memory, on Redis, and
+ * on Rotunda with its defaults. They take turns at a steady rate, and every answer is checked.
  */
 import assert from 'node:assert/strict'
 import { Agent, get } from 'node:http'
@@ -11,31 +11,34 @@ import { freePorts } from '../../../test/support/processes/free-ports.js'
 import { type Metrics, metricsOf } from '../../limits/overload/metrics.js'
 import * as option from '../../support/harness/options.js'
 import { figure, printTable, quantiles, ratio } from '../../support/harness/report.js'
-import { freshDirectory, launch, options } from '../../support/harness/run.js'
+import { freshDirectory, launch, leaveOut, options } from '../../support/harness/run.js'
 import { liveThreadsUs } from '../../support/measure/cpu.js'
 import { inTurns, median, ratioOfMedians } from '../../support/measure/statistics.js'
 import { cpuTable, Profiler } from '../../support/profiler.js'
 import { untilOpen } from '../peers/programs.js'
 import type { Served } from './app.js'
 import { packages } from './packages.js'
-import { MEMORY, startBare, startRedis, startRotunda } from './stores.js'
+import { MEMORY, startRedis, startRotunda } from './stores.js'
 
 const PATHS = ['reads', 'changes'] as const
 type Path = (typeof PATHS)[number]
-const PEERS = { bare: startBare, 'redis-3': () => startRedis(3), redis: () => startRedis(1) }
+const PEERS = { 'redis-3': () => startRedis(3), redis: () => startRedis(1) }
 const PEER_NAMES = Object.keys(PEERS) as (keyof typeof PEERS)[]
 
-const given = options({
-  rate: option.whole(100, 'page views a second at most, one at a time'),
-  users: option.whole(200, 'users, who take turns'),
-  peers: option.someOf(PEER_NAMES, PEER_NAMES, 'the stores beside Rotunda'),
-  only: option.someOf(PATHS, PATHS, 'what a page view does with its session'),
-  seconds: option.seconds(0.5),
-  rounds: option.rounds(20),
-  warmUp: option.whole(3_000, 'page views before the first window'),
-  build: option.build,
-  firstInspectorPort: option.whole(undefined, 'profiles a node too, through inspectors from this port on'),
-})
+const given = options(
+  {
+    rate: option.whole(100, 'page views a second at most, one at a time'),
+    users: option.whole(200, 'users, who take turns'),
+    peers: option.someOf(PEER_NAMES, PEER_NAMES, 'the stores beside Rotunda'),
+    only: option.someOf(PATHS, PATHS, 'what a page view does with its session'),
+    seconds: option.seconds(0.5),
+    rounds: option.rounds(20),
+    warmUp: option.whole(3_000, 'page views before the first window'),
+    build: option.build,
+    firstInspectorPort: option.whole(undefined, 'profiles a node too, through inspectors from this port on'),
+  },
+  { users: 10, seconds: 0.1, rounds: 2, warmUp: 10 },
+)
 
 const APP = fileURLToPath(new URL('app.js', import.meta.url))
 const agent = new Agent({ keepAlive: true })
@@ -126,7 +129,11 @@ class Site {
 await packages()
 const rotunda = await startRotunda({ firstInspectorPort: given.firstInspectorPort })
 const stores = [MEMORY, rotunda]
-for (const name of given.peers) stores.push(await PEERS[name]())
+for (const name of given.peers)
+  await PEERS[name]().then(
+    (store) => stores.push(store),
+    (error) => leaveOut(name, error),
+  )
 if (given.build !== undefined) stores.push(await startRotunda({ build: given.build }))
 const served = (await freePorts(stores.length)).map((port, at) => ({ ...stores[at]!, port }))
 const appPids = [launch(process.execPath, [APP, JSON.stringify(served)], join(directory, 'app.log')).pid!]

@@ -12,10 +12,7 @@ interface StoreModule {
 }
 
 export async function packages() {
-  const session = (await packageOf('express-session', '1')) as {
-    (options: object): unknown
-    Store: new () => object
-  }
+  const session = (await packageOf('express-session', '1')) as (options: object) => unknown
   return {
     session,
     express: (await packageOf('express', '5')) as <Application>() => Application,

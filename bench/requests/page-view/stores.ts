@@ -8,7 +8,7 @@ import { programOf, untilOpen } from '../peers/programs.js'
 
 export interface Store {
   readonly name: string
-  readonly kind: 'memory' | 'redis' | 'bare' | 'rotunda'
+  readonly kind: 'memory' | 'redis' | 'rotunda'
   /** Where its servers take clients. */
   readonly ports: readonly number[]
   readonly pids: readonly number[]
@@ -17,7 +17,6 @@ export interface Store {
 }
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
-const BARE_NODE = fileURLToPath(new URL('bare-node.js', import.meta.url))
 
 export const MEMORY: Store = { name: 'memory', kind: 'memory', ports: [], pids: [] }
 
@@ -41,18 +40,6 @@ export async function startRedis(servers: number): Promise<Store> {
   })
   await Promise.all(ports.map(untilOpen))
   return { name: `${servers} ${program.includes('valkey') ? 'Valkey' : 'Redis'}`, kind: 'redis', ports, pids }
-}
-
-export async function startBare(): Promise<Store> {
-  const peerPorts = await freePorts(6)
-  const ports = peerPorts.splice(3)
-  const pids = peerPorts.map((own, number) => {
-    const directory = freshDirectory()
-    const args = [join(directory, 'data'), ports[number], own, ...peerPorts.filter((port) => port !== own)]
-    return launch(process.execPath, [BARE_NODE, ...args.map(String)], join(directory, 'log')).pid!
-  })
-  await Promise.all(ports.map(untilOpen))
-  return { name: 'bare', kind: 'bare', ports, pids }
 }
 
 export async function startRotunda(options: ClusterOptions): Promise<Store> {

@@ -2,23 +2,17 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hostsFrom, Programs, packageOf, programOf, untilOpen } from './programs.js'
-import { type Peer, type PeerPlan, type Registers, withIncrementLoop } from './system.js'
+import type { Peer, PeerPlan } from './system.js'
 
 const INSTALL = 'apt-get install etcd-server'
 
 interface Query {
   serializable(isOne: boolean): Query
   buffer(): Promise<Buffer | null>
-  exec(): Promise<{ readonly kvs: readonly { readonly value: Buffer; readonly mod_revision: string }[] }>
-}
-interface Transaction {
-  then(put: unknown): Transaction
-  commit(): Promise<{ readonly succeeded: boolean; readonly header: { readonly revision: string } }>
 }
 interface Client {
   put(key: string): { value(value: Buffer): Promise<unknown> }
   get(key: string): Query
-  if(key: string, column: 'Mod', is: '==', revision: number): Transaction
   close(): void
   readonly maintenance: {
     status(): Promise<{ readonly header: { readonly member_id: string }; leader: string }>
@@ -73,31 +67,13 @@ export async function startEtcd({ directory, ports, told = ports }: PeerPlan): P
       }
       return undefined
     },
-    async connect(number, toAll = false) {
-      const client = new Etcd3({ hosts: hostsFrom(told, number).slice(0, toAll ? 3 : 1) })
+    async connect(number) {
+      const client = new Etcd3({ hosts: hostsFrom(told, number).slice(0, 1) })
       return {
         put: (key, value) => client.put(key).value(Buffer.from(value)),
         get: async (key, ofOne) => (await client.get(key).serializable(ofOne).buffer()) ?? undefined,
-        registers: registersOf(client),
         close: async () => client.close(),
       }
     },
   }
-}
-
-/** A missing key has the revision 0. */
-function registersOf(client: Client): Registers {
-  const replace = async (key: string, value: Uint8Array, version: number) => {
-    const put = client.put(key).value(Buffer.from(value))
-    const { succeeded, header } = await client.if(key, 'Mod', '==', version).then(put).commit()
-    return succeeded ? Number(header.revision) : undefined
-  }
-  return withIncrementLoop({
-    async read(key) {
-      const [found] = (await client.get(key).exec()).kvs
-      return found && { value: found.value, version: Number(found.mod_revision) }
-    },
-    create: (key, value) => replace(key, value, 0),
-    replace,
-  })
 }

@@ -2,34 +2,42 @@
  * Many requests in flight over few connections, each system through its own client, in turns within one run.
  * docs/internals/benchmarks.md says how to read it.
  */
-import { writeFileSync } from 'node:fs'
 import * as option from '../../support/harness/options.js'
 import { UsageError } from '../../support/harness/options.js'
 import { printRow, printTable, writeJson } from '../../support/harness/report.js'
 import { options } from '../../support/harness/run.js'
 import { inTurns } from '../../support/measure/statistics.js'
-import { cellsOf, HEAD, jsonOf, type Measured, pictureOf } from './report.js'
+import { cellsOf, HEAD, jsonOf, type Measured } from './report.js'
 import { CONNECTIONS, ROWS, type Row, Subject } from './subject.js'
 import { SYSTEMS, startSystem } from './systems.js'
 
-const given = options({
-  socket: option.flag('also Rotunda by HTTP, and the baseline'),
-  peers: option.someOf(Object.keys(SYSTEMS), [], 'systems beside Rotunda'),
-  build: option.build,
-  inFlight: option.whole(128, `requests in flight, over ${CONNECTIONS} connections`),
-  rate: option.whole(undefined, 'requests a second; latencies count from when one was due'),
-  seconds: option.seconds(5),
-  warmup: option.real(2, 'seconds of the same load before each window'),
-  // In their first minute, nodes record more about the versions that a write replaces
-  // (src/node/2-local/replica/prunable-fingerprints.ts), which costs up to a fifth of a put. Then each key must be rewritten once.
-  settle: option.real(90, 'seconds of load before the first window: a young cluster is slower'),
-  rounds: option.rounds(3),
-  only: option.someOf(ROWS, ['put', 'get'], 'rows (get-one asks one replica)'),
-  keys: option.listOf(option.whole(0, '10000,250000 measures with few keys and then with many'), [10_000]),
-  valueBytes: option.valueBytes(),
-  json: option.json,
-  picture: option.text(undefined, 'an SVG file that gets a chart of the costs'),
-})
+const given = options(
+  {
+    peers: option.someOf(Object.keys(SYSTEMS), [], 'systems beside Rotunda'),
+    build: option.build,
+    inFlight: option.whole(128, `requests in flight, over ${CONNECTIONS} connections`),
+    rate: option.whole(undefined, 'requests a second; latencies count from when one was due'),
+    seconds: option.seconds(5),
+    warmup: option.real(2, 'seconds of the same load before each window'),
+    // In their first minute, nodes record more about the versions that a write replaces
+    // (src/node/2-local/replica/prunable-fingerprints.ts), which costs up to a fifth of a put. Then each key must be rewritten once.
+    settle: option.real(90, 'seconds of load before the first window: a young cluster is slower'),
+    rounds: option.rounds(3),
+    only: option.someOf(ROWS, ['put', 'get'], 'rows (get-one asks one replica)'),
+    keys: option.listOf(option.whole(0, '10000,250000 measures with few keys and then with many'), [10_000]),
+    valueBytes: option.valueBytes(),
+    json: option.json,
+  },
+  {
+    peers: ['rotunda-http', 'rotunda-log', 'etcd'],
+    inFlight: 8,
+    keys: [100],
+    seconds: 0.1,
+    warmup: 0,
+    settle: 0,
+    rounds: 1,
+  },
+)
 const { inFlight, rate, valueBytes, rounds, seconds } = given
 const keyCounts = given.keys.toSorted((one, other) => one - other)
 if (keyCounts[0]! < inFlight)
@@ -40,11 +48,7 @@ const FIRST_WARM_UP_MS = 1_000 * Math.min(12, given.settle)
 
 const subjects: Subject[] = []
 const load = { inFlight, rate, valueBytes, keys: keyCounts.at(-1)! }
-for (const name of new Set([
-  'rotunda',
-  ...(given.socket ? ['rotunda-http', 'baseline'] : []),
-  ...given.peers,
-])) {
+for (const name of new Set(['rotunda', ...given.peers])) {
   const peer = await startSystem(name)
   if (peer !== undefined) subjects.push(await Subject.start(peer, load))
 }
@@ -83,4 +87,3 @@ for (const keys of keyCounts) {
   }
 }
 writeJson(given.json, jsonOf(given, all))
-if (given.picture !== undefined) writeFileSync(given.picture, pictureOf(all))

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hostsFrom, Programs, packageOf, programOf, untilOpen } from './programs.js'
-import { type Peer, type PeerPlan, type Registers, withIncrementLoop } from './system.js'
+import type { Peer, PeerPlan } from './system.js'
 
 const CLIENT_VERSION = '3.4.0'
 /** The client fails over at once, and only to the configured servers. */
@@ -16,19 +16,11 @@ export const STEADFAST = {
   maxReconnectAttempts: -1,
   reconnectTimeWait: 50,
 }
-/** JetStream's error codes for a failed condition. The second says that another write of the key is under way. */
-const WRONG_LAST_SEQUENCE = [10_071, 10_164]
 const INSTALL = 'go install github.com/nats-io/nats-server/v2@v2.15.3'
 
 interface Store {
-  readonly js: { readonly consumers: { getPushConsumer(stream: string, config: object): Promise<unknown> } }
   put(key: string, value: Uint8Array): Promise<number>
-  get(key: string): Promise<{ readonly value: Uint8Array; readonly revision: number } | null>
-  create(key: string, value: Uint8Array): Promise<number>
-  update(key: string, value: Uint8Array, revision: number): Promise<number>
-  watch(options: {
-    key?: string
-  }): Promise<AsyncIterable<{ readonly key: string; readonly value: Uint8Array }>>
+  get(key: string): Promise<{ readonly value: Uint8Array } | null>
   status(): Promise<{ readonly streamInfo: { readonly cluster?: { readonly leader?: string } } }>
 }
 interface Connection {
@@ -105,35 +97,18 @@ cluster { name: bench, listen: 127.0.0.1:${ports[3 + number]}, advertise: 127.0.
       const leader = streamInfo.cluster?.leader
       return leader === undefined ? undefined : Number(leader.slice(1))
     },
-    async connect(number, toAll = false) {
-      const servers = hostsFrom(told, number).slice(0, toAll ? 3 : 1)
+    async connect(number) {
+      const servers = hostsFrom(told, number).slice(0, 1)
       const connection = await connect({ servers, ...STEADFAST })
       const store = await new Kvm(connection).open('bench')
       const direct = await new Kvm(connection).open('bench', { allow_direct: true })
       return {
         put: (key, value) => store.put(key, value),
         get: async (key, ofOne) => (await (ofOne ? direct : store).get(key))?.value,
-        registers: registersOf(store),
         close: () => connection.close(),
       }
     },
   }
-}
-
-function registersOf(store: Store): Registers {
-  const refused = (error: { readonly code?: number }) => {
-    if (!WRONG_LAST_SEQUENCE.includes(error.code ?? 0)) throw error
-    return undefined
-  }
-  return withIncrementLoop({
-    mayReadStale: true,
-    async read(key) {
-      const found = await store.get(key)
-      return found === null ? undefined : { value: found.value, version: found.revision }
-    },
-    create: (key, value) => store.create(key, value).catch(refused),
-    replace: (key, value, version) => store.update(key, value, version).catch(refused),
-  })
 }
 
 /** The servers need some seconds until one of them leads. */

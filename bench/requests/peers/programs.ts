@@ -6,8 +6,7 @@ import { createRequire } from 'node:module'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { launch, stop } from '../../support/harness/run.js'
-import { Missing } from './system.js'
+import { launch, Missing, stop } from '../../support/harness/run.js'
 
 const OPEN_MS = 20_000
 const SERVE_MS = 120_000

@@ -5,7 +5,7 @@
 import { createHistogram } from 'node:perf_hooks'
 import * as option from '../../support/harness/options.js'
 import { figure, percentilesMs, printRow, printTable, ratio } from '../../support/harness/report.js'
-import { options } from '../../support/harness/run.js'
+import { isSmoke, options } from '../../support/harness/run.js'
 import { counted } from '../../support/measure/counts.js'
 import { inTurns, median } from '../../support/measure/statistics.js'
 import { type Row, Subject, type Window } from './subject.js'
@@ -13,21 +13,24 @@ import { SYSTEMS, startSystem } from './systems.js'
 
 const ROWS = ['put-few', 'get-few', 'get-one-few', 'put', 'get', 'get-one'] as const
 const IN_FLIGHT = 128
-const KEYS = 10_000
+const KEYS = isSmoke ? IN_FLIGHT : 10_000
 
-const given = options({
-  system: option.oneOf(Object.keys(SYSTEMS), 'rotunda-clear', 'what is measured'),
-  peers: option.someOf(['none', ...Object.keys(SYSTEMS)], ['nats'], 'what it is compared with'),
-  build: option.build,
-  only: option.someOf(ROWS, ROWS, 'rows'),
-  rate: option.whole(300, 'requests a second in the rows with few'),
-  seconds: option.seconds(0.5),
-  rounds: option.rounds(20),
-  // See `settle` of requests/peers/main.ts.
-  settle: option.real(60, 'seconds of load before the first window: a young cluster is slower'),
-  cold: option.flag('no warm-up of the rows with few, as after a start'),
-  valueBytes: option.valueBytes(),
-})
+const given = options(
+  {
+    system: option.oneOf(Object.keys(SYSTEMS), 'rotunda-clear', 'what is measured'),
+    peers: option.someOf(['none', ...Object.keys(SYSTEMS)], ['nats'], 'what it is compared with'),
+    build: option.build,
+    only: option.someOf(ROWS, ROWS, 'rows'),
+    rate: option.whole(300, 'requests a second in the rows with few'),
+    seconds: option.seconds(0.5),
+    rounds: option.rounds(20),
+    // See `settle` of requests/peers/main.ts.
+    settle: option.real(60, 'seconds of load before the first window: a young cluster is slower'),
+    cold: option.flag('no warm-up of the rows with few, as after a start'),
+    valueBytes: option.valueBytes(),
+  },
+  { seconds: 0.1, rounds: 1, settle: 0 },
+)
 const { rounds, seconds } = given
 /** Before each window. It also lets the system that ran before finish its work. */
 const LEAD_IN_MS = 200

@@ -1,11 +1,11 @@
-/** Each build of Rotunda through its own client, and the baseline of the bench through fetch. */
+/** Each build of Rotunda through its own client. */
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as ownClient from '../../../src/client/node.js'
 import { Cluster } from '../../support/harness/cluster.js'
 import { hostsFrom } from './programs.js'
-import type { Peer, PeerClient, PeerPlan, Registers } from './system.js'
+import type { Peer, PeerClient, PeerPlan } from './system.js'
 
 const BUCKET = 'bench'
 
@@ -14,7 +14,7 @@ export async function startRotunda(
   transport: 'websocket' | 'http',
   { directory, ports, told, nodes = 3, build }: PeerPlan,
   moreArguments: readonly string[] = [],
-): Promise<Peer & { readonly cluster: Cluster }> {
+): Promise<Peer> {
   const cluster = await Cluster.start({ build, directory, nodes, ports, told, moreArguments })
   const { connect }: typeof ownClient =
     build === undefined
@@ -24,18 +24,13 @@ export async function startRotunda(
   const contexts = new Map<string, string>()
   return {
     name,
-    cluster,
-    // A restart changes them.
-    get pids() {
-      return cluster.pids
-    },
+    pids: cluster.pids,
     stop: () => cluster.stop(),
     pidsOf: (number) => cluster.pidsOf(number),
     leader: async () => undefined,
-    async connect(number, toAll = false): Promise<PeerClient> {
-      const urls = hostsFrom(told ?? cluster.clientPorts, number, nodes).map((host) => `http://${host}`)
-      const given = toAll ? urls : urls.slice(0, 1)
-      const db = await connect(given, { transport, direct: toAll, timeoutMs: 30_000 })
+    async connect(number): Promise<PeerClient> {
+      const [host] = hostsFrom(told ?? cluster.clientPorts, number, nodes)
+      const db = await connect(`http://${host}`, { transport, direct: false, timeoutMs: 30_000 })
       const bucket = db.bucket<Uint8Array>(BUCKET, { codec: 'bytes' })
       return {
         async put(key, value) {
@@ -43,51 +38,7 @@ export async function startRotunda(
           contexts.set(key, context)
         },
         get: async (key, ofOne) => (await bucket.get(key, ofOne ? { r: 'one' } : {})).value,
-        registers: build === undefined ? registersOf(db) : undefined,
         close: () => db.close(),
-      }
-    },
-  }
-}
-
-function registersOf(db: Awaited<ReturnType<typeof ownClient.connect>>): Registers {
-  const keys = db.atomic<Uint8Array>(BUCKET, { codec: 'bytes' })
-  const counters = db.atomic<number>(BUCKET)
-  const versionOf = (result: { readonly written: boolean; readonly version?: number | undefined }) =>
-    result.written ? result.version : undefined
-  return {
-    async read(key) {
-      const { value, version } = await keys.get(key)
-      return value === undefined ? undefined : { value, version: version! }
-    },
-    create: async (key, value) => versionOf(await keys.create(key, value)),
-    replace: async (key, value, version) => versionOf(await keys.replace(key, value, { version })),
-    increment: async (key) => (await counters.increment(key, 1)).value,
-  }
-}
-
-/** Three bare processes that do the same replication, and nothing else. */
-export async function startBaseline({ directory, ports }: PeerPlan): Promise<Peer> {
-  const cluster = await Cluster.start({ system: 'baseline', directory, ports })
-  return {
-    name: 'baseline',
-    pids: cluster.pids,
-    stop: () => cluster.stop(),
-    pidsOf: (number) => cluster.pidsOf(number),
-    leader: async () => undefined,
-    async connect(number): Promise<PeerClient> {
-      const url = `http://127.0.0.1:${cluster.clientPorts[number % cluster.size]}/v1/kv/${BUCKET}`
-      return {
-        async put(key, value) {
-          const answer = await fetch(`${url}/${key}`, {
-            method: 'PUT',
-            body: value as Uint8Array<ArrayBuffer>,
-          })
-          await answer.arrayBuffer()
-          if (!answer.ok) throw new Error(`the baseline answered ${answer.status}`)
-        },
-        get: async (key) => new Uint8Array(await (await fetch(`${url}/${key}`)).arrayBuffer()),
-        close: async () => {},
       }
     },
   }

@@ -1,11 +1,11 @@
 /** What can be measured, by the names of `--peers`. */
 
 import { freePorts } from '../../../test/support/processes/free-ports.js'
-import { freshDirectory } from '../../support/harness/run.js'
+import { freshDirectory, leaveOut } from '../../support/harness/run.js'
 import { startEtcd } from './etcd.js'
 import { startNats } from './nats.js'
-import { startBaseline, startRotunda } from './rotunda.js'
-import { Missing, type Peer, type PeerPlan } from './system.js'
+import { startRotunda } from './rotunda.js'
+import type { Peer, PeerPlan } from './system.js'
 
 export const SYSTEMS: Readonly<Record<string, (plan: PeerPlan) => Promise<Peer>>> = {
   rotunda: (plan) => startRotunda('rotunda', 'websocket', plan),
@@ -14,7 +14,6 @@ export const SYSTEMS: Readonly<Record<string, (plan: PeerPlan) => Promise<Peer>>
   'rotunda-log': (plan) => startRotunda('rotunda-log', 'websocket', plan, ['--engine', 'log']),
   'rotunda-log-clear': (plan) =>
     startRotunda('rotunda-log-clear', 'websocket', plan, ['--engine', 'log', '--peer-links', 'clear']),
-  baseline: startBaseline,
   nats: (plan) => startNats('nats', true, plan),
   'nats-unsynced': (plan) => startNats('nats-unsynced', false, plan),
   etcd: startEtcd,
@@ -26,8 +25,6 @@ export async function startSystem(name: string, wish: Partial<PeerPlan> = {}): P
   try {
     return await SYSTEMS[name]!({ ...wish, ports, directory: wish.directory ?? freshDirectory() })
   } catch (error) {
-    if (!(error instanceof Missing)) throw error
-    console.error(`${name} is left out: ${error.message}`)
-    return undefined
+    return leaveOut(name, error)
   }
 }

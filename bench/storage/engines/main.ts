@@ -11,21 +11,27 @@ import { promisify } from 'node:util'
 import { MYSQLD } from '../../../test/support/processes/mysql-server.js'
 import * as option from '../../support/harness/options.js'
 import { printTable } from '../../support/harness/report.js'
-import { freshDirectory, options } from '../../support/harness/run.js'
+import { freshDirectory, leaveOut, Missing, needLinux, options } from '../../support/harness/run.js'
 import { inTurns, median } from '../../support/measure/statistics.js'
 import type { Figures } from './measure.js'
 
 const ENGINES = ['rocksdb', 'lmdb', 'log', 'mysql', 'memory']
 
-const given = options({
-  keys: option.whole(100_000, 'rows in each database'),
-  valueBytes: option.valueBytes(),
-  rounds: option.whole(3, 'measurements of each engine, in turns; with 0 the databases are only filled', 0),
-  engines: option.someOf(ENGINES, ENGINES, 'engines'),
-  data: option.text(undefined, 'a folder that keeps the filled databases for the next run'),
-})
+const given = options(
+  {
+    keys: option.whole(100_000, 'rows in each database'),
+    valueBytes: option.valueBytes(),
+    rounds: option.whole(3, 'measurements of each engine, in turns; with 0 the databases are only filled', 0),
+    engines: option.someOf(ENGINES, ENGINES, 'engines'),
+    data: option.text(undefined, 'a folder that keeps the filled databases for the next run'),
+  },
+  { keys: 1_000, rounds: 1 },
+)
 const { keys, valueBytes } = given
+needLinux()
 const engines = given.engines.filter((name) => name !== 'mysql' || MYSQLD !== undefined)
+if (engines.length < given.engines.length)
+  leaveOut('mysql', new Missing('no MariaDB or MySQL server is installed'))
 
 const ROWS: readonly (readonly [keyof Figures, string, (figure: number) => string])[] = [
   ['putAloneMs', 'a synced put, alone', (ms) => `${ms.toFixed(2)} ms`],

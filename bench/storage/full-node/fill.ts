@@ -8,7 +8,7 @@ import type { BatchOperation, Engine } from '../../../src/ports/engine.js'
 import { makeRow } from '../../../test/unit/node/storage/storage-world.js'
 
 const ENGINES = { rocksdb: RocksdbEngine, log: LogEngine }
-export type FilledEngine = keyof typeof ENGINES
+type FilledEngine = keyof typeof ENGINES
 
 const ROWS_AT_ONCE = 1_000
 export const FILLED_BUCKET = 'bench'
@@ -21,10 +21,6 @@ export interface Filling {
   readonly name: FilledEngine
   readonly keys: number
   readonly valueBytes: number
-  /** Picks a replica's keys by the first 16 bits of their hashes. Values are then not random, as replicas must agree. */
-  readonly holds?: (hash: number) => boolean
-  /** Default: `filledKey` in FILLED_BUCKET. The keys must sort like their numbers. */
-  readonly rowKeyOf?: ((key: number) => Uint8Array) | undefined
 }
 
 /**
@@ -32,10 +28,7 @@ export interface Filling {
  * stored something before, and must rebuild its hash trees afterwards. Rows are written in key order, so RocksDB has
  * nothing to compact.
  */
-export async function fillBelow(
-  database: string,
-  { name, keys, valueBytes, holds, rowKeyOf = filledRowKey }: Filling,
-): Promise<void> {
+export async function fillBelow(database: string, { name, keys, valueBytes }: Filling): Promise<void> {
   const engine = new ENGINES[name](database)
   await toPromise((done) => engine.open(done))
   await write(engine, [
@@ -43,15 +36,15 @@ export async function fillBelow(
     { type: 'del', key: systemKey('usage') },
   ])
   const template = makeRow(INCARNATION, 'v'.repeat(valueBytes))
-  const inOrder = inOrderOfRows(keys, holds, rowKeyOf)
+  const inOrder = inOrderOfRows(keys)
   const values = Buffer.alloc(ROWS_AT_ONCE * valueBytes)
   for (let from = 0; from < inOrder.length; from += ROWS_AT_ONCE) {
-    if (holds === undefined) randomFillSync(values)
+    randomFillSync(values)
     const rows: BatchOperation[] = []
     inOrder.subarray(from, from + ROWS_AT_ONCE).forEach((key, index) => {
       const row = Buffer.from(template)
       values.copy(row, row.length - valueBytes, index * valueBytes, (index + 1) * valueBytes)
-      appendOperations(rows, [{ type: 'row', rowKey: rowKeyOf(key), row, isNew: false }], COMMIT)
+      appendOperations(rows, [{ type: 'row', rowKey: filledRowKey(key), row, isNew: false }], COMMIT)
     })
     await write(engine, rows)
   }
@@ -59,20 +52,19 @@ export async function fillBelow(
   for (let from = 0; from < byKey.length; from += ROWS_AT_ONCE) {
     const index: BatchOperation[] = []
     for (const key of byKey.subarray(from, from + ROWS_AT_ONCE))
-      appendOperations(index, [{ type: 'index', rowKey: rowKeyOf(key) }], COMMIT)
+      appendOperations(index, [{ type: 'index', rowKey: filledRowKey(key) }], COMMIT)
     await write(engine, index)
   }
   await toPromise((done) => engine.close(done))
 }
 
 /** Rows are sorted by the first two bytes of the key's hash, then by key. */
-function inOrderOfRows(keys: number, holds: Filling['holds'], rowKeyOf: typeof filledRowKey): Uint32Array {
+function inOrderOfRows(keys: number): Uint32Array {
   const hashed = Float64Array.from(
     { length: keys },
-    (_, key) => Buffer.from(rowKeyOf(key)).readUInt16BE() * 2 ** 32 + key,
+    (_, key) => Buffer.from(filledRowKey(key)).readUInt16BE() * 2 ** 32 + key,
   )
-  const held = holds === undefined ? hashed : hashed.filter((each) => holds(Math.floor(each / 2 ** 32)))
-  return Uint32Array.from(held.sort(), (each) => each % 2 ** 32)
+  return Uint32Array.from(hashed.sort(), (each) => each % 2 ** 32)
 }
 
 export function filledKey(key: number): string {

@@ -7,13 +7,14 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { freePorts } from '../../../test/support/processes/free-ports.js'
 import { Cluster, type ClusterOptions } from '../../support/harness/cluster.js'
 import * as option from '../../support/harness/options.js'
-import { UsageError } from '../../support/harness/options.js'
-import { options } from '../../support/harness/run.js'
-import { idleCost, measureStarts, untilFirstPut } from '../../support/measure/startup.js'
+import { printRow, printTable } from '../../support/harness/report.js'
+import { freshDirectory, isSmoke, options } from '../../support/harness/run.js'
 import { median } from '../../support/measure/statistics.js'
 import { fillBelow } from './fill.js'
+import { idleCost, measureStarts, untilFirstPut } from './startup.js'
 
 const PAGES = 20
 /** Timing the listings needs at least this many keys. */
@@ -57,33 +58,37 @@ async function longestSliceMs(port: number): Promise<number> {
 }
 
 /** Time for a new process to compile its code and free unused memory (src/cli/startup/idle-memory.ts). */
-const SETTLE_MS = 45_000
+const SETTLE_MS = isSmoke ? 0 : 45_000
 
-const given = options({
-  data: option.text(undefined, 'a folder that keeps the node for the next run; required'),
-  build: option.build,
-  keys: option.whole(10_000_000, 'keys'),
-  valueBytes: option.valueBytes(100),
-  engine: option.oneOf(['rocksdb', 'log'] as const, 'rocksdb', 'the storage engine'),
-  starts: option.whole(3, 'starts that are timed; with 0 the node is only filled', 0),
-  idleSeconds: option.seconds(30),
-  port: option.whole(7_930, 'the client port; the peer port is the next one', 1, 65_534),
-})
-const { keys, valueBytes, engine: name, starts, port } = given
-if (given.data === undefined) throw new UsageError('--data: a folder for the node is required')
-const directory = join(given.data, `${name}-${keys}x${valueBytes}`)
+const given = options(
+  {
+    data: option.text(undefined, 'a folder that keeps the node for the next run'),
+    build: option.build,
+    keys: option.whole(10_000_000, 'keys'),
+    valueBytes: option.valueBytes(100),
+    engine: option.oneOf(['rocksdb', 'log'] as const, 'rocksdb', 'the storage engine'),
+    starts: option.whole(3, 'starts that are timed; with 0 the node is only filled', 0),
+    idleSeconds: option.seconds(30),
+    port: option.whole(7_930, 'the client port; the peer port is the next one', 1, 65_534),
+  },
+  { keys: LISTED_KEYS, starts: 1, idleSeconds: 0.5 },
+)
+const { keys, valueBytes, engine: name, starts } = given
+const [port, peerPort] = (isSmoke ? await freePorts(2) : [given.port, given.port + 1]) as [number, number]
+const directory = join(given.data ?? freshDirectory(), `${name}-${keys}x${valueBytes}`)
 const isFilled = join(directory, 'filled')
 const logFile = join(directory, 'n1.log')
 const node: ClusterOptions = {
   nodes: 1,
   build: given.build,
   directory,
-  ports: [port, port + 1],
+  ports: [port, peerPort],
   moreArguments: ['--engine', name],
 }
 
 if (!existsSync(isFilled)) await fill()
 if (starts > 0) {
+  printTable('One node', ['', 'measured'])
   await measureStarts('a new directory', starts, { build: given.build, moreArguments: ['--engine', name] })
   await measureStarts(`${keys} keys of ${valueBytes} bytes`, starts, node)
   await measureIdle(given.idleSeconds)
@@ -106,8 +111,8 @@ async function fill(): Promise<void> {
 async function measureIdle(seconds: number): Promise<void> {
   const cluster = await Cluster.start(node)
   await sleep(SETTLE_MS)
-  console.log(`idle: ${await idleCost(cluster.pids, seconds)}`)
-  if (keys >= LISTED_KEYS) console.log(`a page of a listing: ${await listingTimes(port)}`)
+  printRow(['idle', await idleCost(cluster.pids, seconds)])
+  if (keys >= LISTED_KEYS) printRow(['a page of a listing', await listingTimes(port)])
   await cluster.stopNode(0)
 }
 
@@ -121,8 +126,9 @@ async function measureTrees(): Promise<void> {
   await untilTreesReady(logFile)
   const seconds = (performance.now() - beganMs) / 1_000
   const longestMs = await longestSliceMs(port)
-  console.log(
-    `hash trees built anew in ${seconds.toFixed(0)} s, in slices of ${longestMs.toFixed(1)} ms at the most`,
-  )
+  printRow([
+    'hash trees built anew',
+    `${seconds.toFixed(0)} s, in slices of ${longestMs.toFixed(1)} ms at the most`,
+  ])
   await cluster.stopNode(0)
 }

@@ -1,6 +1,6 @@
-/** Starts Rotunda or the baseline as real processes, on free ports and in a temporary directory. They end with the benchmark. */
+/** Starts Rotunda's nodes as real processes, on free ports and in a temporary directory. They end with the benchmark. */
 
-import type { ChildProcess } from 'node:child_process'
+import { type ChildProcess, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,21 +8,17 @@ import { fileURLToPath } from 'node:url'
 import { V8_FLAGS } from '../../../src/io/v8-flags.js'
 import { freePorts } from '../../../test/support/processes/free-ports.js'
 import { processTree } from '../measure/cpu.js'
-import { freshDirectory, hasEnded, launch, stop } from './run.js'
-
-export const SYSTEM_NAMES = ['baseline', 'rotunda'] as const
-export type SystemName = (typeof SYSTEM_NAMES)[number]
+import { freshDirectory, hasEnded, launch, Missing, stop } from './run.js'
 
 const NODES = 3
-export const ROTUNDA = entry('../../../../native/rotunda.cjs')
+export const ROTUNDA = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
 const READY_MS = 30_000
 /** Extra time for each node, because they join one at a time. */
 const READY_MS_EACH = 10_000
 const POLL_MS = 25
 
 export interface ClusterOptions {
-  /** Default: rotunda, a fresh directory, fsync. */
-  readonly system?: SystemName
+  /** Default: a fresh directory, fsync. */
   readonly directory?: string
   readonly durability?: string
   readonly nodes?: number
@@ -46,7 +42,7 @@ export interface ClusterOptions {
   readonly firstInspectorPort?: number | undefined
 }
 
-type Setup = ClusterOptions & Required<Pick<ClusterOptions, 'system' | 'directory' | 'durability'>>
+type Setup = ClusterOptions & Required<Pick<ClusterOptions, 'directory' | 'durability'>>
 
 interface NodeProcess {
   readonly process: ChildProcess
@@ -60,14 +56,12 @@ interface Ports {
 }
 
 export class Cluster {
-  readonly system: SystemName
   readonly #nodes: NodeProcess[]
   readonly directory: string
   readonly #options: Setup
   readonly #ports: Ports
 
   private constructor(options: Setup, nodes: NodeProcess[], ports: Ports) {
-    this.system = options.system
     this.#options = options
     this.directory = options.directory
     this.#nodes = nodes
@@ -85,7 +79,6 @@ export class Cluster {
   /** Starts the nodes and does not wait for them. */
   static async spawn(wish: ClusterOptions): Promise<Cluster> {
     const options: Setup = {
-      system: 'rotunda',
       durability: 'fsync',
       ...wish,
       directory: wish.directory ?? freshDirectory(),
@@ -118,11 +111,6 @@ export class Cluster {
 
   pidsOf(number: number): readonly number[] {
     return processTree([this.#nodes[number]!.process.pid!])
-  }
-
-  /** Signals all processes of one node. */
-  signal(number: number, signal: NodeJS.Signals): void {
-    for (const pid of this.pidsOf(number)) process.kill(pid, signal)
   }
 
   get size(): number {
@@ -174,20 +162,6 @@ export class Cluster {
     this.#nodes.push(spawnNode(this.#options, this.size, clientPorts, peerPorts))
   }
 
-  /** The process of the last node has ended by itself. */
-  get lastHasEnded(): boolean {
-    return hasEnded(this.#nodes.at(-1)!.process)
-  }
-
-  /** The last node is stopped, if it still runs, and forgotten with its data. */
-  async dropNode(): Promise<void> {
-    const node = this.#nodes.pop()!
-    this.#ports.clientPorts.pop()
-    this.#ports.peerPorts.pop()
-    await stop(node.process)
-    rmSync(join(this.directory, `n${this.size + 1}`), { recursive: true, force: true })
-  }
-
   /** Sends SIGTERM, then SIGKILL if needed, and removes the data. */
   async stop(): Promise<void> {
     await Promise.all(this.#nodes.map((node) => stop(node.process)))
@@ -219,6 +193,8 @@ function spawnNode(
 /** The command prefix that replaces the files of control groups for one process, so that V8 sees the limit too. */
 function limited(bytes: number | undefined): string[] {
   if (bytes === undefined) return []
+  if (spawnSync('unshare', ['--map-root-user', '--mount', 'true']).status !== 0)
+    throw new Missing('a node is shown a memory limit with unshare, which does not run here')
   const script = `mount -t tmpfs none /sys/fs/cgroup && (cd /sys/fs/cgroup && own=.$(sed -n 's/^0:://p' /proc/self/cgroup) &&
     mkdir -p memory "$own" && echo ${bytes} | tee memory/memory.limit_in_bytes memory/memory.soft_limit_in_bytes "$own/memory.max" > "$own/memory.high") && exec "$@"`
   return ['unshare', '--map-root-user', '--mount', 'sh', '-c', script, 'sh']
@@ -238,52 +214,30 @@ function commandOf(
   peerPorts: readonly number[],
 ): string[] {
   const data = join(options.directory, `n${number + 1}`)
-  switch (options.system) {
-    case 'baseline':
-      mkdirSync(data, { recursive: true })
-      return [
-        entry('../../requests/baseline/main.js'),
-        String(number),
-        data,
-        clientPorts.join(','),
-        peerPorts.join(','),
-      ]
-    case 'rotunda': {
-      const { told } = options
-      // The first node would wait for the members of an earlier cluster.
-      const first = options.build === undefined && !existsSync(data) ? ['--new-cluster'] : []
-      const join =
-        number === 0 ? first : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
-      const listen = [
-        '--listen',
-        `127.0.0.1:${clientPorts[number]}`,
-        '--peer-listen',
-        `127.0.0.1:${peerPorts[number]}`,
-      ]
-      const secret = ['--secret-file', secretFile(options.directory)]
-      const rest = ['--durability', options.durability, ...listen, ...join, ...secret]
-      const advertise = ['--advertise', `127.0.0.1:${told?.[number]}`]
-      const peerAdvertise = ['--peer-advertise', `127.0.0.1:${told?.[clientPorts.length + number]}`]
-      const more = [...(told ? [...advertise, ...peerAdvertise] : []), ...(options.moreArguments ?? [])]
-      const name = [
-        '--name',
-        `n${number + 1}`,
-        '--data',
-        data,
-        ...(options.zones ? ['--zone', options.zones[number]!] : []),
-      ]
-      const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : ROTUNDA
-      return [...V8_FLAGS, program, 'start', ...name, ...rest, ...more]
-    }
-    default: {
-      const never: never = options.system
-      return never
-    }
-  }
-}
-
-function entry(path: string): string {
-  return fileURLToPath(new URL(path, import.meta.url))
+  const { told } = options
+  // The first node would wait for the members of an earlier cluster.
+  const first = options.build === undefined && !existsSync(data) ? ['--new-cluster'] : []
+  const seed = number === 0 ? first : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
+  const listen = [
+    '--listen',
+    `127.0.0.1:${clientPorts[number]}`,
+    '--peer-listen',
+    `127.0.0.1:${peerPorts[number]}`,
+  ]
+  const secret = ['--secret-file', secretFile(options.directory)]
+  const rest = ['--durability', options.durability, ...listen, ...seed, ...secret]
+  const advertise = ['--advertise', `127.0.0.1:${told?.[number]}`]
+  const peerAdvertise = ['--peer-advertise', `127.0.0.1:${told?.[clientPorts.length + number]}`]
+  const more = [...(told ? [...advertise, ...peerAdvertise] : []), ...(options.moreArguments ?? [])]
+  const name = [
+    '--name',
+    `n${number + 1}`,
+    '--data',
+    data,
+    ...(options.zones ? ['--zone', options.zones[number]!] : []),
+  ]
+  const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : ROTUNDA
+  return [...V8_FLAGS, program, 'start', ...name, ...rest, ...more]
 }
 
 /** The cluster has its own secret, so that nothing is written to the home directory. */
@@ -300,9 +254,7 @@ async function untilReady(node: NodeProcess, cluster: Cluster): Promise<void> {
     const ended = node.process.exitCode ?? node.process.signalCode
     if (ended !== null || performance.now() > deadlineMs) {
       const why = ended === null ? `was not ready within ${withinMs / 1000} s` : `ended with ${ended}`
-      throw new Error(
-        `a node of ${cluster.system} ${why}:\n${readFileSync(node.logFile, 'utf8').slice(-2000)}`,
-      )
+      throw new Error(`a node ${why}:\n${readFileSync(node.logFile, 'utf8').slice(-2000)}`)
     }
     await sleep(POLL_MS)
   }
@@ -313,7 +265,7 @@ async function isReady(port: number, cluster: Cluster): Promise<boolean> {
   try {
     const ready = await fetch(`${url}/health/ready`)
     await ready.arrayBuffer()
-    if (!ready.ok || cluster.system === 'baseline') return ready.ok
+    if (!ready.ok) return false
     const view = (await (await fetch(`${url}/v1/cluster`)).json()) as { members: { status: string }[] }
     return view.members.filter((member) => member.status === 'member').length === cluster.size
   } catch {

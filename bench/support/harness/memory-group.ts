@@ -1,13 +1,11 @@
 /** A memory limit that Linux enforces, as for a container. The kernel kills a process that exceeds it. */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { UsageError } from './options.js'
-import { atEnd } from './run.js'
+import { atEnd, Missing } from './run.js'
 
 /** The command prefix that starts a program under the limit, without swap. Needs root. */
 export function underMemoryLimit(bytes: number): string[] {
-  if (process.getuid?.() !== 0)
-    throw new UsageError('Only root can enforce a memory limit. Try --unenforced.')
+  if (process.getuid?.() !== 0) throw new Missing('only root can enforce a memory limit; try --unenforced')
   const own = /:memory:(.*)/.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1]
   // With cgroup v2, a group that has processes cannot limit groups below it.
   if (own === undefined)

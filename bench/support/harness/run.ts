@@ -4,13 +4,22 @@ import { once } from 'node:events'
 import { chmodSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { helpOf, parse, type Table, text, UsageError } from './options.js'
+import { flag, type Given, helpOf, parse, type Table, text, UsageError } from './options.js'
 
 /** Linux magic numbers of tmpfs and ramfs (statfs(2)), where syncs cost nothing. */
 const IN_MEMORY = new Set([0x01021994, 0x858458f6])
 export const ENDING_SIGNALS = ['SIGHUP', 'SIGINT', 'SIGTERM'] as const
 const STOP_MS = 15_000
 const DIR = text(undefined, 'where data is kept meanwhile, on a disk; default: the temporary folder')
+const SMOKE = flag('run at the smallest size, whatever the options say, to see that it still works')
+/** The exit code of a benchmark that cannot run on this machine at all. */
+export const EXIT_NOT_RUN = 3
+
+/** The machine lacks a program or a right, and the message says which. Uncaught, it ends the run with EXIT_NOT_RUN. */
+export class Missing extends Error {}
+
+/** True with `--smoke`: fixed waits are cut short, no goal is judged, and no page or picture of the manual is written. */
+export const isSmoke = process.argv.includes('--smoke')
 
 let command: { readonly name: string; readonly args: string[] } | undefined
 let usage = ''
@@ -25,7 +34,8 @@ export async function runBenchmark(name: string, args: string[], script: () => P
     // Clients lose their nodes during the cleanup, which is no news.
     if (isEnding) return
     isEnding = true
-    if (error !== undefined) console.error(error instanceof UsageError ? error.message + usage : error)
+    if (error instanceof Missing) console.log(`not run: the benchmark ${name}: ${error.message}`)
+    else if (error !== undefined) console.error(error instanceof UsageError ? error.message + usage : error)
     for (const cleanup of cleanups.reverse()) await (async () => cleanup())().catch(console.error)
     process.stdout.write('', () => process.exit(code ?? process.exitCode))
   }
@@ -33,14 +43,17 @@ export async function runBenchmark(name: string, args: string[], script: () => P
   process.on('uncaughtException', (error) => end(1, error))
   await script().then(
     () => end(undefined),
-    (error) => end(error instanceof UsageError ? 2 : 1, error),
+    (error) => end(error instanceof Missing ? EXIT_NOT_RUN : error instanceof UsageError ? 2 : 1, error),
   )
 }
 
-/** The benchmark's options, with `--dir` and `--help`. `words` describes other arguments, if it takes any. */
-export function options<T extends Table>(table: T, words?: string) {
+/**
+ * The benchmark's options, with `--dir`, `--smoke` and `--help`. `smallest` has the values that `--smoke` puts in their
+ * place. `words` describes other arguments, if it takes any.
+ */
+export function options<T extends Table>(table: T, smallest: NoInfer<Partial<Given<T>>>, words?: string) {
   if (command === undefined) throw new Error('Run a benchmark with `npm run bench -- NAME`.')
-  const all = { ...table, dir: DIR }
+  const all = { ...table, dir: DIR, smoke: SMOKE }
   usage = `\n\nnpm run bench -- ${command.name} ${words ?? '[options]'}\n${helpOf(all)}`
   if (command.args.includes('--help')) {
     console.log(usage.trim())
@@ -48,7 +61,7 @@ export function options<T extends Table>(table: T, words?: string) {
   }
   const given = parse(all, command.args, words !== undefined)
   parent = (given.dir as string | undefined) ?? parent
-  return given
+  return isSmoke ? (Object.assign(given, smallest) as typeof given) : given
 }
 
 /** The last one given runs first. */
@@ -67,6 +80,21 @@ export async function withCleanup(work: () => Promise<void>): Promise<void> {
 export function fail(why: string): void {
   console.log(why)
   process.exitCode = 1
+}
+
+/** `fail` for a goal that only a run of the full size can meet. */
+export function missGoal(why: string): void {
+  if (!isSmoke) fail(why)
+}
+
+/** Says that a part is left out, if `error` is a Missing. Throws any other error. */
+export function leaveOut(part: string, error: unknown): undefined {
+  if (!(error instanceof Missing)) throw error
+  console.log(`not run: ${part} in the benchmark ${command?.name}: ${error.message}`)
+}
+
+export function needLinux(): void {
+  if (process.platform !== 'linux') throw new Missing('it needs Linux')
 }
 
 /** A new directory, removed at the end. Throws a UsageError if it would be in memory. */

@@ -83,7 +83,7 @@ export function writePut(out: Buffer, host: string, written: Written, values: Va
   return headBytes + values.bytes
 }
 
-export function keyName(key: number): string {
+function keyName(key: number): string {
   return `key-${key}`
 }
 

@@ -13,10 +13,7 @@ const POLL_MS = 20
 
 interface Window {
   readonly warmupMs?: number
-  /** The warm-up also lasts until this many answers have come. */
-  readonly warmupOperations?: number
   readonly measureMs: number
-  readonly onStart?: () => void
 }
 
 export interface Faults {
@@ -30,8 +27,6 @@ export interface Tally extends Faults {
   /** Of the requests that were served, and of those that were told to come back later. */
   readonly latency: RecordableHistogram
   readonly shedLatency: RecordableHistogram
-  /** The generator's own processor time. */
-  readonly generatorCpuUs: number
 }
 
 interface Client {
@@ -69,17 +64,14 @@ export class Generator {
   /** The clients work on after the window, until `rest`. Another workload needs a rest first. Rejects when a connection breaks. */
   async run(workload: Workload, clients: number, window: Window): Promise<Tally> {
     await this.#begin(workload, clients)
-    this.#latency = createHistogram()
     await this.#wait(window.warmupMs ?? 0)
-    while (this.#latency.count < (window.warmupOperations ?? 0)) await this.#wait(POLL_MS)
     const [latency, shedLatency] = [createHistogram(), createHistogram()]
     ;[this.#latency, this.#shedLatency] = [latency, shedLatency]
-    window.onStart?.()
-    const [cpu, startMs] = [process.cpuUsage(), performance.now()]
+    const startMs = performance.now()
     await this.#wait(window.measureMs)
-    const [{ user, system }, seconds] = [process.cpuUsage(cpu), (performance.now() - startMs) / 1000]
+    const seconds = (performance.now() - startMs) / 1000
     ;[this.#latency, this.#shedLatency] = [createHistogram(), createHistogram()]
-    return { seconds, latency, shedLatency, generatorCpuUs: user + system, ...this.#takeFaults() }
+    return { seconds, latency, shedLatency, ...this.#takeFaults() }
   }
 
   /** Resolves when no request is in flight, with the faults since the last window. */

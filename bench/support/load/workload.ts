@@ -102,14 +102,13 @@ interface KeyedOptions {
   readonly values: Values
   /** 0 = only puts … 1 = only gets. */
   readonly shareOfGets: number
-  readonly exactVersions: boolean
   /** Clients honour Retry-After. */
   readonly mayBeShed?: boolean
 }
 
 /**
  * Puts and gets over one set of keys: each put carries the context last received for its key. With R + W > N a get must show
- * the version last acknowledged, whichever node it asks, so every value is compared (the baseline keeps no versions: any of the key's will do there).
+ * the version last acknowledged, whichever node it asks, so every value is compared.
  */
 export class KeyedWorkload implements Workload {
   readonly #options: KeyedOptions
@@ -144,7 +143,7 @@ export class KeyedWorkload implements Workload {
   }
 
   #learnFromGet(turn: Turn, answer: Answer): string | undefined {
-    const { keys, values, exactVersions } = this.#options
+    const { keys, values } = this.#options
     const { key } = turn
     if (answer.status !== 200 && answer.status !== 300) return `get: ${described(answer)}`
     keys.contexts[key] = answer.context
@@ -155,7 +154,7 @@ export class KeyedWorkload implements Workload {
     if (answer.status === 300) return `get of key ${key}: siblings where every put had its context`
     const version = values.versionOf(key, answer.body)
     if (version === undefined) return `get of key ${key}: not the bytes of any of its versions`
-    if (!exactVersions || version === keys.versions[key]) return undefined
+    if (version === keys.versions[key]) return undefined
     return `get of key ${key}: version ${version} after ${keys.versions[key]} was acknowledged`
   }
 }
@@ -202,61 +201,4 @@ function learnFromPut(turn: Turn, answer: Answer, keys: KeySet): string | undefi
 
 function described(answer: Answer): string {
   return `${answer.status} ${answer.body.toString('latin1', 0, 200)}`
-}
-
-export const BLIND_BUCKET = 'blind'
-
-interface BlindOptions {
-  readonly values: Values
-  /** Keys in use at a time. */
-  readonly keysAtATime: number
-  /** Puts on one key before it is left, below the cap of siblings. */
-  readonly siblings: number
-}
-
-/**
- * Puts without a context, by all connections, on a few keys at a time: each leaves one more sibling. A key that has had its
- * share is left for a fresh one, so that no key comes near the cap; the cost is that of a key with half of the share on average.
- */
-export class BlindWorkload implements Workload {
-  readonly #options: BlindOptions
-  readonly #inUse: { key: number; puts: number }[]
-  #nextKey: number
-  readonly #done: number[] = []
-
-  /** `firstKey`: rounds on one cluster must not share keys. */
-  constructor(options: BlindOptions, firstKey: number) {
-    this.#options = options
-    this.#inUse = Array.from({ length: options.keysAtATime }, (_, i) => ({ key: firstKey + i, puts: 0 }))
-    this.#nextKey = firstKey + options.keysAtATime
-  }
-
-  next(turn: Turn): number {
-    const { values, siblings } = this.#options
-    const place = turn.random.below(this.#inUse.length)
-    const { key } = this.#inUse[place]!
-    const puts = ++this.#inUse[place]!.puts
-    if (puts === siblings) {
-      this.#done.push(key)
-      this.#inUse[place] = { key: this.#nextKey++, puts: 0 }
-    }
-    turn.key = key
-    turn.version = puts
-    turn.writing = true
-    return writePut(turn.out, turn.host, { bucket: BLIND_BUCKET, key, version: puts, context: '' }, values)
-  }
-
-  check(_turn: Turn, answer: Answer): string | undefined {
-    return answer.status === 204 ? undefined : `blind put: ${described(answer)}`
-  }
-
-  /** Keys that have had all of their puts: each must show exactly `siblings` versions. */
-  get finishedKeys(): readonly number[] {
-    return this.#done
-  }
-
-  /** The first key that this workload never touched. */
-  get nextKey(): number {
-    return this.#nextKey
-  }
 }

@@ -113,20 +113,16 @@ function procFile(path: string): string | undefined {
 }
 
 /** Resident memory of the processes in bytes (VmRSS; pages that they share are counted for each). */
-export function residentBytes(pids: readonly number[]): number {
-  if (process.platform !== 'linux') return Number.NaN
-  return pids.reduce((sum, pid) => sum + statusKiB(pid, 'VmRSS') * 1024, 0)
-}
-
+export const residentBytes = (pids: readonly number[]) => memoryBytes(pids, 'VmRSS')
 /** Private memory (RssAnon), without the shared file pages that the system can reclaim. */
-export function ownBytes(pids: readonly number[]): number {
-  if (process.platform !== 'linux') return Number.NaN
-  return pids.reduce((sum, pid) => sum + statusKiB(pid, 'RssAnon') * 1024, 0)
-}
+export const ownBytes = (pids: readonly number[]) => memoryBytes(pids, 'RssAnon')
+/** Resident memory, in which a page that several processes share counts once (Pss). */
+export const proportionalBytes = (pids: readonly number[]) => memoryBytes(pids, 'Pss', 'smaps_rollup')
 
-function statusKiB(pid: number, field: string): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'latin1')
-  return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0)
+function memoryBytes(pids: readonly number[], field: string, file = 'status'): number {
+  if (process.platform !== 'linux') return Number.NaN
+  const lineOf = (pid: number) => readFileSync(`/proc/${pid}/${file}`, 'latin1').split(`\n${field}:`)[1]
+  return pids.reduce((sum, pid) => sum + 1024 * Number.parseInt(lineOf(pid) ?? '0', 10), 0)
 }
 
 function childrenOf(pid: number): number[] {

@@ -1,5 +1,8 @@
 /** Rounds of measurements: taking them in turns, their median and spread, and the ratio of two series. */
 
+/** V8 needs about so many calls until their code is optimized. */
+export const WARMUP_CALLS = 30_000
+
 /** The middle value, or the mean of the two middle ones. NaN when there is none. */
 export function median(values: readonly number[]): number {
   if (values.length === 0) return Number.NaN

@@ -5,14 +5,11 @@ const ALONE = { r: 'one', w: 'one' }
 export function cartOf(db, user) {
   const carts = db.documents('carts', ALONE)
   const change = (operators) => carts.change(user, operators, { return: true })
-  const read = () => carts.get(user)
-  // The cart was deleted while the update read it, so there is nothing left to take out.
-  const readIfGone = (error) => (error.code === 'DOCUMENT_CHANGED' ? read() : Promise.reject(error))
   return {
-    read,
+    read: () => carts.get(user),
     putIn: (product) => change({ increment: { items: { [product]: 1 } } }),
     // With `increment: -1`, a double click on the last piece would leave -1, which swallows the next add.
-    takeOneOut: (product) => carts.update(user, (cart) => withOneLess(cart, product)).catch(readIfGone),
+    takeOneOut: (product) => carts.update(user, (cart) => withOneLess(cart, product)),
     takeOut: (product) => change({ set: { items: { [product]: null } } }),
     takeAllOut: () => change({ set: { items: null } }),
   }

@@ -1,6 +1,7 @@
 /**
- * Pages, route handlers and fetched data, as the `cacheHandler` of Next.js stores them. Pages belong to a build, and
- * data outlives it. A page that no process has rendered yet comes from the build's files.
+ * Pages, route handlers and fetched data, as the `cacheHandler` of Next.js stores them. Pages belong to a build. Data
+ * outlives it only in a bucket that the application has named, since nothing else tells its next build from another
+ * application. A page that no process has rendered yet comes from the build's files.
  *
  * A page of the build has a tag of its own, which is revalidated when a render replaces it. So it does not come back
  * when that entry has expired, or cannot be read.
@@ -55,7 +56,9 @@ export interface Shared {
   readonly entries: Entries
   readonly tags: Tags
   readonly ttlMs: number
-  buildId?: Promise<string>
+  /** False in the default bucket, which other applications may use too. */
+  readonly hasOwnBucket: boolean
+  build?: Promise<string>
   notFound?: ReturnType<typeof readNotFound>
 }
 
@@ -71,6 +74,19 @@ const YEAR_MS = 365 * 24 * 3_600_000
 function tagsOf(value: CacheValue): string[] {
   const header = value?.headers?.[TAGS_HEADER]
   return typeof header === 'string' ? header.split(',') : []
+}
+
+/**
+ * A name for the running build. Its id is not enough: with `deploymentId`, that is a constant. The settings have the
+ * deployment's id, which the environment may replace. The manifest has random keys, which differ between applications.
+ */
+async function readBuild({ fs, serverDistDir }: HandlerContext): Promise<string> {
+  const files = ['BUILD_ID', 'required-server-files.json', 'prerender-manifest.json']
+  const texts = fs
+    ? await Promise.all(files.map((file) => fs.readFile(`${serverDistDir}/../${file}`, 'utf8')))
+    : [process.env.__NEXT_BUILD_ID, process.env.__NEXT_PREVIEW_MODE_ID]
+  const bytes = new TextEncoder().encode([...texts, process.env.NEXT_DEPLOYMENT_ID || ''].join('\0'))
+  return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes), 0, 12).toHex()
 }
 
 /** The paths that were `notFound` at the build. They have no files. */
@@ -125,15 +141,14 @@ export class Pages {
   }
 
   async #nameOf(key: string, kind: string | undefined): Promise<string> {
-    if (kind === 'FETCH' || kind === 'IMAGE') return `data/${key}`
-    const { fs, serverDistDir } = this.#context
-    this.#shared.buildId ??= fs!.readFile(`${serverDistDir}/../BUILD_ID`, 'utf8')
-    try {
-      return `page/${(await this.#shared.buildId).trim()}${key}`
-    } catch (error) {
-      delete this.#shared.buildId
+    const isData = kind === 'FETCH' || kind === 'IMAGE'
+    if (isData && this.#shared.hasOwnBucket) return `data/${key}`
+    this.#shared.build ??= readBuild(this.#context)
+    const build = await this.#shared.build.catch((error) => {
+      delete this.#shared.build
       throw error
-    }
+    })
+    return isData ? `data/${build}/${key}` : `page/${build}${key}`
   }
 
   /** The build's 404, if the page was `notFound` then. Only the Pages Router has such pages. */

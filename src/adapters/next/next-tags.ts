@@ -59,6 +59,11 @@ function recordKey(markKey: string): string {
   return anyKey(RECORD_PREFIX + markKey)
 }
 
+/** A value that is no mark must not fail the pages with its tag. */
+function markIn(mirror: Mirror<Mark> | undefined, key: string): Mark | undefined {
+  return mirror?.errors.has(key) ? undefined : mirror?.get(key)
+}
+
 export class Tags {
   readonly #line: Line
   readonly #ttlMs: number
@@ -143,7 +148,7 @@ export class Tags {
   }
 
   get #bucket(): Bucket<Mark> {
-    return this.#line.bucket<Mark>({ merge: merged })
+    return this.#line.bucket<Mark>({ merge: merged, rerun: false })
   }
 
   get #recordBucket(): Bucket<number> {
@@ -151,7 +156,7 @@ export class Tags {
   }
 
   #known(key: string, stored?: Mark): Mark | undefined {
-    const all = [stored, this.#mirror?.get(key), this.#recent.get(key)?.mark, this.#unsent.get(key)]
+    const all = [stored, markIn(this.#mirror, key), this.#recent.get(key)?.mark, this.#unsent.get(key)]
     const marks = all.filter((mark) => mark !== undefined)
     return marks.length > 0 ? merged(marks) : undefined
   }
@@ -180,7 +185,7 @@ export class Tags {
     const unlessClosed = (error: RotundaError) =>
       error?.code === 'CLOSED' ? undefined : Promise.reject(error)
     const mirror = await this.#line.attempt(() => this.#bucket.mirror({ prefix: PREFIX }).catch(unlessClosed))
-    mirror?.subscribe((key) => this.#hear(key, mirror.get(key)))
+    mirror?.subscribe((key) => this.#hear(key, markIn(mirror, key)))
     this.#mirror = mirror
     this.#isMirroring = mirror !== undefined
   }

@@ -1,4 +1,7 @@
-/** The entries of `'use cache'`, as `cacheHandlers` of Next.js 16 store them. Next.js puts the build, or a hash of the function's code, into their keys. */
+/**
+ * The entries of `'use cache'`, as `cacheHandlers` of Next.js 16 store them. Next.js puts the build, or a hash of the
+ * function's code, into their keys, and the function's id, which is salted with the application's encryption key.
+ */
 import { boundedTtlMs } from '../durations.js'
 import type { Shared } from './next-pages.js'
 import type { Stamp } from './next-tags.js'

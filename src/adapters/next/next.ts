@@ -15,7 +15,7 @@ import { Tags } from './next-tags.js'
 import { UseCache, type UseCacheEntry } from './next-use-cache.js'
 
 export interface CacheHandlerOptions extends ReportOptions {
-  /** Default `next`. Each application needs its own. */
+  /** A bucket for this application alone. Default: `next`, which applications can share, since each build has its own data there. */
   readonly bucket?: string | undefined
   /** How long rendered pages and data are kept. Pages of the build do not expire. Default: a week. */
   readonly ttlMs?: number | undefined
@@ -62,7 +62,8 @@ export function createCacheHandler(
   const report = reporter(options)
   const open = typeof db === 'function' ? db : () => db
   const line = new Line(isLocal ? undefined : open, options.bucket ?? 'next', report)
-  const shared: Shared = { entries: new Entries(line), tags: new Tags(line, ttlMs), ttlMs }
+  const hasOwnBucket = options.bucket !== undefined
+  const shared: Shared = { entries: new Entries(line), tags: new Tags(line, ttlMs), ttlMs, hasOwnBucket }
   const useCache = new UseCache(shared)
   let isOldReported = false
   let fileSystemCache: Promise<HandlerClass | undefined> | undefined

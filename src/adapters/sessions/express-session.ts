@@ -1,6 +1,8 @@
 /** `rotunda/express-session`: sessions of Express applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
 import { type SessionData, Store } from 'express-session'
 import { answer, type Callback } from '../callbacks.js'
+import { holdResponse, OpenRequests } from './held-responses.js'
+import { withCopySeen } from './session-copies.js'
 import {
   type DestroyAllOptions,
   openSessions,
@@ -18,24 +20,34 @@ type ListedSession = SessionData & { id: string }
 /** Each method takes a callback, or returns a promise without one. */
 export class RotundaStore extends Store {
   readonly #sessions: Sessions<SessionData>
+  readonly #requests = new OpenRequests()
 
   constructor(db: SessionDatabase, options: RotundaStoreOptions = {}) {
     super()
     this.#sessions = openSessions(db, options)
   }
 
-  /** Waits for this store's earlier saves of the session: the middleware sends a redirect before it has saved. */
+  /** Waits for this store's earlier saves of the session. */
   override get(id: string): Promise<SessionData | null>
   override get(id: string, done: Callback<SessionData | null>): void
   override get(id: string, done?: Callback<SessionData | null>): unknown {
-    return answer(this.#sessions.get(id), done)
+    // express-session gives its store `generate`. It shows its copy in `createSession`, so its callbacks get plain data.
+    if (done === undefined || 'generate' in this) return answer(this.#sessions.get(id), done)
+    return answer(this.#sessions.get(id), (error, loaded) =>
+      loaded ? withCopySeen(loaded, done, (copy) => this.#sessions.adopt(copy, loaded)) : done(error, loaded),
+    )
   }
 
-  /** Does nothing if the session was read from this store and has since been destroyed or has expired. */
+  /**
+   * Of a session that was read from this store, it saves the fields that have changed, and nothing if the session has
+   * since been destroyed or has expired. The response of its request waits for that.
+   */
   override set(id: string, session: SessionData): Promise<void>
   override set(id: string, session: SessionData, done: Done | undefined): void
   override set(id: string, session: SessionData, done?: Done): unknown {
-    return answer(this.#sessions.set(id, session), done)
+    const saved = this.#sessions.set(id, session)
+    holdResponse(Object(session).req, saved)
+    return answer(saved, done)
   }
 
   /** For @fastify/session 11.2, as in `rotunda/fastify-session`. */
@@ -45,11 +57,13 @@ export class RotundaStore extends Store {
     return answer(this.#sessions.set(id, session, expected), done)
   }
 
-  /** Requests that are under way cannot bring the session back, in this process or another. */
+  /** Requests that are under way cannot bring the session back, in this process or another. The responses of those in this one wait. */
   override destroy(id: string): Promise<void>
   override destroy(id: string, done: Done | undefined): void
   override destroy(id: string, done?: Done): unknown {
-    return answer(this.#sessions.destroy(id), done)
+    const destroyed = this.#sessions.destroy(id)
+    for (const request of this.#requests.of(id)) holdResponse(request, destroyed)
+    return answer(destroyed, done)
   }
 
   /** Extends a live session. What other requests have changed meanwhile stays. */
@@ -106,10 +120,13 @@ export class RotundaStore extends Store {
   override createSession(
     ...[request, data]: Parameters<Store['createSession']>
   ): ReturnType<Store['createSession']> {
+    // The `toJSON` of `withCopySeen` must not become a field of the session.
+    Reflect.deleteProperty(data, 'toJSON')
     // The base class replaces the cookie, by which a copy of the loaded session is known.
     this.#sessions.adopt(data, data)
     const session = super.createSession(request, data)
     this.#sessions.adopt(session, data)
+    this.#requests.add(session.id, request)
     return session
   }
 }

@@ -1,5 +1,6 @@
 /** `rotunda/fastify-session`: sessions of Fastify applications: `app.register(fastifySession, { store: new RotundaStore(db), … })`. */
 import { answer, type Callback, eitherStyle } from '../callbacks.js'
+import { withCopySeen } from './session-copies.js'
 import { generationOf, METADATA } from './session-generations.js'
 import type { SessionData } from './session-records.js'
 import {
@@ -58,8 +59,8 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   }
 
   /**
-   * Does nothing if the session was read from this store and has since been destroyed or has expired.
-   * A session that has not changed is only extended.
+   * Of a session that was read from this store, it saves the fields that have changed, and nothing if the session has
+   * since been destroyed or has expired. A session that has not changed is only extended.
    */
   readonly set = eitherStyle((id: string, session: Data) => this.#set(id, session))
   /**
@@ -97,30 +98,15 @@ export class RotundaStore<Data extends SessionData = SessionData> {
     return this.#sessions.purge()
   }
 
-  /**
-   * The plugin copies the fields of `loaded` into an object of its own, and never tells the store which one that is.
-   * It serializes the object at once, though, to notice changes later. So a `toJSON` that is copied with the fields
-   * gets to see it, and then removes itself.
-   */
   #lend(id: string, loaded: Data, done: Callback<Data>): void {
     const content = { id, text: contentOf(loaded), sinceMs: Date.now() }
-    const adopt = (copy: Data): void => {
+    withCopySeen(loaded, done, (copy) => {
       this.#sessions.adopt(copy, loaded)
       this.#contents.set(copy, content)
-    }
-    function toJSON(this: Data): Data {
-      Reflect.deleteProperty(this, 'toJSON')
-      adopt(this)
-      return this
-    }
-    try {
-      done(null, Object.assign(loaded, { toJSON }))
-    } finally {
-      Reflect.deleteProperty(loaded, 'toJSON')
-    }
+    })
   }
 
-  /** With `rolling` the plugin saves after every request. As a write, a slow request would undo the changes of a quicker one. */
+  /** With `rolling` the plugin saves after every request. Most of these saves need no write. */
   async #set(id: string, session: Data, expected?: string): Promise<void> {
     if (!('save' in session)) return await this.#sessions.set(id, session, expected)
     const before = this.#contents.get(session)

@@ -21,6 +21,7 @@ import { type Merge, newest } from '../../client/merges.js'
 import type { Quorum } from '../../client/options/call-options.js'
 import { limits } from '../../common/limits.js'
 import { canExpire, type Expiring, pagesOf, purge, setExpiring } from '../expiring.js'
+import { mergedByField, type Stamps } from './session-fields.js'
 import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'
 import { type GroupUsers, type Listing, SessionUsers } from './session-users.js'
 
@@ -36,6 +37,7 @@ export interface SessionData {
 interface SessionRecord extends Expiring<SessionData> {
   /** Grows with each save. A write that only extends the session keeps it, and so loses against a concurrent save. */
   readonly revision?: number
+  readonly stamps?: Stamps | undefined
   /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later, unless it has a lineage. */
   readonly expires?: number
   /** The time of the write. It is set only if the write's context covered no tombstone of a logout. */
@@ -47,6 +49,7 @@ interface SessionRecord extends Expiring<SessionData> {
 export interface StoredSession {
   readonly data: SessionData
   readonly revision: number
+  readonly stamps?: Stamps | undefined
   /** When it expires, in milliseconds since 1970. */
   readonly expiryMs: number
   /** Absent unless it has been regenerated under its id. */
@@ -130,14 +133,18 @@ function endOf({ value, expiresAt }: Version<SessionRecord>): number {
   return expiresAt === undefined ? value.expires! : expiresAt.getTime() - (value.lineage?.heldMs ?? 0)
 }
 
-/** The version of the last save. One without a revision was written by one of the first stores. */
-function lastSaved(versions: readonly Version<SessionRecord>[]): SessionRecord {
-  const rank = ({ value }: Version<SessionRecord>) => value.revision ?? Number.POSITIVE_INFINITY
-  const highest = Math.max(...versions.map(rank))
-  return newest(
-    [],
-    versions.filter((version) => rank(version) === highest),
-  )
+/** Each field as it was last changed. The last save decides ties. */
+function lastChanged(versions: readonly Version<SessionRecord>[]): Pick<SessionRecord, 'value' | 'stamps'> {
+  const siblings = versions
+    .map(({ value: { value, revision = 0, stamps }, writtenAt }) => ({
+      data: value,
+      revision,
+      stamps,
+      writtenAt,
+    }))
+    .sort((a, b) => b.revision - a.revision || b.writtenAt.getTime() - a.writtenAt.getTime())
+  const { data, stamps } = mergedByField(siblings)
+  return { value: data, stamps }
 }
 
 export class SessionRecords {
@@ -162,15 +169,18 @@ export class SessionRecords {
   /** `mayBegin`: a new session may be written next, so a logout is looked for even if there is no session. */
   async read(id: string, mayBegin = false): Promise<SessionRead> {
     const atMs = Date.now()
-    const { versions, context, tombstones } = await this.#sessions.versions(id)
+    const [{ versions, context, tombstones }, earlyMark] = await Promise.all([
+      this.#sessions.versions(id),
+      mayBegin ? this.#logouts.get(id) : undefined,
+    ])
     const isSettled = versions.length === 0 || (tombstones === 0 && versions.every(keepsTombstones))
     const current = currentVersions(id, versions, endOf)
     const hasReplaced = current.length < versions.length
     const isEnded =
       (Boolean(tombstones) && versions.some(keepsTombstones)) || (hasReplaced && current.length === 0)
-    // Only now: a mark is written before its tombstone, so without a mark the context covers no logout.
+    // Only now, if there is a context: a mark is written before its tombstone, so without a mark the context covers no logout.
     const needsMark = !isSettled || (mayBegin && versions.length === 0)
-    const mark = needsMark ? await this.#logouts.get(id) : undefined
+    const mark = context === null ? earlyMark : needsMark ? await this.#logouts.get(id) : undefined
     const logout = mark?.found ? mark.context : undefined
     const read = { session: undefined, context, logout, atMs }
     if (logout === undefined && !isEnded) {
@@ -185,7 +195,7 @@ export class SessionRecords {
 
   /** Replaces what `read` found. If it found a logout, this begins a new session under the same id. */
   async write(id: string, stored: StoredSession, read: SessionRead): Promise<void> {
-    const { data, revision, expiryMs, lineage } = stored
+    const { data, revision, stamps, expiryMs, lineage } = stored
     if (read.logout !== undefined) await this.#logouts.delete(id, { context: read.logout })
     const { context, session } = read
     const ttlMs = expiryMs - Date.now()
@@ -202,7 +212,7 @@ export class SessionRecords {
       listing = { user, untilMs, sinceMs: untilMs > 0 ? undefined : unlisted?.savedAt.getTime() }
     }
     if (listing !== undefined && this.#options.groupUsers) listing = { ...listing, isGrouped: true }
-    const record = { value: data, revision, until: expiryMs, listing, lineage }
+    const record = { value: data, revision, stamps, until: expiryMs, listing, lineage }
     const until = expiryMs + graceMsOf(lineage)
     const expiring = { ...record, expires: expiryMs, until, checkedMs: Date.now() }
     const keptMs = ttlMs + (lineage?.heldMs ?? 0)
@@ -283,7 +293,10 @@ export class SessionRecords {
     const records = versions.map(({ value }) => value)
     const { merge } = this.#options
     const given = () => records.map(({ value, until }) => ({ value, until }))
-    const { value } = merge && versions.length > 1 ? merge(given(), versions) : lastSaved(versions)
+    const { value, stamps } =
+      merge && versions.length > 1
+        ? { ...merge(given(), versions), stamps: undefined }
+        : lastChanged(versions)
     const data = inGeneration(id, value, generationOf(id, records[0]!.value))
     const user = this.#userOf(data)
     // A store without `userOf` may have extended the session beyond its entry.
@@ -299,6 +312,7 @@ export class SessionRecords {
     const revisions = records.map(({ revision = 0 }) => revision)
     return {
       data,
+      stamps,
       revisions,
       revision: Math.max(...revisions),
       expiryMs: Math.max(...versions.map(endOf)),

@@ -9,6 +9,7 @@ import { canExpire, type Expiring } from '../expiring.js'
 import { StoreCalls } from '../store-calls.js'
 import { checkStoreOptions } from '../store-options.js'
 import { SessionClaims } from './session-claims.js'
+import { type Edit, Edits, withChanges } from './session-fields.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
   isBaseForSave,
@@ -27,7 +28,7 @@ export interface SessionOptions<Data> {
   readonly ttlMs?: number | undefined
   /** A request extends its session only if the expiry moves by at least this much. Default: a tenth of the session's life, at most a minute. */
   readonly touchAfterMs?: number | undefined
-  /** Merges concurrent saves of a session. Default: the last save wins. */
+  /** Merges concurrent saves of a session. Default: each field has the value of its last change. */
   readonly merge?: Merge<Expiring<Data>>
   /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
   readonly userOf?: (session: Data) => User | null | undefined
@@ -55,8 +56,15 @@ interface Origin
   readonly lifeMs: number
   /** True if the cookie is kept after the browser closes. */
   readonly isPersistent: boolean
+  /** Absent with `merge`, which gets whole sessions. */
+  readonly edits?: Edits | undefined
   /** The load, and how many batches had ended when it began. Absent once the object has been saved. */
   readonly load?: { readonly read: SessionRead; readonly batches: number }
+}
+
+interface Save {
+  readonly edits: Edits | undefined
+  readonly expected: string | undefined
 }
 
 /** A save, or a touch that has to write. */
@@ -66,6 +74,8 @@ interface Change {
   readonly expiryMs: number
   /** Absent for a new session. */
   readonly origin: Origin | undefined
+  /** What a save has changed. Without it, or without an origin, it replaces the whole session. */
+  readonly edit: Edit | undefined
   /** True if it may begin a session under the id of a destroyed one. */
   readonly mayReuseId: boolean
   /** Of a `compareAndSet`: the generation that must be stored. */
@@ -126,6 +136,11 @@ function hasSeen({ revisions: known }: Origin, { revisions }: LiveSession): bool
   return revisions.every((revision) => count(revisions, revision) <= count(known, revision))
 }
 
+/** With the time in it, the later of two saves from different loads wins. */
+function revisionAfter(stored: StoredSession | undefined): number {
+  return Math.max((stored?.revision ?? 0) + 1, Date.now())
+}
+
 function milliseconds(name: string, given: number): number {
   // Settings from the environment are text.
   const ms = Number(given)
@@ -166,6 +181,8 @@ export class Sessions<Data extends SessionData> {
   readonly #merge: Merge<Expiring<SessionData>> | undefined
   /** By session object, and by its cookie, which copies of the object share. */
   readonly #origins = new WeakMap<object, Origin>()
+  /** Of session objects that were not loaded. */
+  readonly #firstEdits = new WeakMap<object, Edits>()
   /** The last batch of each session that is being written. It holds one change for each request that waits. */
   readonly #batches = new Map<string, Batch>()
   #batchesEnded = 0
@@ -221,9 +238,7 @@ export class Sessions<Data extends SessionData> {
     for await (const page of this.#entriesOf(name))
       for (const { id, session } of page) {
         if (session?.user !== name) continue
-        const listed = { ...(withPresentExpiry(session) as Data), id }
-        this.#remember(listed, this.#originFrom(id, session))
-        all.push(listed)
+        all.push(Object.assign(this.#lend(id, session), { id }))
       }
     return all
   }
@@ -282,30 +297,43 @@ export class Sessions<Data extends SessionData> {
     await this.#batches.get(id)?.written.catch(() => {})
     const batches = this.#batchesEnded
     const read = await this.#records.read(id)
-    if (read.session === undefined) return null
-    const data = withPresentExpiry(read.session)
-    this.#remember(data, { ...this.#originFrom(id, read.session), load: { read, batches } })
+    return read.session === undefined ? null : this.#lend(id, read.session, { load: { read, batches } })
+  }
+
+  /** The session for the application, whose changes are later told from what was stored. */
+  #lend(id: string, stored: LiveSession, load?: Pick<Origin, 'load'>): Data {
+    const edits = this.#merge ? undefined : new Edits(stored.data)
+    const data = edits ? structuredClone(withPresentExpiry(stored)) : withPresentExpiry(stored)
+    this.#remember(data, { ...this.#originFrom(id, stored), edits, ...load })
     return data as Data
+  }
+
+  #editsOf(id: string, session: SessionData): Edits | undefined {
+    const origin = this.#originOf(id, session)
+    if (origin !== undefined || this.#merge) return origin?.edits
+    if (!this.#firstEdits.has(session)) this.#firstEdits.set(session, new Edits({}))
+    return this.#firstEdits.get(session)
   }
 
   /** With `expected`, it rejects with ENOENT if it finds no session of that generation. */
   async set(id: string, session: SessionData, expected?: string): Promise<void> {
     const expiryMs = this.#endOf(session)
-    const written = await this.#enqueue(id, session, true, expected)
+    const edits = this.#editsOf(id, session)
+    const written = await this.#enqueue(id, session, { edits, expected })
     if (expected !== undefined && !(written && generationOf(id, written.data) === generationOf(id, session)))
       throw Object.assign(new Error('The session has ended or has been regenerated'), { code: 'ENOENT' })
     // A request may save again after a logout. A plain object that a program sets again is a new session.
     if ('save' in session)
-      this.#remember(
-        session,
-        this.#originFrom(id, {
+      this.#remember(session, {
+        edits,
+        ...this.#originFrom(id, {
           data: session,
           revisions: [written?.revision ?? 0],
           expiryMs,
           isTouchable: false,
           listedUntilMs: expiryMs,
         }),
-      )
+      })
   }
 
   async touch(id: string, session: SessionData): Promise<void> {
@@ -316,11 +344,18 @@ export class Sessions<Data extends SessionData> {
       if (stored === undefined) return
       origin = this.#originFrom(id, stored)
     }
-    const rewrite = async () => void (await this.#enqueue(id, session, false))
+    const rewrite = async () => void (await this.#enqueue(id, session))
     const expiryMs = this.#endOf(session)
     const ttlMs = expiryMs - Date.now()
     const lifeMs = this.#lifeOf(session)
-    if (ttlMs <= 0 || this.#changesLife(session, known, origin.lifeMs) || origin.listedUntilMs === 0)
+    // Siblings expire one by one, and the last would be the session without the others' changes.
+    const isSplit = this.#merge === undefined && new Set(origin.revisions).size > 1
+    if (
+      ttlMs <= 0 ||
+      isSplit ||
+      this.#changesLife(session, known, origin.lifeMs) ||
+      origin.listedUntilMs === 0
+    )
       return await rewrite()
     // An expiry far beyond the new one may come from a clock that is ahead of ours, and is no reason to skip.
     if (Math.abs(expiryMs - origin.expiryMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS)))
@@ -374,16 +409,28 @@ export class Sessions<Data extends SessionData> {
   }
 
   /** One write of a session at a time, for all changes that have gathered: parallel requests make no siblings. */
-  #enqueue(id: string, session: SessionData, isSave: boolean, expected?: string): Promise<Written> {
+  #enqueue(id: string, session: SessionData, save?: Save): Promise<Written> {
+    const [isSave, expected] = [save !== undefined, save?.expected]
     // The cookie has methods. The middleware rebuilds it from its JSON form.
     const data = JSON.parse(JSON.stringify(session))
     const origin = this.#originOf(id, session)
     const mayReuseId = !isFastifySession(id, session)
     const inContext = boundOnce((write: () => Promise<Written>) => write())
-    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId, expected, inContext }
+    const edit = save?.edits?.take(
+      data,
+      origin !== undefined && this.#changesLife(data, origin, origin.lifeMs),
+    )
+    const expiryMs = this.#endOf(session)
+    const change = { isSave, data, expiryMs, origin, edit, mayReuseId, expected, inContext }
+    const written = this.#join(id, change)
+    if (edit) written.then(edit.stored, () => {})
+    return written
+  }
+
+  #join(id: string, change: Change): Promise<Written> {
     if (regenerates(id, change))
       return this.#addBatch(id, undefined, () =>
-        this.#claims.run(id, expected!, () => this.#regenerate(id, change)),
+        this.#claims.run(id, change.expected!, () => this.#regenerate(id, change)),
       )
     const last = this.#batches.get(id)
     if (last?.gathering === undefined) {
@@ -468,11 +515,14 @@ export class Sessions<Data extends SessionData> {
     const { data, expiryMs } = saves.at(-1)!
     const generation = generationOf(id, data)
     const lineage = stored && generationOf(id, stored.data) === generation ? stored.lineage : undefined
-    // With the time in it, the later of two saves from different loads wins.
-    const revision = Math.max((stored?.revision ?? 0) + 1, Date.now())
+    const revision = revisionAfter(stored)
+    if (this.#merge === undefined) {
+      const apply = (before: Written, save: Change) => this.#edited(id, before, save, revision)
+      return { ...saves.reduce(apply, stored)!, lineage }
+    }
     const isUnseen = stored !== undefined && saves.every(({ origin }) => origin && !hasSeen(origin, stored))
     const concurrent = isUnseen ? [stored, ...saves] : saves
-    if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision, lineage }
+    if (concurrent.length === 1) return { data, expiryMs, revision, lineage }
     // These would be siblings if other processes had saved them, so the application's merge gets them as such, in order.
     const values = concurrent.map((one) => ({ value: one.data, until: one.expiryMs }))
     const firstMs = Date.now() - values.length
@@ -486,6 +536,20 @@ export class Sessions<Data extends SessionData> {
     return { data: merged, expiryMs, revision, lineage }
   }
 
+  #edited(id: string, before: Written, save: Change, revision: number): StoredSession {
+    const { data, expiryMs, origin, edit } = save
+    if (!before || !origin || !edit || generationOf(id, before.data) !== generationOf(id, data))
+      return { data, expiryMs, revision }
+    const next = withChanges(before, edit.changes, revision)
+    // Another request has given the cookie a new life, as for "remember me".
+    if (
+      this.#changesLife(next.data, origin, origin.lifeMs) &&
+      !edit.changes.some(([name]) => name === 'cookie')
+    )
+      return { ...next, expiryMs: Date.now() + this.#lifeOf(next.data) }
+    return { ...next, data: { ...next.data, cookie: data.cookie }, expiryMs }
+  }
+
   /** The stored data with a new expiry. It comes sooner only if a handler has changed the cookie's life. */
   #touched(touches: readonly Change[], stored: StoredSession): StoredSession {
     const changed = touches.findLast(({ data, origin }) =>
@@ -493,11 +557,11 @@ export class Sessions<Data extends SessionData> {
     )
     if (changed === undefined)
       return { ...stored, expiryMs: Math.max(stored.expiryMs, touches.at(-1)!.expiryMs) }
-    return {
-      ...stored,
-      data: { ...stored.data, cookie: changed.data.cookie },
-      expiryMs: changed.expiryMs,
-    }
+    const { cookie } = changed.data
+    const next = this.#merge
+      ? { data: { ...stored.data, cookie } }
+      : withChanges(stored, [['cookie', cookie]], revisionAfter(stored))
+    return { ...stored, ...next, expiryMs: changed.expiryMs }
   }
 
   /** Whether a handler has set `cookie.maxAge` or `expires`. Of an object that was not loaded, only a shorter life counts. */

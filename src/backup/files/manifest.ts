@@ -38,7 +38,7 @@ export interface Manifest {
   /** 32 hex digits. */
   readonly backup: string
   readonly cluster: string
-  /** The data directory that it was read from; absent in a backup of a running cluster. */
+  /** The data directories that it was read from, with commas between them; absent in a backup of a running cluster. */
   readonly directory?: string
   readonly n: number
   readonly q: number
@@ -65,6 +65,11 @@ export interface Manifest {
    * keys.
    */
   readonly atomicFloor?: number
+  /**
+   * Absent if the cluster has never used transactions. `partial`: it may hold parts of some, because it is unfinished, or of
+   * too few data directories.
+   */
+  readonly transactions?: 'whole' | 'partial'
   /** The buckets that have properties. Absent in backups of releases before 0.3.0. */
   readonly buckets?: readonly SavedBucket[]
   /** Absent if there are none. */

@@ -226,13 +226,13 @@ export async function writeRange(
   directory: string,
   head: RangeHead,
   pages: AsyncIterable<readonly CopiedRow[]>,
-  bar: Progress,
+  bar?: Progress,
 ): Promise<RangeEnd> {
   const writer = await RangeFileWriter.create(directory, head)
   try {
     for await (const rows of pages) {
       await writer.add(rows)
-      bar.read(
+      bar?.read(
         rows.length,
         rows.reduce((sum, { object }) => sum + object.length, 0),
       )

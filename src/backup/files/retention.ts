@@ -112,7 +112,7 @@ async function deleteUnusedLayers(directory: string, warn: Warn): Promise<void> 
       )
     for (let range = 0; range < RANGES; range++)
       for (const writer of writersOf(manifest.series!, range))
-        needed.set(writer, (needed.get(writer) ?? new Set<string>()).add(rangeName(range)))
+        needed.getOrInsert(writer, new Set()).add(rangeName(range))
   }
   const rows = join(directory, ROWS)
   for (const writer of (await readdir(rows)).filter(pointNamed)) {

@@ -6,7 +6,7 @@
  *     lock                 empty; held while a point is added
  *     reading-NAME-ID      empty; the point is being read (readers.ts)
  *
- * No file is changed once it has its name. A point exists from the moment that its manifest does: that is written after
+ * No file of a point is changed once that exists. A point exists from the moment that its manifest does: that is written after
  * its layers, and deleted before them. So a run may be killed anywhere, and the next one deletes what no point needs.
  */
 
@@ -106,11 +106,11 @@ export function writersOf({ writers, layers }: manifests.SeriesPoint, range: num
 }
 
 export function layersOf(series: manifests.SeriesPoint, range: number): Layer[] {
-  return writersOf(series, range).map((name) => ({
-    name: join(ROWS, name, rangeName(range)),
-    range,
-    backup: name.slice(-8),
-  }))
+  return writersOf(series, range).map((name) => layerOf(name, range))
+}
+
+export function layerOf(point: string, range: number): Layer {
+  return { name: join(ROWS, point, rangeName(range)), range, backup: point.slice(-8) }
 }
 
 /** Creates the series if the directory is empty, and holds its lock during `work`. */

@@ -94,11 +94,12 @@ export class StoredBackup {
   /** Throws DamageFault, perhaps after some pages. With `salvages` it leaves out what is damaged instead. */
   async *rows(range: number, salvages = false, firstLayer = 0): AsyncGenerator<Page> {
     const layers = this.layers(range).slice(firstLayer)
-    for await (const page of mergeSorted(layers.map((layer) => this.#pages(layer, salvages))))
+    for await (const page of mergeSorted(layers.map((layer) => this.pagesOf(layer, salvages))))
       yield page.filter(({ object }) => object.length > 0)
   }
 
-  async *#pages(layer: Layer, salvages: boolean): AsyncGenerator<Page> {
+  /** The rows of one file, with those that remove a key. */
+  async *pagesOf(layer: Layer, salvages = false): AsyncGenerator<Page> {
     const reader = new RangeFileReader(join(this.directory, layer.name))
     for await (const { rows } of reader.blocks()) {
       if (!isOurs(layer, reader.verdict) || (!salvages && reader.verdict.damage.length > 0)) break

@@ -48,8 +48,7 @@ export class MisplacedRows {
 
   #placesByGroup(bucket: Uint8Array): Promise<boolean> {
     const name = latin1(bucket)
-    if (!this.#isGrouped.has(name)) this.#isGrouped.set(name, this.#ask(bucket))
-    return this.#isGrouped.get(name)!
+    return this.#isGrouped.getOrInsertComputed(name, () => this.#ask(bucket))
   }
 
   async #ask(stored: Uint8Array): Promise<boolean> {

@@ -1,4 +1,4 @@
-/** Sends the rows of one bucket to be written anew (src/server/overwrite.ts), and deletes the keys that the backup lacks. */
+/** Sends the rows of one bucket, or of all, to be written anew (src/server/overwrite.ts), and deletes the keys that the backup lacks. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
@@ -51,6 +51,24 @@ interface KeyPage {
   readonly cursor: string | null
 }
 
+interface BucketPage {
+  readonly buckets: readonly (string | { readonly bucket64: string })[]
+  readonly cursor: string | null
+}
+
+function bucketText(rowKey: Uint8Array): string {
+  return Buffer.from(splitRowKey(rowKey).bucket).toString()
+}
+
+function storedName(bucket: Uint8Array, isAtomic: boolean): Uint8Array {
+  return isAtomic ? atomicBucket(bucket) : bucket
+}
+
+/** Sorts the keys of each bucket as a listing does. */
+function placeOf(bucket: Uint8Array, key: Uint8Array): Uint8Array {
+  return Buffer.concat([Uint8Array.of(bucket.length), bucket, key])
+}
+
 export class OverwriteTarget implements RestoreTarget {
   readonly canTell = true
   readonly #members: Members
@@ -59,9 +77,11 @@ export class OverwriteTarget implements RestoreTarget {
   readonly #warn: Warn
   /** When the backup began. Its host's clock may have been ahead, but it cannot be later than now. */
   readonly #begunMs: number
-  readonly #resolvedNewest: boolean
+  /** The buckets that had `resolve: newest`. */
+  readonly #resolvedNewest: ReadonlySet<string>
   #unservedKeys = 0
-  #withSiblings = 0
+  /** The number of such keys in each bucket of the backup. */
+  readonly #withSiblings = new Map<string, number>()
   #withTombstones = 0
   /** Why some keys that may have been written since --written-after were not checked. */
   #unchecked: string | undefined
@@ -72,7 +92,9 @@ export class OverwriteTarget implements RestoreTarget {
     this.#settings = settings
     this.#warn = warn
     this.#begunMs = Math.min(Date.parse(backup.manifest.begun), members.nowMs)
-    this.#resolvedNewest = resolvesNewest(backup.manifest.buckets, settings.bucket)
+    this.#resolvedNewest = new Set(
+      backup.manifest.buckets?.flatMap(({ bucket, properties }) => (properties.resolve ? bucket : [])),
+    )
   }
 
   /** True if the backup could not ask a member, or came after a loss. It may lack older keys, which are not pruned. */
@@ -89,7 +111,8 @@ export class OverwriteTarget implements RestoreTarget {
       const { live, tombstones } = versionsOf(visible)
       // In a bucket with `resolve: newest`, an expired sibling would hide the live ones.
       if (live.length > 0 && !isAtomicRowKey(rowKey)) shown[at] = { rowKey, object: visible }
-      if (live.length > 1) this.#withSiblings++
+      const from = bucketText(rowKey)
+      if (live.length > 1) this.#withSiblings.set(from, (this.#withSiblings.get(from) ?? 0) + 1)
       if (live.length > 0 && tombstones.length > 0) this.#withTombstones++
     }
     await this.#send(shown, tally)
@@ -128,13 +151,14 @@ export class OverwriteTarget implements RestoreTarget {
 
   /** Without the siblings that `resolve: newest` hid. The nodes know only the properties of the bucket that they write to. */
   #asShown(row: CopiedRow): CopiedRow {
-    if (!this.#resolvedNewest || isAtomicRowKey(row.rowKey)) return row
+    if (this.#resolvedNewest.size === 0 || isAtomicRowKey(row.rowKey)) return row
+    if (!this.#resolvedNewest.has(bucketText(row.rowKey))) return row
     return { ...row, object: visibleVersions(row.object, this.#begunMs, true) }
   }
 
   /** How the written keys read otherwise than in the backup. `buckets` are the properties in the cluster. */
   differences(buckets: readonly SavedBucket[]): string[] {
-    const { bucket, into = bucket } = this.#settings
+    const { into } = this.#settings
     const found: string[] = []
     if (this.#unchecked !== undefined)
       found.push(
@@ -144,10 +168,11 @@ export class OverwriteTarget implements RestoreTarget {
       found.push(
         `${count(this.#withTombstones, 'key')} had a value beside a concurrent delete; only the value is written`,
       )
-    if (this.#withSiblings > 0 && resolvesNewest(buckets, into))
-      found.push(
-        `${into} has resolve: newest, so ${count(this.#withSiblings, 'key')} kept only the newest of their siblings; to keep all, remove that property, and restore again with --overwrite`,
-      )
+    for (const [from, keys] of this.#withSiblings)
+      if (resolvesNewest(buckets, into ?? from))
+        found.push(
+          `${into ?? from} has resolve: newest, so ${count(keys, 'key')} kept only the newest of their siblings; to keep all, remove that property, and restore again with --overwrite`,
+        )
     return found
   }
 
@@ -167,8 +192,10 @@ export class OverwriteTarget implements RestoreTarget {
     return `${reasons.join(', and ')}: a bad write that is only there will return as a sibling. Run this again when "rotunda status" shows all members up and no hints`
   }
 
-  /** Spares keys that were written since `beforeMs`. Throws DamageFault before it deletes. */
-  async prune(isAtomic: boolean, beforeMs: number, tally: Tally): Promise<void> {
+  /** Spares keys that were written since `sinceMs`. Throws DamageFault before it deletes. */
+  async prune(isAtomic: boolean, sinceMs: number, tally: Tally): Promise<void> {
+    // The write time of an atomic key with an expiry is a late guess, and one that is spared can tear a transaction.
+    const beforeMs = isAtomic && this.#settings.allBuckets ? undefined : sinceMs
     const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
     await forEachConcurrently(this.lacking(isAtomic), PRUNES_AT_ONCE, (rows) =>
       this.#send(rows, tally, { afterMs, beforeMs }),
@@ -184,25 +211,31 @@ export class OverwriteTarget implements RestoreTarget {
 
   /**
    * The keys of the bucket for which the backup has no value at `atMs`. Both are read in the same order. The nodes
-   * skip values that have expired since the backup, and a copy must not keep older ones in their place.
+   * skip values that have expired since the backup. A copy must not keep older ones in their place, nor a whole restore
+   * the writes of later transactions.
    */
-  async *lacking(
-    isAtomic: boolean,
-    atMs = this.#settings.into === undefined ? this.#begunMs : this.#members.nowMs,
-  ): AsyncGenerator<Page> {
-    const { bucket, prefix } = this.#settings
-    const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
-    const sorter = new RowSorter()
-    try {
-      for (let range = 0; range < RANGES; range++)
-        for await (const page of this.#backup.rows(range)) {
-          const rows = page.filter((row) => isMeant(row) && this.#hadValue(row, atMs))
-          await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
-        }
-      yield* this.#listedBeyond(isAtomic, new RowCursor(sorter.sorted()))
-    } finally {
-      await sorter.close()
-    }
+  async *lacking(isAtomic: boolean, atMs = this.#lackingAtMs(isAtomic)): AsyncGenerator<Page> {
+    const { bucket, prefix, into } = this.#settings
+    const isMeant =
+      bucket === undefined
+        ? ({ rowKey }: CopiedRow) => isAtomicRowKey(rowKey) === isAtomic
+        : rowsOfBucket(bucket, prefix, isAtomic)
+    const copy = into === undefined ? undefined : storedName(Buffer.from(into), isAtomic)
+    await using sorter = new RowSorter()
+    for (let range = 0; range < RANGES; range++)
+      for await (const page of this.#backup.rows(range)) {
+        const rows = page.filter((row) => isMeant(row) && this.#hadValue(row, atMs))
+        const names = rows.map(({ rowKey }) => splitRowKey(rowKey))
+        await sorter.add(
+          names.map((one) => ({ rowKey: placeOf(copy ?? one.bucket, one.key), object: NOTHING })),
+        )
+      }
+    yield* this.#listedBeyond(isAtomic, new RowCursor(sorter.sorted()))
+  }
+
+  #lackingAtMs(isAtomic: boolean): number {
+    const { into, allBuckets } = this.#settings
+    return into !== undefined || (allBuckets && isAtomic) ? this.#members.nowMs : this.#begunMs
   }
 
   /** A key that was deleted or had expired counts as lacking, whether or not its row had been collected yet. */
@@ -211,9 +244,29 @@ export class OverwriteTarget implements RestoreTarget {
   }
 
   async *#listedBeyond(isAtomic: boolean, saved?: RowCursor): AsyncGenerator<Page> {
-    const { bucket, into = bucket!, prefix } = this.#settings
-    const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
-    const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${Buffer.from(into).toString('base64url')}`
+    const { bucket, into = bucket } = this.#settings
+    for (const name of into === undefined ? await this.#buckets(isAtomic) : [Buffer.from(into)])
+      yield* this.#listedIn(name, isAtomic, saved)
+  }
+
+  /** In the order of `placeOf`. */
+  async #buckets(isAtomic: boolean): Promise<Buffer[]> {
+    const names: Buffer[] = []
+    for (let cursor: string | null | undefined; cursor !== null;) {
+      const query = { atomic: String(isAtomic), cursor }
+      const answer = await this.#members.askAny({ method: 'GET', path: '/v1/buckets', query })
+      const page: BucketPage = this.#members.json<BucketPage>(answer, ['buckets', 'cursor'])
+      for (const name of page.buckets)
+        names.push(typeof name === 'string' ? Buffer.from(name) : Buffer.from(name.bucket64, 'base64url'))
+      cursor = page.cursor
+    }
+    return names.sort((one, other) => one.length - other.length || one.compare(other))
+  }
+
+  async *#listedIn(bucket: Buffer, isAtomic: boolean, saved?: RowCursor): AsyncGenerator<Page> {
+    const { prefix } = this.#settings
+    const stored = storedName(bucket, isAtomic)
+    const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${bucket.toString('base64url')}`
     for (let cursor: string | null | undefined; cursor !== null;) {
       const query = {
         prefix: prefix && Buffer.from(prefix).toString('base64url'),
@@ -225,9 +278,7 @@ export class OverwriteTarget implements RestoreTarget {
       const rows: CopiedRow[] = []
       for (const listed of page.keys) {
         const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
-        while (saved && (saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0)
-          saved.advance()
-        if (saved?.row === undefined || !key.equals(saved.row.rowKey))
+        if ((await saved?.seek(placeOf(stored, key))) === undefined)
           // The hash need not be that of a group: nodes go by the key alone.
           rows.push({ rowKey: makeRowKey(stored, key, false), object: NOTHING })
       }
@@ -237,7 +288,8 @@ export class OverwriteTarget implements RestoreTarget {
   }
 
   async #ask(rows: Page, query: Readonly<Record<string, string | undefined>>): Promise<Answer> {
-    const described = { ...describingQuery(this.#backup.manifest, this.#settings), ...query }
+    const allBuckets = this.#settings.allBuckets ? 'true' : undefined
+    const described = { ...describingQuery(this.#backup.manifest, this.#settings), allBuckets, ...query }
     const answer = await this.#members.askAny(rowsRequest('/v1/cluster/overwrite', described, rows))
     return this.#members.json<Answer>(answer, ['effects'])
   }

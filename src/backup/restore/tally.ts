@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import type { CopiedRow } from '../../formats/backup-rows.js'
 import { shownKey } from '../../io/plain-json.js'
 import { splitRowKey } from '../../kernel/index.js'
-import { atomicBucketName, isAtomicBucket } from '../../protocol/atomic/key-space.js'
+import { atomicBucketName, isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { EFFECTS, type RestoreEffect } from '../../server/restore-effects.js'
 
 /**
@@ -46,7 +46,10 @@ export class Examples {
   /** By name: whether atomic keys are among them. */
   readonly deletedIn = new Map<string, boolean>()
 
+  readonly atomicEffects = new Set<RestoreEffect>()
+
   note(effect: RestoreEffect, row: CopiedRow): void {
+    if (isAtomicRowKey(row.rowKey)) this.atomicEffects.add(effect)
     const keys = this.keys[effect]!
     if (keys.length >= EXAMPLES && effect !== 'deleted') return
     const { name, isAtomic } = bucketOf(row)

@@ -156,13 +156,13 @@ async function writePoint(
   point: NewPoint,
 ): Promise<manifests.Manifest> {
   const { number, earlier, keepSeconds } = point
-  const live = await LiveBackup.begin(members, output, point.overdueSeconds)
+  await using live = await LiveBackup.begin(members, output, point.overdueSeconds)
   const name = series.pointName(number, live.manifest)
   const rows = join(directory, series.ROWS, name)
   makeDirectory(rows)
   const writers: string[][] = []
   const contents = new Map<number, RangeContent>()
-  let addedBytes = 0
+  const fileBytes = new Map<number, number>()
   const ended = await live.copy(rows, async (copy) => {
     const { range } = copy.head
     const known = earlier === undefined ? [] : series.writersOf(earlier.manifest.series!, range)
@@ -171,24 +171,36 @@ async function writePoint(
       known.length === 0 ? await copyWhole(copy, written) : await copySince(copy, earlier!, written)
     writers[range] = [...(written === 'all' || isAnew ? [] : known), ...(file === undefined ? [] : [name])]
     contents.set(range, content)
-    addedBytes += file?.bytes ?? 0
+    fileBytes.set(range, file?.bytes ?? 0)
   })
-  const all = [...new Set(writers.flat())].sort()
-  const layers = writers.map((names) => names.map((one) => all.indexOf(one)).join(' '))
+  const backup = new StoredBackup(directory, { ...ended, series: { addedBytes: 0, ...layersIn(writers) } })
+  const ownLayer = (range: number) => series.layerOf(name, range)
+  for (const { range, file, content } of await live.rollForward({ backup, ownLayer })) {
+    if (!writers[range]!.includes(name)) writers[range]!.push(name)
+    contents.set(range, content)
+    fileBytes.set(range, file.bytes)
+  }
   const clusterEnded = new Date(members.nowMs).toISOString()
   const manifest = {
     ...manifests.endPoint(ended, contents),
     series: {
-      addedBytes,
+      addedBytes: fileBytes.values().reduce((sum, bytes) => sum + bytes),
       clusterEnded,
       ...(keepSeconds !== undefined && { keepSeconds }),
-      writers: all,
-      layers,
+      ...layersIn(writers),
     },
   }
   await syncDirectory(rows)
   await series.savePoint(directory, name, manifest)
   return manifest
+}
+
+/** `byRange`: the names of the points that wrote its layers. */
+function layersIn(
+  byRange: readonly (readonly string[])[],
+): Pick<manifests.SeriesPoint, 'writers' | 'layers'> {
+  const writers = [...new Set(byRange.flat())].sort()
+  return { writers, layers: byRange.map((names) => names.map((one) => writers.indexOf(one)).join(' ')) }
 }
 
 /** Whether a range is written whole, so that its old layers can go. That needs no values from the cluster. */

@@ -28,9 +28,10 @@ export async function copyCluster(
 ): Promise<AddedPoint> {
   makeDirectory(directory)
   const found = await unfinishedIn(directory, members)
-  const live = await LiveBackup.begin(members, output, overdueSeconds, found?.backup)
+  await using live = await LiveBackup.begin(members, output, overdueSeconds, found?.backup)
   // An unfinished manifest keeps the GC marks of the first run, which are the right ones for a salvage of its files.
   if (found === undefined) await manifests.save(directory, live.manifest)
+  else if (live.manifest.transactions) await manifests.save(directory, { ...found, transactions: 'partial' })
   const names = await readdir(directory)
   for (const name of names) if (name.endsWith(PARTIAL)) await rm(join(directory, name), { force: true })
   if (found !== undefined) {
@@ -51,6 +52,8 @@ export async function copyCluster(
       throw new Fault(`${join(directory, name)} has changed meanwhile: run the backup again`)
     ends.set(copy.head.range, end)
   })
+  const target = { backup: earlier, ownLayer: (range: number) => earlier.layers(range)[0]! }
+  for (const { range, file } of await live.rollForward(target)) ends.set(range, file)
   const manifest = manifests.end(copied, ends, [])
   await syncDirectory(directory)
   await manifests.save(directory, manifest)

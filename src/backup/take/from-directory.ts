@@ -1,4 +1,4 @@
-/** `rotunda backup --data DIR OUT`: an ordinary backup of what one data directory holds, made without a cluster. */
+/** `rotunda backup --data DIR OUT`: an ordinary backup of what the data directories of stopped nodes hold, made without a cluster. */
 
 import { existsSync, readdirSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
@@ -26,35 +26,45 @@ import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { runOf } from '../../protocol/tombstone-gc/history.js'
 import * as manifests from '../files/manifest.js'
 import { RANGES, type RangeEnd, writeRange } from '../files/range-file.js'
+import { StoredBackup } from '../files/stored-backup.js'
 import type { Output, Warn } from '../output.js'
 import { join as mergeObjects } from '../range-source.js'
 import { mergeSorted } from '../sorted-rows.js'
+import { rollForward } from './roll-forward.js'
 import { StoredRows } from './stored-rows.js'
+import { StoredTransactions } from './stored-transactions.js'
 
 const CORE_DIRECTORY = /^core-(\d+)$/
 
+/** The settings with which a node ran, as far as they tell where its rows are. */
+export type StoppedNode = { readonly data: string } & Pick<
+  Settings,
+  'name' | 'mysqlUrl' | 'mysqlPasswordFile' | 'mysqlCa'
+>
+
 /** `absent` of the manifest names the directories that could not be read in full. Throws Fault or UsageError. */
-export async function backupDirectory(
-  data: string,
+export async function backupDirectories(
+  nodes: readonly StoppedNode[],
   out: string,
-  settings: Settings,
   output: Output,
 ): Promise<manifests.Manifest> {
   const stores: StoredRows[] = []
-  for (const directory of databasesIn(data, output.warn))
-    stores.push(new StoredRows(directory, await engineOf(directory, settings)))
-  await prepare(out, resolve(data))
+  for (const node of nodes)
+    for (const directory of databasesIn(node.data, output.warn)) {
+      if (stores.some((store) => resolve(store.directory) === resolve(directory)))
+        throw new UsageError(`--data: ${directory} is given twice`)
+      stores.push(new StoredRows(directory, await engineOf(directory, node)))
+    }
+  const directory = nodes.map(({ data }) => resolve(data)).join(', ')
+  await prepare(out, directory)
   try {
     for (const [index, store] of stores.entries()) await store.open(join(out, `repair-${index}${PARTIAL}`))
-    return await copy(
-      stores,
-      out,
-      { ...manifests.begin(clusterOf(stores)), directory: resolve(data) },
-      output,
-    )
+    if (nodes.length > 1 && new Set(stores.flatMap(({ state }) => state?.birth.clusterId ?? [])).size > 1)
+      throw new Fault('--data names directories of different clusters: make a backup of each cluster')
+    return await copy(stores, out, { ...manifests.begin(clusterOf(stores)), directory }, output)
   } catch (error) {
     if (!(error instanceof EngineError || error instanceof WireError)) throw error
-    throw new Fault(`${data} cannot be read: ${error.message}`)
+    throw new Fault(`${nodes.map(({ data }) => data).join(' or ')} cannot be read: ${error.message}`)
   } finally {
     for (const store of stores) await store.close()
   }
@@ -84,7 +94,7 @@ function subdirectories(directory: string, isWanted: (name: string) => boolean):
   }
 }
 
-async function engineOf(directory: string, settings: Settings): Promise<Engine> {
+async function engineOf(directory: string, settings: StoppedNode): Promise<Engine> {
   const [engine, rows] = [ownerOf(directory), join(directory, 'rows')]
   if (engine === 'mysql') return mysqlEngineOf(resolve(directory), settings)
   if (!existsSync(rows)) throw new Fault(`${directory} has lost its database: ${rows} does not exist`)
@@ -98,7 +108,7 @@ async function engineOf(directory: string, settings: Settings): Promise<Engine> 
 }
 
 /** The table is named after the process, and after the moment at which it was set aside. */
-async function mysqlEngineOf(directory: string, settings: Settings): Promise<Engine> {
+async function mysqlEngineOf(directory: string, settings: StoppedNode): Promise<Engine> {
   const { name, mysqlUrl: url, mysqlPasswordFile: passwordFile, mysqlCa: ca } = settings
   if (name === undefined || url === undefined)
     throw new UsageError(`the rows of ${directory} are in MySQL: give the node's --name and --mysql-url`)
@@ -168,7 +178,8 @@ async function copy(
   begun: manifests.Manifest,
   output: Output,
 ): Promise<manifests.Manifest> {
-  await manifests.save(out, begun)
+  await using transactions = new StoredTransactions(stores)
+  await manifests.save(out, { ...begun, ...(transactions.standing && { transactions: 'partial' }) })
   const { backup, cluster } = begun
   const bar = output.progress('Backup', RANGES)
   const ends = new Map<number, RangeEnd>()
@@ -178,14 +189,21 @@ async function copy(
         stores.flatMap((store) => [store.rows(range), store.hints(range)]),
         mergeObjects,
       )
-      ends.set(range, await writeRange(out, { backup, cluster, range }, rows, bar))
+      ends.set(
+        range,
+        await writeRange(out, { backup, cluster, range }, transactions.withoutRecords(rows), bar),
+      )
       bar.step()
     }
   } finally {
     bar.stop()
   }
+  const copied = new StoredBackup(out, begun)
+  const target = { backup: copied, ownLayer: (range: number) => copied.layers(range)[0]!, keepsGone: true }
+  for (const { range, file } of await rollForward(target, transactions.writes())) ends.set(range, file)
+  const { standing } = transactions
   const damaged = stores.filter(({ isDamaged }) => isDamaged).map(({ directory }) => directory)
-  const manifest = manifests.end(begun, ends, damaged)
+  const manifest = manifests.end({ ...begun, ...(standing && { transactions: standing }) }, ends, damaged)
   await syncDirectory(out)
   await manifests.save(out, manifest)
   return manifest

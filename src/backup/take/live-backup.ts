@@ -9,7 +9,11 @@ import { indexesIn } from '../indexes.js'
 import type { Members } from '../members.js'
 import type { Output } from '../output.js'
 import { RangeSource } from '../range-source.js'
+import { usesTransactions } from '../transactions.js'
 import type { RangeCopy } from './copy-range.js'
+import { RecordScans } from './record-scans.js'
+import { RedoLog } from './redo-log.js'
+import { type RolledRange, type RollTarget, rollForward } from './roll-forward.js'
 
 /** Ranges in flight: enough to keep the nodes busy. */
 const CONCURRENCY = 6
@@ -19,6 +23,7 @@ export class LiveBackup {
   readonly manifest: manifests.Manifest
   readonly #members: Members
   readonly #output: Output
+  readonly #log = new RedoLog()
 
   private constructor(members: Members, output: Output, manifest: manifests.Manifest) {
     this.#members = members
@@ -53,17 +58,21 @@ export class LiveBackup {
       ...(indexes.length > 0 && { indexes }),
       ...(overdueSeconds !== undefined && { overdueSeconds }),
     })
-    return new LiveBackup(members, output, { ...manifest, backup: backup ?? manifest.backup })
+    const partial = (await usesTransactions(members)) && { transactions: 'partial' as const }
+    return new LiveBackup(members, output, { ...manifest, ...partial, backup: backup ?? manifest.backup })
   }
 
-  /** Calls `each` for every range. Returns the manifest with what is known after that, but still unfinished. */
+  /** Calls `each` for every range. Returns the manifest with what is known after that, which holds after `rollForward`. */
   async copy(directory: string, each: (copy: RangeCopy) => Promise<void>): Promise<manifests.Manifest> {
     const members = this.#members
     const { backup, cluster } = this.manifest
     const source = new RangeSource(members, await members.ring())
+    await using scans = new RecordScans(members, this.#log)
+    await scans.begin()
     const bar = this.#output.progress('Backup', RANGES)
     try {
       await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
+        scans.check()
         await each({ source, bar, warn: this.#output.warn, directory, head: { backup, cluster, range } })
         bar.step()
       })
@@ -73,14 +82,25 @@ export class LiveBackup {
     // Read the floor last: it must cover the keys that were collected during the backup.
     await members.ring()
     const { atomicFloor } = members
+    const hasTransactions = (await scans.end()) || this.manifest.transactions !== undefined
     // Losses too: one may have been found during the backup.
     const views = await Promise.all(members.all.map((member) => members.view(member)))
     const losses = openLosses(views.flatMap((view) => view?.condition?.losses ?? []))
     return {
       ...this.manifest,
       ...(atomicFloor > 0 && { atomicFloor }),
+      ...(hasTransactions && { transactions: 'whole' }),
       ...(losses.length > 0 && { losses }),
       absent: [...source.absent].sort(),
     }
+  }
+
+  /** Completes the transactions of which the copy has only a part. */
+  rollForward(target: RollTarget): Promise<RolledRange[]> {
+    return rollForward(target, this.#log.writes())
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#log[Symbol.asyncDispose]()
   }
 }

@@ -26,6 +26,7 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { INDEX_REGISTER } from '../../protocol/indexes/definitions.js'
 import type { Register } from '../../protocol/membership/register.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
@@ -36,10 +37,14 @@ export class StoredRows {
   readonly directory: string
   /** Undefined: the record of the membership is missing or damaged. */
   state: ClusterState | undefined
+  /** Undefined: the record of the identity is missing or damaged. */
+  nodeId: string | undefined
   /** The definitions of indexes, dropped ones included. */
   indexes: Register = []
   /** Some of its rows could not be read. */
   isDamaged = false
+  /** Among the rows that have been read. */
+  hasAtomicKeys = false
   #engine: Engine
   #copy: string | undefined
 
@@ -64,6 +69,7 @@ export class StoredRows {
     const identity = await this.#record(RECORDS.identity)
     if (identity !== undefined && decodeIdentity(identity).storage > SPEAKS.storage.max)
       throw new Fault(`${this.directory} was written by a later version of Rotunda: read it with that one`)
+    this.nodeId = identity && decodeIdentity(identity).nodeId
     const membership = await this.#record(RECORDS.membership)
     this.state = membership && decodeState(membership)
     const clusterId = this.state && Buffer.from(this.state.birth.clusterId)
@@ -108,6 +114,7 @@ export class StoredRows {
         if (object === undefined) this.isDamaged = true
         else if (object.length > 0) rows.push({ rowKey: engineToRowKey(row.key), object })
       }
+      this.hasAtomicKeys ||= rows.some(({ rowKey }) => isAtomicRowKey(rowKey))
       yield rows
       if (page.done) return
       const last = page.rows.at(-1)?.key

@@ -4,11 +4,14 @@ import { shownKey } from '../../io/plain-json.js'
 import { decodeText, TextFileError } from '../../io/text-file.js'
 import { ask, codeOf, errorBody } from '../remote/http.js'
 import { keyPath, reportWrite } from '../remote/keys.js'
+import { checkKindOfKey } from '../remote/other-kind.js'
 import { valueBytes } from './put.js'
 
 /** `rotunda change BUCKET KEY [CHANGE]`: changes a document by the operators in the argument, a file or standard input. */
 export async function change({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key, argument] = operands as [string, string, string | undefined]
+  const body = await changeBytes(argument, settings.file)
+  await checkKindOfKey(bucket, key, settings, 'replace')
   const answer = await ask(settings.url, {
     method: 'PATCH',
     path: keyPath('kv', bucket, key, settings.key64),
@@ -19,7 +22,7 @@ export async function change({ settings, operands }: Invocation): Promise<number
       create: settings.noCreate ? 'false' : undefined,
     },
     headers: { 'Content-Type': 'application/json', 'Rotunda-Operation': settings.operation },
-    body: await changeBytes(argument, settings.file),
+    body,
     timeoutMs: settings.timeout,
   })
   if (settings.noCreate && codeOf(answer) === 'NOT_FOUND' && errorBody(answer)?.reason !== 'no-route')

@@ -3,7 +3,7 @@
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { connectClient, faultOf } from '../remote/client.js'
-import { warnOfOtherKind } from '../remote/other-kind.js'
+import { refuseOtherKind, warnOfOtherKind } from '../remote/other-kind.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../terminal.js'
 
 /** Per step. Long enough to outlast overload or a brief outage of a node. */
@@ -41,6 +41,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
     process.off('SIGINT', interrupt)
     await client.close()
   }
+  if (deleted === 0) await refuseOtherKind(bucket, settings)
   if (settings.json) await printJson({ deleted })
   else await printLine(`Deleted ${amount()} of ${oneLine(bucket)}.`)
   await warnOfOtherKind(bucket, settings)

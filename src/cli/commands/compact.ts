@@ -2,10 +2,10 @@
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberUsageJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { compactionNotes, sizeText } from '../../diagnostics/load/usage.js'
-import { joinNames } from '../../diagnostics/members.js'
 import { askJson } from '../remote/http.js'
 import { LiveLine, printError, printJson, printLine } from '../terminal.js'
 
@@ -53,36 +53,31 @@ async function follow(first: Members, ask: Ask): Promise<Members> {
   const progress = () => compactionNotes(members.filter(isRunning)).join(' ')
   const heardMs = new Map(first.map(({ name }) => [name, performance.now()]))
   let printed = { atMs: performance.now(), text: '' }
-  const line = new LiveLine(progress)
-  try {
-    while (members.some(isRunning)) {
-      await sleep(POLL_MS)
-      const answer = await ask('GET').catch((error: unknown) => {
-        if (error instanceof Fault && performance.now() - Math.max(...heardMs.values()) < ABSENCE_MS)
-          return []
-        throw error
-      })
-      const nowMs = performance.now()
-      members = members.map((member) => {
-        if (!isRunning(member)) return member
-        const { name } = member
-        const now = answer.find((one) => one.name === name) ?? {
-          ...member,
-          problem: `${name} does not answer`,
-        }
-        if (now.problem !== undefined) return nowMs - heardMs.get(name)! < ABSENCE_MS ? member : now
-        heardMs.set(name, nowMs)
-        return now.compaction ? now : { ...now, problem: `${name} has restarted, and has lost the outcome` }
-      })
-      if (process.stderr.isTTY || nowMs - printed.atMs < PRINT_MS || ['', printed.text].includes(progress()))
-        continue
-      printed = { atMs: nowMs, text: progress() }
-      process.stderr.write(`${printed.text}\n`)
-    }
-    return members
-  } finally {
-    line.end()
+  using _line = new LiveLine(progress)
+  while (members.some(isRunning)) {
+    await sleep(POLL_MS)
+    const answer = await ask('GET').catch((error: unknown) => {
+      if (error instanceof Fault && performance.now() - Math.max(...heardMs.values()) < ABSENCE_MS) return []
+      throw error
+    })
+    const nowMs = performance.now()
+    members = members.map((member) => {
+      if (!isRunning(member)) return member
+      const { name } = member
+      const now = answer.find((one) => one.name === name) ?? {
+        ...member,
+        problem: `${name} does not answer`,
+      }
+      if (now.problem !== undefined) return nowMs - heardMs.get(name)! < ABSENCE_MS ? member : now
+      heardMs.set(name, nowMs)
+      return now.compaction ? now : { ...now, problem: `${name} has restarted, and has lost the outcome` }
+    })
+    if (process.stderr.isTTY || nowMs - printed.atMs < PRINT_MS || ['', printed.text].includes(progress()))
+      continue
+    printed = { atMs: nowMs, text: progress() }
+    process.stderr.write(`${printed.text}\n`)
   }
+  return members
 }
 
 async function printOutcome(before: Members, after: Members, isComplete: boolean): Promise<void> {

@@ -2,12 +2,13 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask } from '../remote/http.js'
 import { keyPath, reportWrite } from '../remote/keys.js'
-import { hasKey } from '../remote/other-kind.js'
+import { checkKindOfKey } from '../remote/other-kind.js'
 import { printError } from '../terminal.js'
 
 /** `rotunda delete BUCKET KEY`. */
 export async function remove({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key] = operands as [string, string]
+  const hasAtomic = await checkKindOfKey(bucket, key, settings, 'delete')
   const answer = await ask(settings.url, {
     method: 'DELETE',
     path: keyPath('kv', bucket, key, settings.key64),
@@ -16,7 +17,7 @@ export async function remove({ settings, operands }: Invocation): Promise<number
     timeoutMs: settings.timeout,
   })
   await reportWrite(answer, settings, `Deleted ${shownKey(bucket, key)}.`)
-  if (settings.context === undefined && (await hasKey('atomic', bucket, key, settings)))
+  if (hasAtomic)
     printError(`the atomic key ${shownKey(bucket, key)} is still there: "rotunda atomic delete" deletes it`)
   return 0
 }

@@ -65,6 +65,6 @@ async function printValue(answer: HttpResponse): Promise<void> {
 function severalVersions(versions: readonly unknown[], name: string): string {
   return (
     `${name} has ${versions.length} siblings: see them with --versions, ` +
-    'then put the merged value with --context, or another one with --replace'
+    'then put the merged value with --context, or without it to replace them all'
   )
 }

@@ -5,10 +5,11 @@ import { hostName } from '../../common/core-names.js'
 import { bytesText } from '../../common/encoding/bytes-text.js'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/status/cluster-json.js'
 import { forecastText, lastCopyText } from '../../common/status/loss-forecast.js'
-import { Fault, UsageError } from '../../config/errors.js'
+import { joinNames, STRANDED_REMEDY } from '../../common/status/wording.js'
+import { Fault, ignoreFault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { isAway, isUp, joinNames, urlOf } from '../../diagnostics/members.js'
+import { isAway, isUp, urlOf } from '../../diagnostics/members.js'
 import { lossText, majorityRiskText, wayBackText } from '../../diagnostics/storage/losses.js'
 import { ask, errorBody, type HttpRequest, json, postJson, refusal } from '../remote/http.js'
 import { isFromMember } from '../remote/member-routes.js'
@@ -26,6 +27,8 @@ export interface Changed {
 
 /** These changes need not wait for a move that stands still. */
 const HELP_A_STALL = ['weight', 'zone', 'copies']
+
+const ENDS_HOST = ['leave', 'remove', 'replace']
 
 const DONE: Readonly<Record<string, string>> = {
   leave: 'is leaving: its partitions are transferred to other members, and then it stops',
@@ -52,13 +55,12 @@ export async function record(
   wanted: object,
   told: (changed: Changed) => string,
 ): Promise<number> {
-  const { url, timeout: timeoutMs } = settings
+  const { url, basis, timeout: timeoutMs } = settings
   const force = settings.force || settings.forceFit || undefined
-  const send = (more = {}) => postJson(url, `/v1/cluster/${kind}`, { ...wanted, force, ...more }, timeoutMs)
-  const post = async () => {
-    const first = await send()
-    return settings.loseData && errorBody(first)?.reason === 'last-copy' ? send({ loseData: true }) : first
-  }
+  const consent = { force, loseData: settings.loseData || undefined, oneCopy: settings.oneCopy || undefined }
+  const keysAdvice =
+    ENDS_HOST.includes(kind) && !settings.cancel ? await adviceOnKeys(settings, operands[0]!) : undefined
+  const post = () => postJson(url, `/v1/cluster/${kind}`, { ...wanted, ...consent, basis }, timeoutMs)
   let answer = await post()
   while (errorBody(answer)?.reason === 'still-moving') {
     if (!settings.wait)
@@ -71,11 +73,9 @@ export async function record(
     await sleep(POLL_MS)
     answer = await post()
   }
-  // The refusal ends with a command, and the node has not been told of this flag yet.
-  if (settings.loseData && errorBody(answer)?.reason === 'needs-force')
-    throw new Fault(`${refusal(answer, url).message} --lose-data`)
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
+  if (keysAdvice !== undefined) printError(keysAdvice)
   if (changed.loss !== undefined && changed.loss.partitions > 0) {
     const name = operands[0]!
     const text = `${lossText({ name, ...changed.loss })}. ${wayBackText(name)}`
@@ -90,13 +90,32 @@ export async function record(
   return 0
 }
 
+/** Only for hosts that have the key of the cluster's CA. A place that is only reserved has no host. */
+async function adviceOnKeys(settings: Invocation['settings'], named: string): Promise<string | undefined> {
+  const { condition, members = [] } = (await statusOf(settings)) ?? {}
+  const isNamed = ({ id, name }: MemberJson) => named.split(',').some((one) => one === id || one === name)
+  if (!condition?.hasClusterCa || !members.some((one) => isNamed(one) && one.address !== '')) return undefined
+  return 'a host that goes loses its two tokens, but keeps the secret and the key of the CA: unless you erase its disk, then run "rotunda rotate"'
+}
+
 function movingText(moving: number): string {
   if (moving === 0) return 'No partition moves.'
   return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} moving to other owners; "rotunda status" shows the progress.`
 }
 
-export const leave = (invocation: Invocation): Promise<number> =>
-  change('leave', invocation, invocation.settings.cancel ? { cancel: true } : {})
+export async function leave(invocation: Invocation): Promise<number> {
+  const { settings, operands } = invocation
+  if (settings.cancel) return change('leave', invocation, { cancel: true })
+  // The change explains a failure better.
+  const plan = await askPlan(settings, { change: 'leave', member: operands[0] }).catch(ignoreFault)
+  if (!(plan instanceof Error)) warnOfStrings(plan)
+  return change('leave', invocation, {})
+}
+
+function warnOfStrings(plan: PlanJson | undefined): void {
+  const found = plan?.warnings?.find(({ remedy }) => remedy === STRANDED_REMEDY)
+  if (found !== undefined) printError(`warning: afterwards, ${found.problem}. ${found.remedy}`)
+}
 
 export async function removeMember(invocation: Invocation): Promise<number> {
   await planRemoval(invocation, { change: 'remove' })
@@ -117,7 +136,7 @@ export async function askPlan(
 }
 
 /**
- * Says what the flags give up. Throws Fault for a loss without --lose-data, since a node of 0.10.0 would not refuse it.
+ * Says what the flags give up. Throws Fault for a loss without --lose-data.
  * Without --force, the node's refusal says what atomic keys would lose.
  */
 async function planRemoval(
@@ -126,14 +145,8 @@ async function planRemoval(
 ): Promise<PlanJson | undefined> {
   const member = operands[0]!
   const plan = await askPlan(settings, { ...query, member })
-  if (plan instanceof Error) {
-    // A node of 0.10.0 removes a member that is leaving, but refuses to plan that.
-    if (query.change === 'remove' && !settings.loseData && plan.message.includes('is leaving already'))
-      throw new Fault(
-        `${member} is leaving, so a node of 0.10.0 cannot tell whether it has a last copy. Nothing was changed. Ask a later node, or accept a loss with --lose-data`,
-      )
-    return undefined
-  }
+  if (plan instanceof Error) return undefined
+  warnOfStrings(plan)
   if (settings.force && plan.majorityLoss?.joining === false)
     printError(`warning: ${majorityRiskText(member, plan.majorityLoss)}`)
   if (plan.loss === undefined) return plan
@@ -164,7 +177,7 @@ export async function replaceMember(invocation: Invocation): Promise<number> {
   const [member, by] = invocation.operands as [string, string]
   const plan = await planRemoval(invocation, { change: 'replace', by })
   const start = (await statusOf(invocation.settings))?.condition?.hasClusterCa
-    ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}. End the old host's tokens with "rotunda token revoke": admin-${member} and status-${member}`
+    ? `run "rotunda invite", and the command that it prints on the new host, with --name ${by}`
     : `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory, and add the settings of the other members`
   // The new node does not run yet, so its room cannot be checked.
   const bytes = plan?.members.find(({ name }) => name === by)?.receivesBytes

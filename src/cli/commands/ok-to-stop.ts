@@ -1,23 +1,12 @@
 /** `rotunda ok-to-stop`: asks whether the cluster can do without some members now. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RotundaError } from '../../common/errors.js'
-import type { RingJson, StopVerdictJson } from '../../common/status/cluster-json.js'
+import type { StopVerdictJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
-import { currentMembers, joinNames } from '../../diagnostics/members.js'
-import { judgeStop, type StopRequest } from '../../diagnostics/quorums/ok-to-stop.js'
-import { SPEAKS } from '../../wire/versions.js'
+import type { StopRequest } from '../../diagnostics/quorums/ok-to-stop.js'
 import { chooseUrl } from '../remote/choose-url.js'
-import {
-  ask,
-  errorBody,
-  type HttpRequest,
-  type HttpResponse,
-  json,
-  refusal,
-  withAdvice,
-} from '../remote/http.js'
-import { MemberRoutes, view } from '../remote/member-routes.js'
+import { ask, errorBody, type HttpRequest, type HttpResponse, json, refusal } from '../remote/http.js'
 import { supportedCluster } from '../remote/supported-cluster.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
@@ -76,16 +65,13 @@ async function verdictOf(
   const before = supportedCluster(await get('/v1/cluster'), url)
   const answer = await get('/v1/cluster/ok-to-stop', { query })
   // A node that had not joined yet has told nothing of the members' releases.
-  const cluster = before.waitsFor == null ? before : supportedCluster(await get('/v1/cluster'), url)
+  if (before.waitsFor != null) supportedCluster(await get('/v1/cluster'), url)
   const status = errorBody(answer)?.code === 'NOT_OK_TO_STOP' ? 200 : answer.status
   const { okToStop, members, reasons, waitingHelps, warnings } = json<StopVerdictJson>(
     { ...answer, status },
     url,
     ['okToStop'],
   )
-  // During an upgrade, an older node may have answered. It may know fewer faults than this release, so both must say yes.
-  if (okToStop && currentMembers(cluster.members).some(({ speaks }) => speaks.wire[1] < SPEAKS.wire.max))
-    return judgeHere(request, url, timeoutMs)
   return { okToStop, members, reasons, waitingHelps, warnings }
 }
 
@@ -99,21 +85,4 @@ async function askUntil(untilMs: number, url: URL, request: HttpRequest): Promis
     } catch (error) {
       if (!(error instanceof Fault) || performance.now() >= untilMs) throw error
     }
-}
-
-/** This release's checks, without those for buckets and pending owners, which only a node knows. */
-async function judgeHere(request: StopRequest, url: URL, timeoutMs: number | undefined) {
-  const own = (await view(url, undefined, timeoutMs))!
-  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/ring', timeoutMs })
-  const ring = json<RingJson>(answer, url, ['members', 'partitions'])
-  const lists = ring.partitions.map((owners) => [owners.map((index) => ring.members[index]!.id)])
-  const routes = new MemberRoutes(url)
-  const askMember = async (id: string | undefined) => {
-    // A node passes on only the fields that it knows, so the member's own address comes first.
-    const [best] = await routes.to(own.cluster.members.find((member) => member.id === id)!)
-    return view(best, id, timeoutMs)
-  }
-  return judgeStop(request, own, lists, askMember).catch((error: unknown) => {
-    throw error instanceof RotundaError ? new Fault(withAdvice(error)) : error
-  })
 }

@@ -6,10 +6,7 @@ import { shownKey } from '../../io/plain-json.js'
 import { whyUnreadable } from '../../io/text-file.js'
 import { ask } from '../remote/http.js'
 import { keyPath, reportWrite } from '../remote/keys.js'
-import { printError } from '../terminal.js'
-
-/** The put has succeeded by then, so a slow read must not hold up the command. */
-const SIBLINGS_CHECK_MS = 2_000
+import { checkKindOfKey } from '../remote/other-kind.js'
 
 /** `rotunda put BUCKET KEY [VALUE]`: stores the argument, a file or standard input. */
 export async function put({ settings, operands }: Invocation): Promise<number> {
@@ -19,15 +16,16 @@ export async function put({ settings, operands }: Invocation): Promise<number> {
   }
   const body = await valueBytes(argument, settings.file)
   const meta = settings.meta.map(([name, value]) => [`Rotunda-Meta-${name}`, value] as const)
-  const path = keyPath('kv', bucket, key, settings.key64)
+  const replaces = settings.replaceValue ?? settings.context === undefined
+  await checkKindOfKey(bucket, key, settings, 'replace')
   const answer = await ask(settings.url, {
     method: 'PUT',
-    path,
+    path: keyPath('kv', bucket, key, settings.key64),
     query: {
       w: settings.w,
       ttl: settings.ttl?.toString(),
       timeout: settings.timeout?.toString(),
-      replace: settings.replaceValue ? 'true' : undefined,
+      replace: replaces ? 'true' : undefined,
     },
     headers: {
       'Content-Type': settings.contentType,
@@ -39,13 +37,6 @@ export async function put({ settings, operands }: Invocation): Promise<number> {
     timeoutMs: settings.timeout,
   })
   await reportWrite(answer, settings, `Stored ${body.length} bytes at ${shownKey(bucket, key)}.`)
-  if (settings.replaceValue || settings.context !== undefined) return 0
-  // Not `return=body`: it needs the read scope, and its context would cover values that the user has not seen.
-  const read = await ask(settings.url, { method: 'HEAD', path, withinMs: SIBLINGS_CHECK_MS }).catch(() => {})
-  if (read?.status === 300)
-    printError(
-      `warning: ${shownKey(bucket, key)} now has siblings: this put replaced nothing, and reads without a merge fail. To keep only this value, put it again with --replace; "rotunda get" with --versions shows all`,
-    )
   return 0
 }
 

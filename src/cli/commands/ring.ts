@@ -25,9 +25,7 @@ function ringText({ q, ringDigest, members, partitions }: RingJson): string {
   const byOwners = new Map<string, number[]>()
   for (const [partition, indices] of partitions.entries()) {
     const owners = indices.map((index) => members[index]?.name ?? '?').join(' ')
-    const theirs = byOwners.get(owners)
-    if (theirs === undefined) byOwners.set(owners, [partition])
-    else theirs.push(partition)
+    byOwners.getOrInsert(owners, []).push(partition)
   }
   const paragraphs = [...byOwners]
     .sort(([one], [other]) => (one < other ? -1 : 1))
@@ -155,6 +153,9 @@ function planText(plan: PlanJson, member: string): string {
     moves.length > 0 &&
       'BYTES is what is sent. RECEIVES is the disk space that it takes, with keys and after compression.',
     balance(plan),
+    plan.basis !== undefined &&
+      plan.change !== 'join' &&
+      `To make the change only while this plan holds, add: --basis ${plan.basis}`,
   ]
   return lines.filter((line) => line !== false).join('\n')
 }

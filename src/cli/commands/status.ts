@@ -1,10 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCoreName } from '../../common/core-names.js'
 import type { ClusterJson, MemberJson, RingJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { ignoreFault } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks, placement } from '../../diagnostics/cluster/configuration.js'
+import { keysLines } from '../../diagnostics/cluster/keys.js'
 import { away } from '../../diagnostics/cluster/reachability.js'
 import { paceText } from '../../diagnostics/jobs/pace.js'
 import {
@@ -18,7 +20,6 @@ import { stalledJobs } from '../../diagnostics/jobs/stalls.js'
 import { disk, freeSpace, sickMembers, slowDisk, unmeasuredDisk } from '../../diagnostics/load/resources.js'
 import {
   copiesByZone,
-  joinNames,
   partitionsOwned,
   processesByHost,
   sharedAddresses,
@@ -129,7 +130,7 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   ].map(({ problem }) => problem)
   const silent = look.members.filter(({ liveness, report }) => liveness === 'up' && report === undefined)
   if (silent.length > 0) problems.push(unknownLine(silent.map(({ name }) => name)))
-  return [...(isChanging ? diskLines(look) : []), ...problems]
+  return [...(isChanging ? diskLines(look) : []), ...problems, ...keysLines(look)]
 }
 
 function unknownLine(names: readonly string[]): string {

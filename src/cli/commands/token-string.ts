@@ -12,8 +12,6 @@ import { hasToken, tlsOptions } from '../remote/credentials.js'
 import { ask, json } from '../remote/http.js'
 import { printError } from '../terminal.js'
 
-/** A client learns the other members from any that answers. */
-const MOST_ADDRESSES = 5
 /** A new token reaches the node's other processes within a second or so. */
 const TRIES = 10
 const PAUSE_MS = 200
@@ -78,5 +76,5 @@ async function membersAt(url: URL, token: string): Promise<MemberJson[]> {
 function spread(members: readonly MemberJson[]): MemberJson[] {
   const sorted = members.toSorted((one, other) => Number(isAway(one)) - Number(isAway(other)))
   const rank = (member: MemberJson) => sorted.filter(({ zone }) => zone === member.zone).indexOf(member)
-  return sorted.toSorted((one, other) => rank(one) - rank(other)).slice(0, MOST_ADDRESSES)
+  return sorted.toSorted((one, other) => rank(one) - rank(other)).slice(0, limits.connectionStringAddresses)
 }

@@ -79,7 +79,8 @@ function saveToken(path: string, token: string): void {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const why = code === 'EEXIST' ? 'exists already' : `cannot be written (${message.split(',')[0]})`
-    throw new UsageError(`--out: the file ${path} ${why}; no token was made`)
+    const next = code === 'EEXIST' ? '. Remove that file if its token is no longer needed' : ''
+    throw new UsageError(`--out: the file ${path} ${why}; no token was made${next}`)
   }
 }
 

@@ -1,12 +1,13 @@
 /** What belongs to a bucket but not to its keys: properties, indexes and tokens. A copy names what it does not carry. */
 import type { ClusterJson, IndexDefinitionJson } from '../../common/status/cluster-json.js'
+import { typedFields } from '../../common/typed-fields.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { indexLabel } from '../../diagnostics/load/usage.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { covers, parseScope } from '../../protocol/tokens/tokens.js'
 import { shellWord } from '../terminal.js'
-import { hasToken, TOKEN_VARIABLE } from './credentials.js'
+import { curlOptions, hasToken } from './credentials.js'
 import { base64 } from './keys.js'
 import { probe, WITHIN } from './other-kind.js'
 
@@ -55,15 +56,16 @@ export async function indexesOf(
   return answer?.indexes.map((index) => ({ ...index, bucket, atomic }))
 }
 
+/** Gives the bucket exactly these properties. It names all: 0.11.0 resets the others, and later releases keep them. */
 export function propertiesCommand(bucket: string, properties: Properties, url: URL): string {
+  const all = Object.keys(DEFAULTS).map((name) => [name, properties[name as keyof Properties] ?? null])
   const address = `${url.origin}${url.pathname.replace(/\/$/, '')}/v1/buckets/${encodeURIComponent(bucket)}`
-  const token = hasToken() ? ` -H "Authorization: Bearer $${TOKEN_VARIABLE}"` : ''
-  return `curl -X PUT -d '${JSON.stringify(properties)}'${token} ${shellWord(address)}`
+  return `curl -X PUT -d '${JSON.stringify(Object.fromEntries(all))}'${curlOptions()} ${shellWord(address)}`
 }
 
 export function indexNote(index: IndexDefinitionJson): string {
   const flags = `${index.grouped ? ' --grouped' : ''}${index.atomic ? ' --atomic' : ''}`
-  return `the index on ${indexLabel(index)} is not in the export; after the import, run: rotunda index create ${NEW_BUCKET} ${shellWord(index.field)}${flags}`
+  return `the index on ${indexLabel(index)} is not in the export; after the import, run: rotunda index create ${NEW_BUCKET} ${shellWord(typedFields(index.field))}${flags}`
 }
 
 /** Names the tokens that reach `bucket` by its name, and not its copy. Without `copy`, its name is not known yet. */

@@ -8,16 +8,19 @@ import { createSecureContext } from 'node:tls'
 import { UsageError } from '../../config/errors.js'
 import { readSettingFile } from '../../config/setting-file.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
+import { pemCertificates } from '../../io/x509.js'
 import { statOf } from '../closed-pipe.js'
-import { printError } from '../terminal.js'
+import { printError, shellWord } from '../terminal.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'
 const MAX_FILE_BYTES = 16 * 1024
 
 let token: string | undefined
+/** The same credentials as options of curl. What only a connection string holds is left for the user to fill in. */
+const forCurl = { ca: '', certificate: '', token: '' }
 
 /** Reads the token from the file, or else the environment. Throws UsageError, which never quotes it. */
-export function useToken(path: string | undefined, ofVariable: string | undefined): void {
+export function useToken(path: string | undefined, ofVariable: string | undefined, isOfString = false): void {
   const text = path === undefined ? ofVariable : readSettingFile('--token-file', path, MAX_FILE_BYTES)
   const found = text?.trim()
   if (found === undefined || (found === '' && path === undefined)) return
@@ -27,6 +30,8 @@ export function useToken(path: string | undefined, ofVariable: string | undefine
     throw new UsageError(`${origin} holds a connection string, which belongs in ROTUNDA_URL`)
   if (!/^[!-~]+$/.test(found)) throw new UsageError(`${origin} must hold one API token and nothing else`)
   token = found
+  const word = path === undefined ? `$${TOKEN_VARIABLE}` : `$(cat ${shellWord(path)})`
+  forCurl.token = ` -H "Authorization: Bearer ${isOfString ? 'TOKEN' : word}"`
   if (path !== undefined && isReadableByAll(path))
     printError(`others may read the token file ${path}; run: chmod 600 ${path}`)
 }
@@ -60,23 +65,36 @@ interface ClientCertificate {
 }
 
 let authorities: string | undefined
+let isCaOfString = false
 let clientCertificate: ClientCertificate | undefined
 
 /** Trusts only the CAs in this file. Throws UsageError if it has no certificate. */
 export function useCa(path: string): void {
   try {
-    const text = readTextFile(path, MAX_PEM_BYTES)
+    const text = pemCertificates(readTextFile(path, MAX_PEM_BYTES)).join('')
     // OpenSSL silently skips what it cannot parse, and would then trust no server.
     new X509Certificate(text)
-    authorities = text
+    useCaText(text)
+    forCurl.ca = ` --cacert ${shellWord(path)}`
   } catch (error) {
     const why = error instanceof TextFileError ? error.message : 'holds no certificate in PEM'
     throw new UsageError(`--ca: the file ${path} ${why}`)
   }
 }
 
+export function useCaText(pem: string): void {
+  authorities = pem
+  isCaOfString = false
+}
+
 export function useCaOfString(pem: string): void {
   authorities = pem
+  isCaOfString = true
+  forCurl.ca = ' --cacert CA_FILE'
+}
+
+export function hasCaOfString(): boolean {
+  return isCaOfString
 }
 
 /** Throws UsageError unless the files hold a certificate and its key. */
@@ -98,6 +116,12 @@ export function useClientCertificate(certPath: string | undefined, keyPath = cer
     throw new UsageError(`--cert ${certPath} and --key ${keyPath} are not a certificate and its key (${why})`)
   }
   clientCertificate = pair
+  forCurl.certificate = ` --cert ${shellWord(certPath)} --key ${shellWord(keyPath)}`
+}
+
+/** For a command that the user is to run: each option with a space before it. It quotes no secret. */
+export function curlOptions(): string {
+  return Object.values(forCurl).join('')
 }
 
 export function tlsOptions(): { readonly ca?: string } & Partial<ClientCertificate> {

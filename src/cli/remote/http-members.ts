@@ -7,6 +7,7 @@ import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
 import type { ClusterJson, LastBackupJson, RingJson } from '../../common/status/cluster-json.js'
 import { Fault, ignoreFault } from '../../config/errors.js'
+import { WIRE_NEEDED } from '../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from './http.js'
 import { MemberRoutes } from './member-routes.js'
 import { supportedCluster } from './supported-cluster.js'
@@ -59,6 +60,15 @@ export class HttpMembers implements Members {
 
   get atomicFloor(): number {
     return this.#cluster.condition?.atomic?.floor ?? 0
+  }
+
+  /** The version that all members use together. */
+  get wire(): number {
+    return this.#cluster.versions.wire
+  }
+
+  get mayHaveTransactions(): boolean {
+    return this.atomicFloor > 0 && this.wire >= WIRE_NEEDED.transactions
   }
 
   get lastBackup(): LastBackupJson | undefined {
@@ -168,8 +178,7 @@ export class HttpMembers implements Members {
 
   #agentOf({ href, protocol }: URL): Agent {
     const Kind = protocol === 'https:' ? SecureAgent : Agent
-    if (!this.#agents.has(href)) this.#agents.set(href, new Kind({ keepAlive: true, maxSockets: 16 }))
-    return this.#agents.get(href)!
+    return this.#agents.getOrInsertComputed(href, () => new Kind({ keepAlive: true, maxSockets: 16 }))
   }
 
   /** Skips replacements that have not joined yet: they have no data and no address. */

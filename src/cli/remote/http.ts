@@ -13,7 +13,8 @@ import type { WrittenState } from '../../common/written.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { printError } from '../terminal.js'
-import { credentials, tlsOptions } from './credentials.js'
+import { credentials, hasCaOfString, hasToken, tlsOptions } from './credentials.js'
+import { whyUnmatched } from './ipv6.js'
 
 export interface HttpRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
@@ -69,6 +70,8 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
         headers: headers(httpRequest),
         agent: httpRequest.agent ?? false,
         ...(httpRequest.onlyCa ? { ca: httpRequest.onlyCa, rejectUnauthorized: true } : tlsOptions()),
+        // A CA that is named is trusted, also without the root above it.
+        ...((httpRequest.onlyCa ?? tlsOptions().ca) && { allowPartialTrustChain: true }),
         ...(core !== undefined && { ALPNProtocols: [coreProtocol(core), 'http/1.1'] }),
         signal,
         lookup,
@@ -172,9 +175,14 @@ export function unreachable(url: URL, error: unknown): string {
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return `the certificate of ${origin} is not trusted here: name the file of its CA with --ca, or in NODE_EXTRA_CA_CERTS`
+      return hasCaOfString()
+        ? `the certificate of ${origin} is not from the CA in the connection string: if the cluster's keys were rotated, make a new string on a member: rotunda token create NAME --scope SCOPES --connection-string`
+        : `the certificate of ${origin} is not trusted here: name the file of its CA with --ca, or in NODE_EXTRA_CA_CERTS`
     case 'ERR_TLS_CERT_ALTNAME_INVALID':
-      return `the certificate of ${origin} is for other names than ${hostname}: use one of them in --url`
+      return (
+        whyUnmatched(hostname) ??
+        `the certificate of ${origin} is for other names than ${hostname}: use one of them in --url`
+      )
     case 'CERT_HAS_EXPIRED':
       return `the certificate of ${origin} has expired: renew it; the node reloads it automatically`
     default:
@@ -202,7 +210,7 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
   UNAUTHENTICATED: 'name a file with a token by --token-file, or set ROTUNDA_TOKEN',
   NOT_FOUND: 'list the members with "rotunda status"',
   QUORUM_UNMET: 'see which nodes are up with "rotunda status"',
-  NOT_READY: 'check the cluster with "rotunda status"',
+  NOT_READY: 'see the log of that node, or ask one that serves with "rotunda status"',
   STORAGE_FULL: 'see which disks are full with "rotunda doctor"',
   OVERLOADED: 'try again in a moment',
   BAD_CONTEXT: 'read the key again and use the context of that answer',
@@ -229,6 +237,8 @@ export function withAdvice(error: AnsweredError): string {
 
 function adviceFor({ code, reason, written }: AnsweredError): string | undefined {
   if (reason !== undefined && Object.hasOwn(ADVICE_BY_REASON, reason)) return ADVICE_BY_REASON[reason]
+  if (code === 'UNAUTHENTICATED' && hasToken())
+    return 'use another token, or make a new one: docs/operate/tokens.md#a-lost-admin-token'
   if (code === 'TIMEOUT' && written !== 'maybe') return 'allow more with --timeout'
   return ADVICE[code as ErrorCode]
 }
@@ -240,7 +250,8 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   if (isOfNoPath(error, url)) return noPath(url)
   const { code, message } = error
   // It has its numbers and its advice, and ends with a command to copy.
-  if (error.reason === 'needs-force' || error.reason === 'last-copy') return new Fault(`${code}: ${message}`)
+  if (['needs-force', 'last-copy', 'one-copy'].includes(`${error.reason}`))
+    return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const isSaid = numbers.length === 0 || (code === 'QUORUM_UNMET' && /\d of \d/.test(message))
   const facts = isSaid ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`

@@ -59,8 +59,7 @@ export class MemberRoutes {
 
   #ownOf(member: Member): Promise<URL | undefined> {
     const name = `${member.id} ${member.address}`
-    if (!this.#own.has(name)) this.#own.set(name, this.#probe(member))
-    return this.#own.get(name)!
+    return this.#own.getOrInsertComputed(name, () => this.#probe(member))
   }
 
   /** A member that was left on a release that is too old counts as not answering. */
@@ -96,7 +95,7 @@ export async function surveyCluster(url: URL, timeoutMs: number | undefined): Pr
 }
 
 /** The view of a member, or of the --url node. Undefined if that member does not answer. */
-export async function view(
+async function view(
   url: URL,
   member: string | undefined,
   timeoutMs: number | undefined,

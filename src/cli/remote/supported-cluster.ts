@@ -4,8 +4,9 @@
  */
 import { isCoreName } from '../../common/core-names.js'
 import type { ClusterJson, MemberJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { Fault } from '../../config/errors.js'
-import { currentMembers, isAway, joinNames } from '../../diagnostics/members.js'
+import { currentMembers, isAway } from '../../diagnostics/members.js'
 import { isUnsupported, OLDEST_LINKED } from '../../wire/versions.js'
 import { type HttpResponse, json } from './http.js'
 

@@ -2,9 +2,10 @@
  * Returns memory to the system after a long rest. Otherwise V8 keeps its peak young generation (32 MiB), and
  * libc keeps what each thread has freed (tens of MiB after scans).
  *
- * A collection between two requests discards their optimized code (io/v8-flags.ts). So a node that only pauses, or
- * serves a few requests, gives back just libc's memory, once after a heavy load. Near a memory limit, memory-pressure.ts
- * collects without waiting.
+ * A collection between two requests discards their optimized code (io/v8-flags.ts). So a node that works or only pauses
+ * gives back just libc's memory: at each poll under load, and once after a heavy one. Memtables and the row cache's
+ * segments are freed in many arenas, which would each keep their peak. Near a memory limit, memory-pressure.ts collects
+ * without waiting.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -63,7 +64,8 @@ export class IdleMemory {
     const hasWorked = usedMs - this.#restedMs >= WORKED_MS
     if (hasWorked && share >= IDLE_SHARE) this.#isFresh = false
     if (share >= IDLE_SHARE) this.#isCollected = false
-    if (this.#wasHeavy && share < LIGHT_SHARE) this.#release()
+    if (share >= LIGHT_SHARE) this.#ports.release()
+    else if (this.#wasHeavy) this.#release()
     if (share >= IDLE_SHARE) return
     if (this.#isCollected) {
       this.#isCollected = false

@@ -3,8 +3,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ComposedNode, composeNode, endAudit } from '../../assembly/compose.js'
 import type { CoreProcesses } from '../../assembly/core-processes.js'
-import { markAsClone, namingDirectory } from '../../assembly/data-directory.js'
-import { finishFirstStart, readFirstStart, withFirstStart } from '../../assembly/first-start.js'
+import { hasData, markAsClone, namingDirectory } from '../../assembly/data-directory.js'
+import {
+  finishFirstStart,
+  placeRefused,
+  readFirstStart,
+  withFirstStart,
+  writeFirstStart,
+} from '../../assembly/first-start.js'
 import { checkPeerListen, listen } from '../../assembly/listen.js'
 import type { SettingsFile } from '../../assembly/next-start.js'
 import { setAside } from '../../assembly/storage.js'
@@ -43,6 +49,7 @@ interface Run {
  */
 export async function runNode(run: Run): Promise<'asked' | 'left'> {
   const { config, log } = run
+  await beginAnew(run)
   const end = await runOnce(run)
   if (end === 'asked') return end
   switch (end.kind) {
@@ -55,9 +62,17 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
       if (config.core !== undefined) throw new Fault(end.message)
       throw new Fault(markAsClone(config.dataDirectory, end.message))
     case 'fault':
+      if (end.isRefusal && (config.place ?? readFirstStart(config)?.place))
+        throw placeRefused(config, end.message)
+      throw new Fault(end.message)
     case 'stuck':
       throw new Fault(end.message)
     case 'superseded': {
+      // The flag was for this directory. It would give the next one the place of this machine's successor.
+      if (config.place?.of === config.name)
+        throw new UsageError(
+          `${end.message} Start it without --replace, which counts for an empty directory only.`,
+        )
       // The workers go first: if the process ends in between, its next start finds the rest.
       if (end.withWorkers) await run.cores?.setAside(end.unmerged)
       const directory = await setAside(config, Date.now(), end.unmerged)
@@ -76,6 +91,18 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
     default:
       return end.kind satisfies never
   }
+}
+
+/** Sets aside the directories of a former member, if `join` has asked for it. */
+async function beginAnew({ config, cores, log }: Run): Promise<void> {
+  const first = readFirstStart(config)
+  if (!first?.isAnew) return
+  await cores?.setAside(undefined)
+  if (hasData(config.dataDirectory)) {
+    const directory = await setAside(config, Date.now())
+    log.warn('set-aside', { reason: 'This host joins anew.', directory })
+  }
+  writeFirstStart(config, { ...first, isAnew: false })
 }
 
 async function runOnce({

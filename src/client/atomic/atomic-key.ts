@@ -4,7 +4,7 @@ import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../caller.js'
 import type { Deadline } from '../deadline.js'
-import { checkSize, RotundaError } from '../errors.js'
+import { asIndeterminate, checkSize, RotundaError } from '../errors.js'
 import { checkFields, ownKey } from '../options/arguments.js'
 import type { KeyQueue } from '../queue/key-queue.js'
 import type { Update } from '../queue/key-work.js'
@@ -12,7 +12,7 @@ import { isInCheck } from '../queue/running-callbacks.js'
 import type { CallReply, Fields, KeyState, Written } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
-export type AtomicReply = CallReply & { readonly contentType: string }
+export type AtomicReply = CallReply & { readonly contentType: string; readonly outOfTurn?: true }
 
 /** As `limits.atomicValueBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
@@ -37,6 +37,11 @@ export function isWritten({ status }: CallReply): boolean {
   return status === 'written'
 }
 
+function inDoubt(): RotundaError {
+  const message = 'the key has changed, and an unanswered attempt of this write may have succeeded'
+  return new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
+}
+
 export class AtomicKey {
   declare readonly caller: Caller
   declare readonly fields: { readonly bucket: string | Uint8Array; readonly key: string | Uint8Array }
@@ -48,25 +53,54 @@ export class AtomicKey {
     checkFields(this.fields)
   }
 
+  /** The same for a text and its UTF-8. */
+  get id(): string {
+    return queueIdOf(this.fields.bucket, this.fields.key)
+  }
+
+  /** True while a `set`, an update, a transaction or the like of this client has its turn. */
+  get isBeingWritten(): boolean {
+    return this.caller.isQueued(`write${this.id}`)
+  }
+
   read(deadline: Deadline): Promise<AtomicReply> {
     return this.ask('atomic.get', {}, deadline)
   }
 
-  /** A conditional write: a replace of `version`, or without one a create. `content` has value, content type and expiry. */
+  /**
+   * A conditional write: a replace of `version`, or without one a create. `content` has value, content type and expiry.
+   * With the `operation` and `age` of an earlier call's write, it is a retry of that.
+   */
   async write(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
     checkAtomicSize(content.value as Uint8Array | undefined)
-    const fields = { operation: this.caller.operation(), ...content }
-    return await (version === undefined
-      ? this.ask('atomic.create', fields, deadline)
-      : this.ask('atomic.replace', { version, ...fields }, deadline))
+    const { age, operation = this.caller.operation(), ...rest } = content
+    const fields = { operation, ...rest }
+    const sent =
+      version === undefined
+        ? this.#create(fields, age as number | undefined, deadline)
+        : this.ask('atomic.replace', { version, ...fields }, deadline)
+    if (age === undefined) return await sent
+    const reply = await sent.catch((error) => Promise.reject(asIndeterminate(error)))
+    if (reply.forgotten) throw inDoubt()
+    return reply
   }
 
-  /** For loops. The refusal of a repeated create does not prove that its first attempt failed, so they must not write again. */
+  /**
+   * A missing key refuses an attempt that it has voided while it had a value (protocol/atomic/creates.ts). No attempt has
+   * counted then, so the create goes on with a greater age.
+   */
+  async #create(fields: Fields, age: number | undefined, deadline: Deadline): Promise<AtomicReply> {
+    const reply = await this.ask('atomic.create', age === undefined ? fields : { age, ...fields }, deadline)
+    if (reply.forgotten) throw inDoubt()
+    if (reply.version !== undefined || reply.isInDoubt) return reply
+    return this.#create(fields, 2 * (age ?? 0) + 1_000, deadline)
+  }
+
+  /** For loops, which may write again only after a certain refusal. */
   async writeOnce(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
     const reply = await this.write(version, content, deadline)
-    if (version !== undefined || !reply.isRepeat) return reply
-    const message = 'the key is there now, and an unanswered attempt of this call may have created it'
-    throw new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
+    if (reply.isInDoubt && !isWritten(reply)) throw inDoubt()
+    return reply
   }
 
   delete(version: number, deadline: Deadline): Promise<AtomicReply> {
@@ -108,8 +142,15 @@ export class AtomicKey {
     return queue.isIdle ? queue.track(request()) : this.#queued(queue, 'get', deadline, request)
   }
 
+  /** Waits as `inOrder` does, and for the requests that are under way. For a request that may go to another node than those. */
+  async afterEarlier(deadline: Deadline): Promise<void> {
+    const queue = this.#queueOf('write')
+    await this.inOrder(deadline, async () => {})
+    await queue.readsEnded(deadline)
+  }
+
   #queueOf(line: string): KeyQueue {
-    return this.caller.queueOf(line + queueIdOf(this.fields.bucket, this.fields.key))
+    return this.caller.queueOf(line + this.id)
   }
 
   async #queued<Result>(

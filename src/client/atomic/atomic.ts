@@ -6,7 +6,7 @@ import type { Caller } from '../caller.js'
 import type { Closing } from '../closing.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { asIndeterminate, RotundaError } from '../errors.js'
+import { asIndeterminate, RotundaError, repeatableAs } from '../errors.js'
 import {
   type ClearOptions,
   checkClear,
@@ -15,13 +15,13 @@ import {
   type MaybeUnreadable,
   readMany,
 } from '../many-keys/bulk.js'
+import type { FieldPath, FieldPaths, TermAt, TermsAt } from '../many-keys/conditions.js'
 import {
-  type FieldPath,
+  type FieldsIndex,
   type Index,
   type Indexable,
   type IndexOptions,
   openIndex,
-  type TermAt,
 } from '../many-keys/indexes.js'
 import {
   type CountOptions,
@@ -31,15 +31,23 @@ import {
   type Page,
   type PageOptions,
 } from '../many-keys/listing.js'
+import {
+  type Migratable,
+  type Migrated,
+  type MigrateOptions,
+  migrateKeys,
+  unedited,
+} from '../many-keys/migrate.js'
+import { type MirrorSource, SOURCE } from '../mirror-source.js'
 import { badArgument } from '../options/arguments.js'
-import type { CallOptions } from '../options/call-options.js'
+import type { CallOptions, RepeatOptions } from '../options/call-options.js'
 import { checkOptions, TAKES } from '../options/option-check.js'
 import { asCheck } from '../queue/running-callbacks.js'
 import type { Writable } from '../schemas/types.js'
 import type { Skip, Skipped, Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields, KeyState } from '../transport/target.js'
-import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from '../value-coder.js'
+import { ValueCoder, type ValueOptions } from '../value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from '../watch/mirror.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
 import { AtomicKey, type AtomicReply, isWritten, type Versioned, versionIn } from './atomic-key.js'
@@ -131,6 +139,7 @@ export class AtomicKeys<Value, Input = never> {
         'get',
         'getMany',
         'clear',
+        'migrate',
         'create',
         'replace',
         'delete',
@@ -151,6 +160,17 @@ export class AtomicKeys<Value, Input = never> {
     this.#caller = caller
     this.#name = name
     this.#coder = new ValueCoder(caller, name, options)
+  }
+
+  /** @internal For transactions. Throws a TypeError for anything but an atomic bucket of this client. */
+  static partsOf(bucket: unknown, caller: Caller): { name: Key; coder: ValueCoder<unknown> } {
+    if (!(bucket instanceof AtomicKeys))
+      throw badArgument(
+        'a transaction takes a bucket of db.atomic(name) first, and no plain keys or documents',
+      )
+    if (bucket.#caller !== caller)
+      throw badArgument('this bucket belongs to another client than the transaction')
+    return { name: bucket.#name, coder: bucket.#coder }
   }
 
   /** Shows every write that has finished before this call, through whichever client. */
@@ -246,17 +266,17 @@ export class AtomicKeys<Value, Input = never> {
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input>>,
-    options?: AtomicWriteOptions & NormalizeOptions,
+    options?: AtomicWriteOptions & { readonly operation?: undefined },
   ): Promise<AtomicUpdated<Value>>
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input> | Skip>,
-    options?: AtomicWriteOptions & NormalizeOptions,
+    options?: AtomicWriteOptions & RepeatOptions,
   ): Promise<AtomicUpdated<Value> | Skipped<Value>>
   async update(
     key: Key,
     change: Updater<Value, unknown>,
-    options: AtomicWriteOptions & NormalizeOptions = {},
+    options: AtomicWriteOptions & RepeatOptions = {},
   ): Promise<AtomicUpdated<Value> | Skipped<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkOptions(TAKES.atomic.update, options)
@@ -264,12 +284,27 @@ export class AtomicKeys<Value, Input = never> {
       const call = {
         change,
         deadline,
+        operation: options.operation,
         ttl: ttlField(options.ttlMs),
-        normalize: namedFields(options, this.#coder.schema),
       }
       const update = new AtomicUpdate(it, this.#coder, call)
       return update.resultOf(it.update(update, deadline))
     })
+  }
+
+  /** As `migrate` of a plain bucket. A key that it writes gets a new version. */
+  migrate(options: MigrateOptions = {}): Promise<Migrated> {
+    const bucket: Migratable = {
+      takes: TAKES.atomic.migrate,
+      hasSchema: !!this.#coder.schema,
+      keys: (range) => this.keys(range),
+      update: (key, migration, each) =>
+        this.#call(key, each, (it, deadline) => {
+          const update = new AtomicUpdate(it, this.#coder, { change: unedited, migration, deadline })
+          return update.resultOf(it.update(update, deadline))
+        }),
+    }
+    return migrateKeys(this.#caller, bucket, options)
   }
 
   /** Deletes the key and resolves with what it held. Of any number of callers, one finds it. */
@@ -322,14 +357,23 @@ export class AtomicKeys<Value, Input = never> {
     deadline: Deadline,
   ): Promise<AtomicValue<number>> {
     const change = (count: unknown = 0) => {
-      if (typeof count === 'number' && Number.isSafeInteger(count + by)) return count + by
-      const message = 'the value is no integer, or the sum is beyond 2^53; nothing was written'
+      if (typeof count === 'number' && Math.abs(count + by) <= Number.MAX_SAFE_INTEGER) return count + by
+      const message = 'the value is no number, or the sum is beyond 2^53; nothing was written'
       throw new RotundaError({ code: 'WRONG_TYPE', message })
     }
-    const update = new AtomicUpdate(it, this.#coder, { change, deadline, firstTtl: ttlField(ttlMs) })
+    const update = new AtomicUpdate(it, this.#coder, {
+      change,
+      increments: true,
+      deadline,
+      firstTtl: ttlField(ttlMs),
+    })
     // It has no function of the program. A read that passed it would also pass the sets behind it.
     update.letsPass = false
-    return (await update.resultOf(this.#checking(() => it.update(update, deadline)))) as AtomicValue<number>
+    const counted = update.resultOf(this.#checking(() => it.update(update, deadline)))
+    // An increment takes no operation.
+    return (await counted.catch((error) =>
+      Promise.reject(repeatableAs(undefined, error)),
+    )) as AtomicValue<number>
   }
 
   /**
@@ -421,7 +465,14 @@ export class AtomicKeys<Value, Input = never> {
     }
     // A key that is no text goes to `onError`.
     await closing
-      .awaits(forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove))
+      .awaits(
+        forMany(
+          this.#caller,
+          rest,
+          this.keys({ ...rest, ...(prefix && { prefix }), onError: remove }),
+          remove,
+        ),
+      )
       .catch((error) => Promise.reject(deleted > 0 ? asIndeterminate(error) : error))
     return deleted
   }
@@ -432,9 +483,20 @@ export class AtomicKeys<Value, Input = never> {
     field: Path,
     options?: IndexOptions,
   ): Index<Of, TermAt<Of, Path>>
-  index(field: string, options?: IndexOptions): unknown {
+  /** The index on up to four fields, such as `['city', 'status', 'placedAt']`. */
+  index<Of, const Paths extends FieldPaths<Of>>(
+    this: Indexable<Of>,
+    fields: Paths,
+    options?: IndexOptions,
+  ): FieldsIndex<Of, TermsAt<Of, Paths>>
+  index(field: unknown, options?: IndexOptions): unknown {
     checkOptions(TAKES.atomic.index, options ?? {})
     return openIndex(this.#caller, this.#listable(), field, options)
+  }
+
+  /** @internal */
+  [SOURCE](): MirrorSource {
+    return { ...this.#listable(), caller: this.#caller }
   }
 
   #listing(): Listing<Value> {

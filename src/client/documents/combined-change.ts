@@ -14,7 +14,7 @@
  * where one of its parts would have been refused.
  */
 import { isRemoval } from '../../common/values/removals.js'
-import { jsonText } from '../codecs.js'
+import { jsonText, parseJson } from '../codecs.js'
 import { canonicalText } from '../merges.js'
 import { isObject, OPERATORS, type Operator } from './document-change.js'
 
@@ -48,7 +48,7 @@ export function combine(texts: readonly string[]): { text: string; count: number
   const end = texts.findIndex((text) => {
     chars += text.length
     if (chars > MAX_COMBINED_CHARS) return true
-    const change = JSON.parse(text)
+    const change = parseJson(text) as Partial<Record<Operator, object>>
     return !OPERATORS.every((operator) => !change[operator] || takeFields(root, operator, change[operator]))
   })
   // A part of the change that did not fit is in `root`, so begin again without it.

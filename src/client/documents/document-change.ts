@@ -1,5 +1,8 @@
 /** A change of a document: its operators, and their types. */
+import { isFields } from '../../common/values/realms.js'
+import { RotundaError } from '../errors.js'
 import { badArgument } from '../options/arguments.js'
+import type { Primitive } from '../schemas/types.js'
 
 /** Where a document has no type, an operator may name any field. */
 interface AnyFields<Leaf> {
@@ -14,10 +17,12 @@ type JsonHasNoSuchValue = {
   readonly 'store a string or a number instead': never
 }
 
-/** A type as a document can hold it: no value fits where it has a Date, bigint, Map, Set or bytes. */
-export type Json<Value> = Value extends NotJson
-  ? JsonHasNoSuchValue
-  : Value extends string | number | boolean
+/** A type as a document can hold it: no value fits where it has a Date, Map, Set or bytes, or a bigint that cannot be a number. */
+export type Json<Value, Union = Value> = Value extends NotJson
+  ? [Value, number] extends [bigint, Union]
+    ? Value
+    : JsonHasNoSuchValue
+  : Value extends Primitive
     ? Value
     : Value extends readonly (infer Member)[]
       ? Value extends unknown[]
@@ -28,7 +33,7 @@ export type Json<Value> = Value extends NotJson
         : Value
 
 /** A JSON merge patch (RFC 7396) of a value: objects are patched field by field, and `null` removes a field. */
-export type MergePatch<Value> = Value extends NotJson | JsonHasNoSuchValue
+export type MergePatch<Value> = Value extends Primitive | NotJson | JsonHasNoSuchValue
   ? Value
   : Value extends readonly (infer Member)[]
     ? readonly Member[]
@@ -41,7 +46,7 @@ export type Increments<Value> = unknown extends Value
   ? number | AnyFields<number>
   : Value extends number
     ? number
-    : Value extends readonly unknown[] | NotJson
+    : Value extends Primitive | readonly unknown[] | NotJson
       ? never
       : Value extends object
         ? { readonly [Field in keyof Value]?: Increments<Value[Field]> | undefined }
@@ -52,9 +57,11 @@ export type Members<Value> = unknown extends Value
   ? readonly unknown[] | AnyFields<readonly unknown[]>
   : Value extends readonly (infer Member)[]
     ? readonly Member[]
-    : Value extends object
-      ? { readonly [Field in keyof Value]?: Members<Value[Field]> | undefined }
-      : never
+    : Value extends Primitive | NotJson
+      ? never
+      : Value extends object
+        ? { readonly [Field in keyof Value]?: Members<Value[Field]> | undefined }
+        : never
 
 /** Each operator mirrors the document, down to the fields that it changes. They are applied in this order. */
 export interface Change<Document> {
@@ -86,4 +93,29 @@ export function checkOperators(change: unknown): void {
     if (fields !== undefined && !isObject(fields))
       throw badArgument(`${name} takes an object that mirrors the document`)
   }
+}
+
+/** One field that an operator changes. */
+export interface Operand {
+  readonly operator: Operator
+  readonly path: readonly string[]
+  /** An object only in `replace`, or if it is empty. */
+  readonly argument: unknown
+}
+
+/** In the order in which they are applied. Throws BAD_PARAM, as a node would. */
+export function operandsOf(change: Partial<Record<Operator, unknown>>): Operand[] {
+  const below = (operator: Operator, mirror: unknown, above: readonly string[]): Operand[] =>
+    Object.entries(mirror ?? {}).flatMap(([name, argument]) => {
+      const path = [...above, name]
+      if (argument === undefined) return []
+      const inner = operator !== 'replace' && isFields(argument) ? below(operator, argument, path) : []
+      if (inner.length > 0) return inner
+      const fits = operator === 'increment' ? typeof argument === 'number' : Array.isArray(argument)
+      if (fits || operator === 'replace' || operator === 'set' || isFields(argument))
+        return [{ operator, path, argument }]
+      const message = `${operator} takes ${operator === 'increment' ? 'a number' : 'an array'} for ${path.join('.')}; nothing was written`
+      throw new RotundaError({ code: 'BAD_PARAM', message })
+    })
+  return OPERATORS.flatMap((operator) => below(operator, change[operator], []))
 }

@@ -1,62 +1,61 @@
 /** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
 
-import { STRING_OR_NUMBER } from '../../common/encoding/json-scan.js'
 import { decoder } from '../../common/encoding/msgpack.js'
 import { arrayEdit } from '../../common/values/array-edit.js'
 import { jsonHash } from '../../common/values/json-hash.js'
-import { jsonText } from '../codecs.js'
-import { CodecError } from '../errors.js'
+import { jsonText, parseJson } from '../codecs.js'
 import { canonicalText } from '../merges.js'
-import { isSame } from '../schemas/trees.js'
+import type { Draft } from '../queue/key-work.js'
+import { isSame, isWithin, partAt, withPart } from '../schemas/trees.js'
 import { isObject } from './document-change.js'
 
 type Fields = Record<string, unknown>
 
 /**
- * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would
- * send an integer that JavaScript has read as its neighbour. `isBrief` leaves out what the node can do without.
+ * The change that leads from one JSON to the other. Undefined unless both are objects.
+ * `isBrief` leaves out what the node can do without.
  */
 export function updateText(
   fromBytes: Uint8Array | undefined,
   toBytes: Uint8Array,
   read: Fields,
   isBrief = false,
+  counts: Draft['counts'] = undefined,
 ): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
-  const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
-  if (!isObject(from) || !isObject(to)) return undefined
+  const [from, made] = [parseJson(stored), parseJson(decoder.decode(toBytes))]
+  if (!isObject(from) || !isObject(made)) return undefined
+  const { to, defaults, increment } = withIncrements(from, made, read.defaults, counts)
   const [first = ''] = Object.keys(from)
   dropEqualFields(from, to)
   if (isBrief) shorten(from, to, read.digest as string | undefined)
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
   if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
-  return unrounded(jsonText({ update: { from, to, ...read } }), stored, fromBytes)
+  return jsonText({ update: { from, to, ...read, defaults }, increment })
 }
 
-/** An update with a digest that replaces all versions. Undefined for a value that is no object. Throws as `updateText`. */
-export function wholeUpdateText(
-  versions: readonly { readonly value: Uint8Array }[],
-  toBytes: Uint8Array,
-  read: Fields,
-): string | undefined {
-  const json = decoder.decode(toBytes)
-  if (!json.startsWith('{')) return undefined
-  const text = `{"replaceAll":${json},"update":${jsonText({ from: {}, to: {}, ...read })}}`
-  for (const { value } of versions) unrounded(text, decoder.decode(value), value)
-  return text
+/** Takes the increments out of an update. As operators they all count, also if its `w` keeps it from being exact. */
+function withIncrements(from: Fields, made: Fields, given: unknown, counts: Draft['counts']) {
+  const all = [...(counts?.values() ?? [])]
+  const sets = all.filter(({ start }) => start === undefined)
+  let [to, defaults, increment]: unknown[] = [made, given]
+  for (const { path, start } of all) {
+    const [old, sum] = [partAt(from, path), partAt(made, path)]
+    const base = old ?? start
+    if (typeof base !== 'number' || typeof sum !== 'number' || base + (sum - base) !== sum) continue
+    if (sum === base || sets.some((set) => isWithin(path, set.path))) continue
+    to = withPart(to, path, base || old)
+    if (old === undefined && (base !== 0 || partAt(defaults, path) !== undefined))
+      defaults = withPart(defaults, path, base || undefined)
+    increment = withPart(increment, path, sum - base)
+  }
+  return { to: to as Fields, defaults, increment }
 }
 
-/** Throws a CodecError if `text` has an integer of `stored` as JavaScript has rounded it. */
-export function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
-  const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
-  const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
-  const rounded = long.find((digits) => sent.has(`${+digits}`))
-  if (rounded === undefined) return text
-  throw new CodecError(
-    `the update would round ${rounded}; store such numbers as strings. Nothing was sent`,
-    fromBytes,
-  )
+/** An update with a digest that replaces all versions. */
+export function wholeUpdateText(toBytes: Uint8Array, read: Fields): string {
+  return `{"replaceAll":${decoder.decode(toBytes)},"update":${jsonText({ from: {}, to: {}, ...read })}}`
 }
 
 /** True if two updates append to or remove from an array, and the node would take both together for a rewrite, which does not merge. */
@@ -77,11 +76,7 @@ export function addUpToRewrite(...steps: (Uint8Array | undefined)[]): boolean {
       arrayEdit(between, made!) !== 'rewrite'
     )
   }
-  return hasRewrite(steps.map((bytes) => bytes && JSON.parse(decoder.decode(bytes))))
-}
-
-function longIntegersIn(json: string): string[] {
-  return /\d{16}/.test(json) ? json.match(STRING_OR_NUMBER)!.filter((one) => /^-?\d{16,}$/.test(one)) : []
+  return hasRewrite(steps.map((bytes) => bytes && parseJson(decoder.decode(bytes))))
 }
 
 /** Goes through objects, and compares arrays whole. True if no field is left in either. */

@@ -39,8 +39,7 @@ export class DocumentWriter<Document> implements KeyWriter {
   }
 
   async set(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
-    const json = decoder.decode(value)
-    const text = json.startsWith('{') ? `{"replaceAll":${json}}` : undefined
+    const text = `{"replaceAll":${decoder.decode(value)}}`
     return (await this.#tryAsChange(key, text, how, deadline)) ?? this.#puts.set(key, value, how, deadline)
   }
 
@@ -57,6 +56,8 @@ export class DocumentWriter<Document> implements KeyWriter {
     const { expiresAt } = draft.expiry
     const how = {
       w,
+      ...base.attempt,
+      ...(base.returns && { return: base.returns }),
       ...(draft.namesExpiry && draft.expiry),
       ...(base.reruns && {
         ordered: true,
@@ -68,19 +69,20 @@ export class DocumentWriter<Document> implements KeyWriter {
     // The node checks that the document is as it was read, so it needs no more than the brief text.
     const forms = digest && base.seen !== undefined && !draft.defaults ? [true] : [false, true]
     for (const isBrief of sibling ? [] : forms) {
-      // The node would compare what `normalize` has stored with a shortened array.
+      // The node would compare what `migrate` has stored with a shortened array.
       const defaults = isBrief && digest ? undefined : draft.defaults
       const text = updateText(
         read?.value,
         draft.value,
         { seen: base.seen, expiresAt, defaults, context: base.life, digest },
         isBrief,
+        draft.counts,
       )
       const written = text !== refused && (await this.#tryAsChange(key, text, how, deadline))
       if (written) return written
       refused = text
     }
-    const whole = digest && wholeUpdateText(base.versions, draft.value, { context: base.life, digest })
+    const whole = digest && wholeUpdateText(draft.value, { context: base.life, digest })
     // With `seen`, a concurrent delete wins over the put.
     const seen = read && { seen: base.seen || 'none' }
     return (
@@ -89,7 +91,7 @@ export class DocumentWriter<Document> implements KeyWriter {
     )
   }
 
-  /** Resolves with undefined if the value must be put: it is no object, or it is beyond the limits of a change. */
+  /** Resolves with undefined if the value must be put: what was read is no object, or it is beyond the limits of a change. */
   async #tryAsChange(
     key: Key,
     text: string | undefined,
@@ -98,23 +100,25 @@ export class DocumentWriter<Document> implements KeyWriter {
   ): Promise<Written | undefined> {
     if (text === undefined) return undefined
     try {
-      return writtenIn(await this.change(key, text, how, deadline))
+      const reply = await this.change(key, text, how, deadline)
+      return { ...writtenIn(reply), ...(how.return !== undefined && { reply }) }
     } catch (error) {
       if (hasCode(error, 'TOO_LARGE') && !error.isIndeterminate) return undefined
       throw error
     }
   }
 
-  /** A change without `operation` is that of an `update`, which the program cannot repeat. */
+  /** An `update` keeps its own unanswered writes, and so comes with the field `age`. */
   async change(key: Key, text: string, given: Fields, deadline: Deadline): Promise<CallReply> {
-    const { isCombined, parts: _, ...how } = given
-    const { unsettled, known, platform } = this.#reader.caller
+    const { isCombined, ...how } = given
+    const { unsettled, platform } = this.#reader.caller
     const id = queueIdOf(this.#reader.name, key)
-    known.delete(id)
-    const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
+    const [name, nowMs] = [
+      'age' in how ? undefined : (how.operation as string | undefined),
+      platform.wallMs(),
+    ]
     const first = name && !isCombined ? unsettled.find(id, name) : undefined
-    // Through a schema, the caller has made the combination anew.
-    const combined = first?.parts && 'parts' in given ? undefined : first?.combined
+    const combined = first?.combined
     const value = encoder.encode(combined ?? text)
     // Sent over WebSocket, a larger one might close the connection with all its other calls.
     checkSize('a change', value.length, MAX_CHANGE_BYTES)
@@ -142,21 +146,20 @@ export class DocumentWriter<Document> implements KeyWriter {
       )
     } catch (error) {
       // An abort does not say whether the change was sent.
-      if ((error as RotundaError | undefined)?.isIndeterminate !== false)
+      if (name && (error as RotundaError | undefined)?.isIndeterminate !== false)
         this.remember(key, text, given, nowMs)
       throw error
     }
   }
 
   /** Keeps what a repeat of this change needs. */
-  remember(key: Key, text: string, { operation, isCombined, create, parts }: Fields, sinceMs: number): void {
+  remember(key: Key, text: string, { operation, isCombined, create }: Fields, sinceMs: number): void {
     if (typeof operation !== 'string') return
     const combined = isCombined ? text : undefined
     this.#reader.caller.unsettled.add(queueIdOf(this.#reader.name, key), operation, {
       sinceMs,
       combined,
       create,
-      parts: parts as readonly Fields[] | undefined,
     })
   }
 }

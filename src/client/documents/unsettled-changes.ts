@@ -1,10 +1,11 @@
 /**
- * The changes of documents whose outcome the client could not learn, kept so that the program can repeat them.
+ * The changes of documents and the updates whose outcome the client could not learn, kept so that the program can repeat them.
  *
  * A repeat tells the node its age, because a document remembers only its latest names. And several calls may have been
  * combined under one name. If each repeated only its own part, the node would apply the first and take the others for
  * its repeats. So the repeat of any of them sends the whole combination again.
  */
+import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 
 export interface UnsettledChange {
@@ -14,19 +15,20 @@ export interface UnsettledChange {
   readonly combined?: string | undefined
   /** The field `create` of a combination's request. */
   readonly create?: unknown
-  /** The changes of a combination through a schema, as their callers gave them. A repeat checks them again. */
-  readonly parts?: readonly Readonly<Record<string, unknown>>[] | undefined
+  /** Of an update (update-attempts.ts): sends its write again, and what that holds. */
+  readonly resend?: (age: number, deadline: Deadline) => Promise<unknown>
+  readonly bytes?: number
 }
 
-/** Ends the name of a combination, so that any client knows that one call's change does not stand for it. */
+/** Ends the name of a combination or an update, so that any client knows that one call does not stand for its write. */
 export const COMBINED = '~combined'
 
-/** The oldest are forgotten beyond this many characters. An entry counts as its texts, and ENTRY_CHARS for itself and each part. */
+/** The oldest are forgotten beyond this many characters. An entry counts as its texts, and ENTRY_CHARS for itself. */
 const MAX_CHARS = 8 * 1024 * 1024
 const ENTRY_CHARS = 256
 
-function sizeOf(id: string, { combined = '', parts = [] }: UnsettledChange): number {
-  return ENTRY_CHARS * (1 + parts.length) + id.length + combined.length
+function sizeOf(id: string, { combined = '', bytes = 0 }: UnsettledChange): number {
+  return ENTRY_CHARS + id.length + combined.length + bytes
 }
 
 export class UnsettledChanges {
@@ -47,6 +49,13 @@ export class UnsettledChanges {
     }
   }
 
+  replace(document: string, operation: string, change: UnsettledChange): void {
+    const id = `${operation} ${document}`
+    const before = this.#changes.get(id)
+    if (this.#changes.delete(id)) this.#chars -= sizeOf(id, before!)
+    this.add(document, operation, change)
+  }
+
   /** For a blind write, which is added without a document. */
   sinceMsOf(operation: string): number | undefined {
     return this.#chars > 0 ? this.#changes.get(`${operation} `)?.sinceMs : undefined
@@ -57,7 +66,7 @@ export class UnsettledChanges {
     const change = this.#changes.get(`${operation} ${document}`)
     if (change !== undefined || !operation.endsWith(COMBINED)) return change
     const message =
-      'this change was sent together with others, which this client does not know, so it was not repeated'
+      'only the client that has made this operation knows its write, and only for a while, so it was not repeated'
     throw new RotundaError({ code: 'REPEAT_TOO_LATE', message, isIndeterminate: true })
   }
 }

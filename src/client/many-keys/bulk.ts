@@ -17,7 +17,7 @@ export interface ClearOptions extends WriteOptions {
 
 export interface BucketsOptions extends CallOptions {
   /** Only names that begin with this. */
-  readonly prefix?: string | undefined
+  readonly prefix?: string
   /** True: the buckets of atomic keys instead of the plain ones. */
   readonly atomic?: boolean | undefined
 }
@@ -198,11 +198,11 @@ export async function* bucketNames(
 
 /** A prefix that is undefined or empty by mistake must not widen the clear to the whole bucket. */
 export function checkClear(row: OptionRow, options: ClearOptions): void {
-  checkOptions(row, options)
-  if ('prefix' in options && !(typeof options.prefix === 'string' && options.prefix !== ''))
+  if ('prefix' in Object(options) && !(typeof options.prefix === 'string' && options.prefix !== ''))
     throw badArgument(
       'prefix must be a text that is not empty; leave it out to delete all keys of the bucket',
     )
+  checkOptions(row, options)
 }
 
 export async function clearKeys(

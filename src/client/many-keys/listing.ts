@@ -12,14 +12,14 @@ import { type CallReply, type Fields, type RawVersion, valueBytesIn } from '../t
 import type { ValueCoder } from '../value-coder.js'
 import { inBatches, isOfEntry } from './bulk.js'
 
-/** Keys are compared by their UTF-8 bytes. All bounds that are given apply. */
+/** Keys are compared by their UTF-8 bytes. All bounds that are given apply, and one that is `undefined` is refused. */
 export interface RangeOptions extends CallOptions {
   /** Only keys that begin with this. */
-  readonly prefix?: string | undefined
+  readonly prefix?: string
   /** Only this key and higher ones, also in reverse. */
-  readonly start?: string | undefined
+  readonly start?: string
   /** Only keys below this one, also in reverse. */
-  readonly end?: string | undefined
+  readonly end?: string
   /** From the highest key to the lowest. */
   readonly reverse?: boolean | undefined
 }
@@ -71,8 +71,12 @@ type Options = PageOptions & { readonly r?: unknown }
 export interface Listable<Value> {
   /** The fields of a request that name it, and those of a query. */
   readonly fields: Fields
-  /** Further fields, which take requests to find. */
+  /** Further fields of a listing, which take requests to find. */
   lateFields?: ((deadline: Deadline) => Promise<Fields>) | undefined
+  /** False for a key that a node has listed, and that does not match the query as it is read. */
+  readonly keeps?: (value: unknown, entry: CallReply, key: string) => boolean
+  /** Throws the error of a request in better words. */
+  readonly failed?: (error: unknown) => never
   /** The `r` of a call with these options. Atomic buckets have none. */
   quorumOf?(options: CallOptions): unknown
   /** What `get` makes of a node's answer. */
@@ -81,6 +85,8 @@ export interface Listable<Value> {
   watch(fields: Fields, options: CallOptions): unknown
   /** For the entries that have only a value and its content type. */
   readonly coder: ValueCoder<Value>
+  /** What `readOf` depends on beside the coder. The first is the bucket's merge. */
+  readonly merging?: readonly unknown[]
 }
 
 interface Answer {
@@ -112,10 +118,12 @@ interface Walk {
   readonly options: Options
   /** The entries that were left out, because they cannot be read. */
   unreadable: number
+  /** Those that `keeps` has left out. */
+  unmatched: number
 }
 
-/** Begins each cursor that leads back. Alone it stands for the `previous` that 0.10.0 does not give, and nodes refuse it. */
-const BACK = 'B'
+/** Begins each cursor that leads back. */
+export const BACK = 'B'
 
 const REQUEST_KEYS = 500
 const DEFAULT_PAGE_KEYS = 100
@@ -153,9 +161,9 @@ export class Listing<Value> {
   }
 
   async *#keys(options: Options): AsyncGenerator<string, void, undefined> {
-    const walk = { options, unreadable: 0 }
-    for await (const part of this.#parts(walk, false))
-      for (const key of part.keys)
+    const walk = { options, unreadable: 0, unmatched: 0 }
+    for await (const part of this.#parts(walk, !!this.#bucket.keeps))
+      for (const key of part.entries ? await this.#kept(part, walk) : part.keys)
         if (typeof key === 'string') yield key
         else await leaveOut(walk, part, key, notText(key))
   }
@@ -165,7 +173,7 @@ export class Listing<Value> {
   }
 
   async *#entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    const walk = { options, unreadable: 0 }
+    const walk = { options, unreadable: 0, unmatched: 0 }
     for await (const part of this.#parts(walk, true))
       yield* this.#decodedAtOnce(part) ?? this.#entriesOf(part, walk)
   }
@@ -176,9 +184,19 @@ export class Listing<Value> {
 
   async #count(options: Options): Promise<number> {
     let count = 0
-    for await (const { keys } of this.#parts({ options: ownOptions(options), unreadable: 0 }, false))
-      count += keys.length
+    const walk = { options: ownOptions(options), unreadable: 0, unmatched: 0 }
+    for await (const part of this.#parts(walk, !!this.#bucket.keeps))
+      count += (part.entries ? await this.#kept(part, walk) : part.keys).length
     return count
+  }
+
+  /** The keys that match as they are read, and those that cannot be read. */
+  async #kept(part: Part, walk: Walk): Promise<readonly Key[]> {
+    if (this.#decodedAtOnce(part)) return part.keys
+    const kept: Key[] = []
+    for await (const reads of this.#reads(part, walk))
+      for (const one of reads) if ('error' in one || one.found) kept.push(one.key)
+    return kept
   }
 
   async page(given: Options): Promise<Page<Value>> {
@@ -191,7 +209,7 @@ export class Listing<Value> {
   async #page(options: Options, deadline: Deadline): Promise<Page<Value>> {
     const limit = options.limit ?? DEFAULT_PAGE_KEYS
     const entries: Page<Value>['entries'] = []
-    const walk = { options, unreadable: 0 }
+    const walk = { options, unreadable: 0, unmatched: 0 }
     let place = placeOf(options.cursor)
     let bytes = 0
     let first: Part | undefined
@@ -215,7 +233,7 @@ export class Listing<Value> {
       return this.#page({ ...options, cursor: undefined }, deadline)
     const [cursor, previous] = goesBack
       ? [first.previous ?? undefined, place.cursor]
-      : [place.cursor, first.previous ?? (first.from && BACK)]
+      : [place.cursor, first.previous]
     return { entries: goesBack ? entries.reverse() : entries, cursor, ...(previous && { previous }) }
   }
 
@@ -230,7 +248,7 @@ export class Listing<Value> {
     let place = placeOf(options.cursor)
     let listed = 0
     const ask = (): Promise<Part> | undefined => {
-      const left = (limit ?? Number.POSITIVE_INFINITY) - listed + walk.unreadable
+      const left = (limit ?? Number.POSITIVE_INFINITY) - listed + walk.unreadable + walk.unmatched
       if (left <= 0) return undefined
       const deadline = this.#caller.deadline({ ...options, signal: ended.signal })
       const part = this.#partAt(place, options, values, left, deadline)
@@ -302,15 +320,21 @@ export class Listing<Value> {
     const call = { op: atomic ? 'atomic.list' : 'list', bucket: bucket as Key, key: undefined }
     return (await traced(this.#caller.platform, call, () =>
       this.#goOn(() => this.#caller.call(fields, false, deadline)),
-    )) as unknown as Answer
+    ).catch(this.#bucket.failed)) as unknown as Answer
   }
 
   /** The usual case without promises, which would cost more than the decoding. Undefined for any other. */
   #decodedAtOnce({ keys, entries }: Part): Page<Value>['entries'] | undefined {
-    const { coder } = this.#bucket
+    const { coder, keeps } = this.#bucket
     if (coder.schema || !entries?.every(hasValue)) return undefined
     try {
-      return entries.map((entry, at) => [keyText(keys[at]!), coder.decoded(keys[at]!, entry)])
+      const decoded: Page<Value>['entries'] = entries.map((entry, at) => [
+        keyText(keys[at]!),
+        coder.decoded(keys[at]!, entry),
+      ])
+      return !keeps || decoded.every(([key, value], at) => keeps(value, entries[at]!, key))
+        ? decoded
+        : undefined
     } catch {
       return undefined
     }
@@ -322,29 +346,36 @@ export class Listing<Value> {
     walk: Walk,
     earlier?: Page<Value>['entries'],
   ): AsyncGenerator<[string, Value], void, undefined> {
-    const { keys, entries } = part
+    for await (const reads of this.#reads(part, walk))
+      for (const one of reads)
+        if ('error' in one) await leaveOut(walk, part, one.key, one.error, earlier)
+        else if (one.found) yield [one.key as string, one.value as Value]
+  }
+
+  #reads({ keys, entries }: Part, walk: Walk) {
     const { options } = walk
     const [caller, bucket] = [this.#caller, this.#bucket]
     const read = async (at: number) => {
       const [key, entry] = [keys[at]!, entries![at]!]
       try {
         const text = keyText(key)
-        if (hasValue(entry)) {
-          const decoded = bucket.coder.decoded(text, entry)
-          const value = await bucket.coder.checked(text, decoded, caller.deadline(options), entry.value)
-          return { key, found: true, value }
-        }
-        const { found, value } = await bucket.readOf(text, entry, caller.deadline(options))
-        return { key, found, value }
+        const { coder, keeps } = bucket
+        const deadline = caller.deadline(options)
+        const { found, value } = hasValue(entry)
+          ? {
+              found: true,
+              value: await coder.checked(text, coder.decoded(text, entry), deadline, entry.value),
+            }
+          : await bucket.readOf(text, entry, deadline)
+        if (!found || !keeps || keeps(value, entry, text)) return { key, found, value }
+        walk.unmatched++
+        return { key, found: false, value }
       } catch (error) {
         if (!isOfEntry(error, options)) throw error
         return { key, error }
       }
     }
-    for await (const reads of inBatches(caller, options, keys.keys(), read))
-      for (const one of reads)
-        if ('error' in one) await leaveOut(walk, part, one.key, one.error, earlier)
-        else if (one.found) yield [one.key as string, one.value as Value]
+    return inBatches(caller, options, keys.keys(), read)
   }
 }
 

@@ -20,6 +20,8 @@ function isTextOrBytes(value: unknown): boolean {
 function canBeSent(name: string, value: unknown): boolean {
   if (name === 'bucket' || name === 'key') return isTextOrBytes(value)
   if (name === 'allow') return Array.isArray(value) && value.every((entry) => canBeSent('meta', entry))
+  // The keys of a transaction are checked when it first uses them.
+  if (name === 'checks' || name === 'writes' || name === 'reads') return true
   if (name === 'meta') return Object.values(value ?? {}).every((text) => canBeSent('', text))
   if (typeof value === 'number' || typeof value === 'boolean')
     return !/^(prefix|start|end|context|value)$/.test(name)

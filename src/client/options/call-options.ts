@@ -33,7 +33,7 @@ export interface RepeatOptions {
 export interface RerunOptions {
   /**
    * With `false` the function of an `update` runs once, and concurrent results merge, so it needs no majority of owners.
-   * Default: `true`, except in a plain bucket with a `merge`.
+   * Default: `true`.
    */
   readonly rerun?: boolean | undefined
 }

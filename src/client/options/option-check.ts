@@ -8,14 +8,18 @@ export interface OptionRow {
   /** As errors name it: `atomic.set` is the method `set` of what `db.atomic` returns. */
   readonly place: string
   readonly names: ReadonlySet<string>
+  /** Those of them that select keys, terms or buckets. */
+  readonly selectors: readonly string[]
 }
+
+const SELECTOR = /\b(key|prefix|start|end|equals|oneOf|from|below|startsWith)\b/g
 
 /** A row for each method. `prefix` is put before its name. */
 export function rowsOf<Method extends string>(methods: Record<Method, string>, prefix = '') {
   return Object.fromEntries(
     Object.entries<string>(methods).map(([method, names]) => [
       method,
-      { place: prefix + method, names: new Set(names.split(' ')) },
+      { place: prefix + method, names: new Set(names.split(' ')), selectors: names.match(SELECTOR) ?? [] },
     ]),
   ) as unknown as Record<Method, OptionRow>
 }
@@ -54,6 +58,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/(set|put) (merge|keepttl)$/, 'use update'],
   [/bucket.* (atomic|consisten.*)$/, 'use db.atomic(name), or r and w'],
   [/^(connect|db\.).* ttl$/, 'give ttlMs to each write'],
+  [/update normalize$/, 'use migrate()'],
   [/ index$/, 'use index(field)'],
   [/documents codec/, 'documents are JSON'],
   [/^(connect|db\.).* ((key)?prefix|namespace)$/, 'put it into the name of the bucket, or into each key'],
@@ -108,8 +113,8 @@ function isOfResult({ names }: OptionRow, name: string, options: Fields): boolea
 }
 
 /**
- * Throws a TypeError for an option that the row lacks. One that is undefined counts as not given. `others` are the rows
- * in which its right place is looked for.
+ * Throws a TypeError for an option that the row lacks. One that is undefined counts as not given, unless it selects: a slip
+ * must not widen a call to all keys. `others` are the rows in which its right place is looked for.
  */
 export function checkOptions(row: OptionRow, given: unknown, others = ROWS): void {
   const tag = Object.prototype.toString.call(given)
@@ -121,6 +126,11 @@ export function checkOptions(row: OptionRow, given: unknown, others = ROWS): voi
   for (const name in options)
     if (!row.names.has(name) && options[name] !== undefined && !isOfResult(row, name, options))
       throw badArgument(refusalOf(row, name, others))
+  for (const name of row.selectors) {
+    const value = options[name]
+    if (name in options && (value === undefined || (value === null && name !== 'equals')))
+      throw badArgument(`${name} is ${value}; leave it out if ${row.place} should not select by it`)
+  }
   const { operation } = options
   if (operation !== undefined && !(typeof operation === 'string' && /^[!-~]{1,64}$/.test(operation)))
     throw badArgument('operation must be a text of 1 to 64 visible ASCII characters')

@@ -10,16 +10,17 @@ const QUERY = `equals oneOf from below startsWith ${RANGE}` as const
 const OF_ALL_KEYS = {
   index: 'grouped',
   watch: `key prefix initial cursor ${CALL}`,
-  mirror: `key wait ${RANGE}`,
+  mirror: `key wait cursor ${RANGE}`,
 } as const
 
 export const OPTION_TABLE = {
   /** `connect` also stands for `open`. */
   client: { connect: 'timeoutMs token tls direct zone r w rerun transport maxPending onEvent' },
   db: {
-    bucket: 'codec schema merge r w rerun',
-    documents: 'schema merge r w rerun',
-    atomic: 'codec schema',
+    bucket: 'codec schema takes merge r w rerun',
+    documents: 'schema takes merge r w rerun',
+    atomic: 'codec schema takes',
+    transaction: CALL,
     buckets: `prefix atomic ${CALL}`,
     narrowToken: `allow subject ttlMs ${CALL}`,
   },
@@ -30,12 +31,13 @@ export const OPTION_TABLE = {
     versions: `r ${CALL}`,
     set: `ttlMs operation w ${CALL}`,
     put: `context ttlMs operation w ${CALL}`,
-    update: `ttlMs rerun normalize r w ${CALL}`,
+    update: `ttlMs operation rerun r w ${CALL}`,
     touch: `ttlMs w ${CALL}`,
     delete: `context operation w ${CALL}`,
     setMany: `ttlMs w ${CALL}`,
     deleteMany: `w ${CALL}`,
     clear: `prefix onProgress w ${CALL}`,
+    migrate: `prefix overwrite onProgress ${CALL}`,
     keys: `r onError ${RANGE}`,
     entries: `r onError cursor ${RANGE}`,
     page: `r onError cursor ${RANGE}`,
@@ -49,7 +51,7 @@ export const OPTION_TABLE = {
     create: `ttlMs ${CALL}`,
     replace: `version ttlMs ${CALL}`,
     set: `ttlMs ${CALL}`,
-    update: `ttlMs normalize ${CALL}`,
+    update: `ttlMs operation ${CALL}`,
     increment: `ttlMs ${CALL}`,
     delete: `version ${CALL}`,
     take: CALL,
@@ -57,12 +59,14 @@ export const OPTION_TABLE = {
     tryLock: `ttlMs label ${CALL}`,
     holder: CALL,
     clear: `prefix onProgress ${CALL}`,
+    migrate: `prefix overwrite onProgress ${CALL}`,
     keys: `onError ${RANGE}`,
     entries: `onError cursor ${RANGE}`,
     page: `onError cursor ${RANGE}`,
     count: RANGE,
     ...OF_ALL_KEYS,
   },
+  tx: { set: 'ttlMs' },
   index: {
     create: CALL,
     drop: CALL,
@@ -70,6 +74,6 @@ export const OPTION_TABLE = {
     entries: `r onError cursor ${QUERY}`,
     page: `r onError cursor ${QUERY}`,
     count: `r ${QUERY}`,
-    mirror: `wait ${QUERY}`,
+    mirror: `wait cursor ${QUERY}`,
   },
 } as const

@@ -21,9 +21,8 @@ export interface Job<Own = Work> {
   maxShared?: number
   /** A get may return its value, so it has perhaps taken effect even if it is never sent. */
   isReadBack?: boolean
-  /** Of an update: how often it has run in vain, and `Base.life` of those runs. */
+  /** Of an update: how often it has run in vain. */
   staleRuns?: number | undefined
-  life?: string | undefined
   /** What its next run builds on, in place of a read. */
   known?: CallReply | undefined
   /** Its function has skipped or thrown on a draft of another update. That counts once the draft is written. */

@@ -22,7 +22,7 @@
  *
  * Of an atomic key, `set`, `take` and a `delete` without a version take several requests, and go alone. Its updates share
  * a write. Its other calls are one request each, which the node orders. They go as reads do, but pass an update and what is
- * queued behind it.
+ * queued behind it. A transaction goes alone too, in the queues of all keys that it writes, and is passed like an update.
  */
 import { type Deadline, onAbort } from '../deadline.js'
 import { combine } from '../documents/combined-change.js'
@@ -59,7 +59,7 @@ const BACKLOG_JOBS = 32
 const READ_WAIT_SHARE = 0.25
 
 /** Refusals that one change of a shared write may cause alone. */
-const REFUSALS: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM', 'CODEC']
+const REFUSALS: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
 
 /** Stays empty. Most queues serve only one read, and need no set of their own. */
 const NO_JOBS = new Set<Job>()
@@ -78,7 +78,7 @@ export class KeyQueue implements TurnHost {
   readMs = 0
   /** The largest value that is known to be accepted. */
   #takenBytes = SMALL_VALUE_BYTES
-  /** Called on each abort while a shared update is being written. */
+  /** Called on each abort while a shared write is under way. */
   #aborted: (() => void) | undefined
   /** Made for the first call that has a function of the program, or may pass one. */
   #guard: CallbackGuard | undefined
@@ -188,9 +188,10 @@ export class KeyQueue implements TurnHost {
     this.#isRunning = true
     while (this.#jobs.size > 0) {
       const turn = this.#nextTurn()
-      if (turn.kind !== 'get' && this.#reads.size > 0)
-        await this.#awaitReads(turn.jobs[0]!.deadline.leftMs * READ_WAIT_SHARE)
-      else {
+      if (turn.kind !== 'get' && this.#reads.size > 0) {
+        await this.#awaitReads(turn.jobs[0]!.deadline)
+        this.#reads.clear()
+      } else {
         const writing = this.#perform(turn)
         if (writing) await writing
         if (this.#guard?.overwrites) await this.#guard.overwrites
@@ -242,17 +243,24 @@ export class KeyQueue implements TurnHost {
     this.track(job.work.send()).then((nothing) => job.resolve(nothing!), job.reject)
   }
 
-  async #awaitReads(ms: number): Promise<void> {
+  /** Waits for the reads that are under way, for as long as a write would. */
+  async readsEnded(deadline: Deadline): Promise<void> {
+    if (this.#reads.size > 0) await deadline.aborts(this.#awaitReads(deadline))
+  }
+
+  async #awaitReads({ leftMs }: Deadline): Promise<void> {
     let timer!: Timer
     await new Promise<unknown>((resolve) => {
-      timer = this.#platform.later(Math.max(0, ms), () => resolve(undefined))
+      timer = this.#platform.later(Math.max(0, leftMs * READ_WAIT_SHARE), () => resolve(undefined))
       void Promise.allSettled(this.#reads).then(resolve)
     })
     timer.cancel()
-    this.#reads.clear()
   }
 
-  /** Sends the last write. If that fails, it fails alone, and the one before it is sent. The gets after it stay queued. */
+  /**
+   * Sends the last write. If that is refused, it fails alone, and the one before it is sent. If it may have been written,
+   * an earlier one would undo it, so those fail too. The gets of a failed write stay queued.
+   */
   async #sendLast(batch: Job<SingleRequest>[]): Promise<void> {
     if (this.context === undefined) batch.length = 1
     for (let last = batch.at(-1); last !== undefined; batch.pop(), last = batch.at(-1)) {
@@ -269,12 +277,17 @@ export class KeyQueue implements TurnHost {
       for (let at = 1; at < batch.length; at++)
         if (readsBack(batch[at - 1]!.work, batch[at]!.work)) batch[at - 1]!.isReadBack = true
       try {
-        const written = await last.work.send()
+        const { deadline } = last
+        const written = await last.work.send(deadline.signal && this.sharedDeadline(batch, deadline))
         this.#takenBytes = Math.max(this.#takenBytes, valueBytesOf(last.work))
         this.#readBack(batch, written)
         return this.resolve(batch, written)
       } catch (error) {
         this.reject(last, error)
+        if (!(error instanceof RotundaError && error.isIndeterminate)) continue
+        const message = `a later call of this key has replaced this one, and may have been written (${error.code}); this one was not sent`
+        const writes = batch.filter(({ work }) => work.kind !== 'get')
+        return this.#rejectAll(writes, new RotundaError({ code: error.code, message }))
       }
     }
   }
@@ -312,29 +325,14 @@ export class KeyQueue implements TurnHost {
     const { leftMs } = deadline
     const end = batch.findIndex((job, at) => at > 0 && !(at < maxShared && hasLikeTime(job, leftMs)))
     const texts = (end < 0 ? batch : batch.slice(0, end)).map((job) => job.work.text)
-    // Through a schema, only the checks can tell which changes combine.
-    const { text, count } = work.schema ? { text: '', count: texts.length } : combine(texts)
-    let jobs = batch.slice(0, count)
-    const keepTaken = () => {
-      for (const job of jobs) if (job.work.isLeft && this.#jobs.has(job)) this.wait(job)
-      jobs = jobs.filter((job) => !job.work.isLeft)
-    }
-    for (const job of jobs) job.work.isLeft = false
+    const { text, count } = combine(texts)
+    const jobs = batch.slice(0, count)
     for (const job of jobs) this.begin(job)
     try {
-      const reply = await work.send(
-        text,
-        this.sharedDeadline(jobs),
-        jobs.map((job) => job.work),
-      )
-      keepTaken()
-      for (const job of jobs) {
-        job.work.reply = reply
-        if (job.work.refusal) job.declined = { thrown: [job.work.refusal] }
-      }
+      const reply = await work.send(text, this.sharedDeadline(jobs), count > 1)
+      for (const job of jobs) job.work.reply = reply
       this.resolve(jobs, undefined)
     } catch (error) {
-      keepTaken()
       const code = error instanceof RotundaError && !error.isIndeterminate && error.code
       if (!REFUSALS.includes(code) || jobs.length === 1) return this.#rejectAll(jobs, error)
       for (const job of jobs) {
@@ -344,9 +342,11 @@ export class KeyQueue implements TurnHost {
     }
   }
 
-  /** The earliest deadline, with a signal that aborts once all callers have. */
-  sharedDeadline(jobs: readonly Job[]): Deadline {
-    const { deadline } = jobs.reduce((best, job) => (job.deadline.endMs < best.deadline.endMs ? job : best))
+  /** The deadline, by default the earliest, with a signal that aborts once all callers have. */
+  sharedDeadline(
+    jobs: readonly Job[],
+    deadline = jobs.reduce((best, job) => (job.deadline.endMs < best.deadline.endMs ? job : best)).deadline,
+  ): Deadline {
     if (jobs.length === 1) return deadline
     const aborter = new AbortController()
     this.#aborted = () => jobs.some((job) => this.#jobs.has(job)) || aborter.abort()

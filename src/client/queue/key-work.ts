@@ -8,8 +8,10 @@
  *   put         put                     are sent side by side                                   there is a backlog
  *   overwrite   set, delete             share a request: the last stands for all (`standsFor`)  their options are equal
  *   update      update, atomic too      share a read and a write: each builds on the last       their options are equal
+ *               a change with a schema
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
  *   alone       other atomic calls      never share
+ *               a transaction
  *
  * A `get` between two `set`s joins their turn, and is answered with the value before it (`readsBack`).
  *
@@ -23,8 +25,8 @@ import type { CallReply, Fields, Written } from '../transport/target.js'
 /** Work that is one request. */
 interface Request<Kind> {
   readonly kind: Kind
-  /** Resolves with undefined unless it writes a version. */
-  send(): Promise<Written | undefined>
+  /** Resolves with undefined unless it writes a version. A write that stands for others gets a deadline in place of its own. */
+  send(shared?: Deadline): Promise<Written | undefined>
 }
 
 interface Shared {
@@ -65,10 +67,16 @@ export interface Draft {
   readonly expiry: Fields
   /** False if `expiry` only keeps what was read. */
   readonly namesExpiry: boolean
-  /** Of a document: the schema's defaults in `value` that were not stored before, and what `normalize` stores. They must not undo a concurrent write. */
+  /** Of a document: the schema's defaults in `value` that were not stored before, and what `migrate` stores. They must not undo a concurrent write. */
   readonly defaults?: unknown
-  /** Its write may store another value, so no update builds on it. */
-  readonly endsTurn?: boolean
+  /** Of changes through a schema: the fields that they have incremented or set. */
+  readonly counts?: ReadonlyMap<string, Count> | undefined
+}
+
+export interface Count {
+  readonly path: readonly string[]
+  /** The number that reads showed before the first increment. Undefined if the field was set. */
+  readonly start: number | undefined
 }
 
 /** What the first draft of a write was built on: the versions that were read, or the draft that was written since. */
@@ -78,10 +86,14 @@ export interface Base {
   readonly context: string | undefined
   /** Which changes of a document the read had seen. */
   readonly seen?: unknown
-  /** The context of the first read that found a value. It names the life of a document. */
+  /** The context of the read, if it found a value. It names the life of a document. */
   readonly life?: string | undefined
+  /** The fields that name the write (update-attempts.ts). */
+  readonly attempt?: Fields | undefined
   /** Write only if a read would still return these versions. */
   readonly reruns?: boolean
+  /** Of a change: the field `return` of its request. The result of the write then has the `reply`. */
+  readonly returns?: 'body' | undefined
   /** An earlier run was in vain. */
   readonly hasRivals: boolean
 }
@@ -91,20 +103,19 @@ export type RunCallback = <Result>(callback: () => Result, timeoutMs: number) =>
 
 export interface Update extends Shared {
   readonly kind: 'update'
-  /** By default with the `r` of the call. */
-  read(r?: 'quorum'): Promise<CallReply>
-  /** False if the call's `r` names a majority. The client knows neither N nor the bucket's `r`. */
-  readonly mayReadMinority?: boolean
+  read(): Promise<CallReply>
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: CallReply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   readonly holds: 'values' | 'documents' | 'atomic'
   /** Single requests of its atomic key pass it, since its function may await them. */
   readonly letsPass?: boolean
+  /** For errors: what its caller can do in place of an exact update. */
+  readonly advice?: string
   /** `write` may reject with STALE_READ. It is then read and drafted again. */
   readonly reruns: boolean
   /** The key as the refusal of the last write has shown it. */
   refusal?: CallReply | undefined
-  /** Resolves with undefined if the call has a further step. It is then read and drafted again too. */
+  /** Resolves with undefined if an earlier call with its `operation` has counted. It is then read and drafted again too. */
   write(draft: Draft, base: Base, deadline: Deadline): Promise<Written | undefined>
 }
 
@@ -112,17 +123,8 @@ export interface DocumentChange extends Shared {
   readonly kind: 'change'
   /** Its JSON. */
   readonly text: string
-  /** One request is checked by one schema. */
-  readonly schema: unknown
-  /** With a schema: a copy of its operators, which may hold a Date or the like. */
-  readonly given: Fields | undefined
-  /** Runs the schema in the async context of the call. */
-  inContext<Result>(work: () => Result): Result
-  /** Set by a `send` through a schema: the error of this change alone, and whether it must wait for another turn. */
-  refusal?: unknown
-  isLeft?: boolean
-  /** Sends this change, or its combination with the later `parts`. */
-  send(text: string, deadline: Deadline, parts: readonly DocumentChange[]): Promise<CallReply>
+  /** Sends this change, or its combination with later ones. */
+  send(text: string, deadline: Deadline, isCombined: boolean): Promise<CallReply>
   /** Set by the queue before the call resolves. */
   reply?: CallReply
 }
@@ -141,7 +143,6 @@ export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boole
     case 'overwrite':
     case 'update':
     case 'change':
-      if (first.kind === 'change' && first.schema !== (next as DocumentChange).schema) return false
       return next.kind === first.kind && next.options === first.options && first.options !== undefined
     case 'alone':
       return false

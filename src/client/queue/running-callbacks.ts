@@ -39,3 +39,27 @@ export function asCheck<Result>(platform: Platform, check: () => Promise<Result>
 export function isInCheck(platform: Platform): boolean {
   return isInCallback(platform) && checks.has(platform.asyncContext?.getStore() as object)
 }
+
+/** By token: the client whose transaction's function is running. */
+const transactions = new WeakMap<object, object>()
+
+/** Runs the function of a transaction. Within that of an `update` it keeps the token of that, which its calls need. */
+export async function asTransaction<Result>(
+  platform: Platform,
+  client: object,
+  work: () => Result | Promise<Result>,
+): Promise<Result> {
+  if (!platform.asyncContext || isInCallback(platform)) return await work()
+  const token = {}
+  transactions.set(token, client)
+  try {
+    return await platform.asyncContext.run(token, work)
+  } finally {
+    transactions.delete(token)
+  }
+}
+
+/** False where the platform cannot tell. */
+export function isInTransaction({ asyncContext }: Platform, client: object): boolean {
+  return transactions.get(asyncContext?.getStore() as object) === client
+}

@@ -4,12 +4,13 @@
  *   update f, update g, update h  →  get, put h(g(f(x)))
  *
  * An update whose read has become stale stays queued, and runs again in a later turn, unless it has `rerun: false`.
+ * A delete or an expiry makes a read stale like any write.
  */
 import { backoffMs } from '../../common/backoff.js'
 import { boundInTurns } from '../async-context.js'
 import type { Deadline } from '../deadline.js'
 import { addUpToRewrite } from '../documents/document-update.js'
-import { amended, hasCode, RotundaError, timedOut } from '../errors.js'
+import { amended, hasCode, timedOut } from '../errors.js'
 import type { Platform } from '../platform.js'
 import { type CallReply, versionsOf, type Written } from '../transport/target.js'
 import type { CallbackGuard } from './callback-guard.js'
@@ -50,13 +51,10 @@ export function bindToCaller(update: Update, deadline: Deadline): void {
   update.write = (...given) => deadline.inContext(() => write(...given))
 }
 
-/** For the errors of an exact update of a plain key or a document. */
-export const MERGE_ADVICE = 'To merge instead, use rerun: false, or change on a document'
-
 /** Adds to the timeout of an update that has run in vain why it has, and what else its caller can do. */
 export function explained({ work, staleRuns, deadline }: Job, error: unknown, lastRunMs: number): unknown {
   if (work.kind !== 'update' || !staleRuns || !hasCode(error, 'TIMEOUT')) return error
-  const advice = work.holds === 'atomic' ? '' : `. ${MERGE_ADVICE}`
+  const advice = !work.advice || error.isIndeterminate ? '' : `. ${work.advice}`
   const cause =
     lastRunMs > deadline.timeoutMs / 3
       ? `the last run took ${Math.round(lastRunMs)} ms, so a node or the function is slow`
@@ -108,27 +106,12 @@ export class UpdateTurn {
       if (first.staleRuns && !known) await first.deadline.pause(pauseMsOf(first) * this.#platform.random())
       this.#queue.readMs = this.#platform.monotonicMs()
       read = known ?? (await first.work.read())
-      const isGone = () => first.life && versionsOf(read).length === 0
-      // A minority of the owners may only be behind.
-      if (isGone() && !read.sloppy && first.work.mayReadMinority) read = await first.work.read('quorum')
-      if (isGone()) {
-        if (read.sloppy) {
-          const message =
-            'too few owners answered to tell whether the document still exists; nothing was written'
-          throw new RotundaError({ code: 'QUORUM_UNMET', message, isRetryable: true })
-        }
-        const message =
-          'the document was deleted or has expired since this update read it; nothing was written'
-        throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })
-      }
     } catch (error) {
       return this.#queue.reject(first, error)
     }
     this.#queue.context = read.context
     this.#seen = read.seen
-    if (first.work.holds === 'documents')
-      this.#life = first.life ?? (versionsOf(read)[0] && this.#queue.context)
-    const { life } = first
+    this.#life = versionsOf(read)[0] && read.context
     const drafts: Drafted[] = []
     const { leftMs } = first.deadline
     const endMs = this.#platform.monotonicMs() + Math.min(GATHER_MS, leftMs / 8)
@@ -137,7 +120,7 @@ export class UpdateTurn {
       const waitMs = endMs - this.#platform.monotonicMs()
       const mayShare =
         waitMs > 0 && hasLikeTime(job, leftMs) && bytes <= MAX_DRAFT_BYTES && this.#queue.context
-      if (job !== first && !(mayShare && job.life === life)) break
+      if (job !== first && !mayShare) break
       if (this.#queue.begin(job)) bytes += await this.#draft(job, read, drafts, waitMs)
     }
     await this.#write(drafts)
@@ -188,7 +171,7 @@ export class UpdateTurn {
       else this.#queue.resolve([job], undefined)
     }
     // After a write, what was read is outdated: the batch must end.
-    return writing || draft?.endsTurn ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
+    return writing ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
   }
 
   /** Writes the last draft, which holds the changes of all. Resolves with whether it did. `isBuiltOn`: a further update needs it. */
@@ -209,17 +192,21 @@ export class UpdateTurn {
         }
         const written = await last.job.work.write(last, base, this.#queue.sharedDeadline(jobs))
         if (written) this.#queue.resolve(jobs, written)
-        else last.job.staleRuns = last.job.life = undefined
+        else last.job.staleRuns = undefined
         return drafts.length === length
       } catch (error) {
-        const { code } = Object(error)
-        if (code === 'STALE_READ') {
+        const { code, isIndeterminate } = Object(error)
+        // After an unanswered attempt, the delete may have followed this very update.
+        if (
+          code === 'STALE_READ' ||
+          (code === 'DOCUMENT_CHANGED' && last.job.work.reruns && !isIndeterminate)
+        ) {
           for (const job of jobs) this.#rerun(job, last.job.work.refusal)
           break
         }
         this.#fail(last.job, error)
         // The drafts before it may be small enough, or round no number.
-        if (/^(TOO_LARGE|CODEC)$/.test(code)) continue
+        if (/^(TOO_LARGE|CODEC)$/.test(code) && !isIndeterminate) continue
         for (const job of jobs.slice(0, -1)) this.#fail(job, copyOf(error))
         break
       }
@@ -237,7 +224,6 @@ export class UpdateTurn {
   #rerun(job: Job, refusal?: CallReply): void {
     if (!this.#queue.has(job)) return
     job.staleRuns = (job.staleRuns ?? 0) + 1
-    job.life = this.#life
     // Every other run begins with a pause, after which a refusal would be stale.
     job.known = job.staleRuns % 2 === 1 ? refusal : undefined
     if (job.deadline.leftMs > this.#platform.monotonicMs() - this.#queue.readMs + MAX_RERUN_PAUSE_MS)

@@ -13,12 +13,12 @@ import { noTokenText } from './token-source.js'
 
 /** The server's greeting. */
 export interface Hello {
-  readonly features?: readonly string[]
   readonly node: string
   readonly name: string
   readonly cluster: string
   /** Only in a cluster of several zones. */
   readonly zone?: string
+  readonly features?: readonly string[]
   readonly maxFrameBytes: number
   readonly maxInFlight: number
   readonly maxValueBytes: number
@@ -62,6 +62,7 @@ const PROTOCOL = 'rotunda.v1'
 const UNSENT_BYTES = 4 * 1024 * 1024
 /** The estimated size of a request without its value. */
 const REQUEST_OVERHEAD_BYTES = 2_048
+const NONE: readonly Fields[] = []
 const GOING_AWAY = 1001
 /** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
 const NODE_STOPS = 'this node is stopping'
@@ -199,7 +200,7 @@ export class Connection implements Target {
     const id = this.#ids++
     const request: Pending = {
       id,
-      fields: this.#known(fields),
+      fields,
       done,
       arriving,
       isSent: false,
@@ -224,9 +225,12 @@ export class Connection implements Target {
     const id = this.#ids++
     if (this.#watches.size === 0) this.#pingLater(-1)
     this.#watches.set(id, send)
-    const isKnown = this.hello!.features?.includes('brief-watches')
-    this.#post({ id, fields: isKnown ? fields : { ...fields, brief: undefined } })
+    this.#post({ id, fields })
+    const lastPartMs = (): number => this.lastPartMs
     return {
+      get lastPartMs() {
+        return lastPartMs()
+      },
       credit: (bytes) => this.#post({ id, fields: { op: 'credit', bytes } }),
       close: () => {
         if (this.#watches.delete(id)) this.#post({ id, fields: { op: 'unwatch' } })
@@ -242,8 +246,12 @@ export class Connection implements Target {
       if (this.lastHeardMs === heardBeforeMs) this.probe()
       else this.ask({ op: 'ping' }, () => {})
       this.#pingLater(this.lastHeardMs)
-      if (this.#events.shouldLeave?.(this)) for (const send of this.#watches.values()) send(LEAVES_SICK_NODE)
+      this.#leaveIfSick()
     })
+  }
+
+  #leaveIfSick(): void {
+    if (this.#events.shouldLeave?.(this)) for (const send of this.#watches.values()) send(LEAVES_SICK_NODE)
   }
 
   #post(message: Outgoing): void {
@@ -321,18 +329,6 @@ export class Connection implements Target {
     this.#socket.close()
   }
 
-  /** A node of 0.10.0 would refuse these fields. It takes the request without them, as it does over HTTP. */
-  #known(fields: Fields): Fields {
-    const { op, ifUnchanged, operationDigest } = fields
-    if (
-      !(ifUnchanged || operationDigest || op === 'touch') ||
-      this.hello!.features?.includes('exact-retries')
-    )
-      return fields
-    const ofTouch = op === 'touch' && { operation: undefined, age: undefined }
-    return { ...fields, ifUnchanged: undefined, operationDigest: undefined, ...ofTouch }
-  }
-
   #flush(): void {
     this.#flushIsDue = false
     const queue = this.#queue
@@ -351,7 +347,11 @@ export class Connection implements Target {
       }
       bytes += size
       request.isSent = true
-      this.#writer.write({ id: request.id, ...request.fields })
+      const message: Record<string, unknown> = { id: request.id, ...request.fields }
+      // A node of 0.11.0 would refuse these fields.
+      if ('waited' in message && !this.hello!.features?.includes('update-turns')) delete message.waited
+      if (message.keepExpiry && !this.hello!.features?.includes('keep-expiry')) delete message.keepExpiry
+      this.#writer.write(message)
     }
     if (bytes > 0) this.#socket.send(this.#writer.take())
   }
@@ -421,6 +421,8 @@ export class Connection implements Target {
       const ms = this.lastHeardMs - request.sinceMs
       this.#quickestMs = Math.min(this.#quickestMs, ms)
       this.#events.answered?.(this, request.fields, message, ms)
+      // The answer to a probe is about to end the doubt that a failed call has raised.
+      if (message.sick && request.fields.op === 'ping' && this.#watches.size > 0) this.#leaveIfSick()
     }
     if (done !== undefined) {
       if (message.code === 'UNAUTHENTICATED' && this.state === 'open' && this.#events.token !== undefined)
@@ -508,6 +510,8 @@ export class Connection implements Target {
   }
 }
 
-function sizeOf({ value }: Fields): number {
-  return ((value as Uint8Array | undefined)?.length ?? 0) + REQUEST_OVERHEAD_BYTES
+function sizeOf({ op, value, checks = NONE, writes = NONE, reads = NONE }: Fields): number {
+  const bytes = ((value as Uint8Array | undefined)?.length ?? 0) + REQUEST_OVERHEAD_BYTES
+  if (op !== 'transaction') return bytes
+  return ([checks, writes, reads].flat() as Fields[]).reduce((sum, part) => sum + sizeOf(part), bytes)
 }

@@ -42,6 +42,7 @@ export function pathOf(fields: Fields): string {
   const path = operationNamed(op)?.path
   if (path === undefined) return '/health/live'
   if (path === 'narrow') return '/v1/tokens/narrow'
+  if (path === 'transactions') return '/v1/transactions'
   if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
   if (path === 'indexes') return `/v1/buckets64/${name}/indexes`
@@ -76,7 +77,19 @@ export function requestOf(fields: Fields, token: string | undefined): RequestIni
   if (token !== undefined) request.redirect = 'manual'
   if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
   if (fields.op === 'narrow') request.body = JSON.stringify({ ...fields, op: undefined, timeout: undefined })
+  if (fields.op === 'transaction') {
+    const [checks, writes, reads] = [fields.checks, fields.writes, fields.reads].map((list) =>
+      (list as Fields[] | undefined)?.map(inJson),
+    )
+    request.body = JSON.stringify({ checks, writes, reads })
+  }
   return request
+}
+
+/** An entry in a list of a transaction. */
+function inJson({ bucket, key, value, ...rest }: Fields): Fields {
+  const [bucket64, key64] = [base64url(bytesOf(bucket)), base64url(bytesOf(key))]
+  return { bucket64, key64, value: value && btoa(latin1(value as Uint8Array)), ...rest }
 }
 
 /** Header values hold bytes: text beyond ASCII goes as its UTF-8. */
@@ -89,6 +102,7 @@ function headersOf(
     op,
     context,
     ifUnchanged,
+    keepExpiry,
     version,
     operation,
     operationDigest,
@@ -99,11 +113,13 @@ function headersOf(
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
+  if (op === 'transaction') headers.set('Content-Type', 'application/json')
   if (op === 'watch') headers.set('Accept', 'text/event-stream')
   if (lastEventId !== undefined) headers.set('Last-Event-ID', String(lastEventId))
   if (token !== undefined) headers.set('Authorization', `Bearer ${token}`)
   if (context !== undefined) headers.set('Rotunda-Context', String(context))
   if (ifUnchanged) headers.set('Rotunda-If-Unchanged', 'true')
+  if (keepExpiry) headers.set('Rotunda-Keep-Expiry', 'true')
   if (op === 'atomic.create') headers.set('If-None-Match', '*')
   if (version !== undefined) headers.set('If-Match', `"${version}"`)
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))
@@ -182,6 +198,16 @@ async function unmarkedReplyOf(response: Response, fields: Fields, arriving: () 
     return isMarked && (json?.lease || status === NO_CONTENT)
       ? { status: 'ok', ...json }
       : foreignReply(response)
+  }
+  if (op === 'transaction') {
+    const json = await jsonOf(response, arriving)
+    if (!isMarked || json?.status !== (fields.writes ? 'committed' : 'snapshot'))
+      return foreignReply(response)
+    const values = (json!.values as { value?: string }[] | undefined)?.map((one) => ({
+      ...one,
+      value: atomicValueIn(one),
+    }))
+    return { status: json!.status as 'committed', values }
   }
   if (
     op === 'ping' ||

@@ -46,6 +46,14 @@ const HEAD_REFUSED = [400, 414, 431]
 /** An invalid cursor, sent on purpose: the node answers it with a `restart`. */
 const UNUSABLE_CURSOR = '0'
 
+/** The refusal of a query whose URL is too long for a proxy. No retry would help. */
+function longQuery({ status, body }: Response, fields: Fields): Reply | undefined {
+  if (fields.index === undefined || (status !== 414 && status !== 431)) return undefined
+  body?.cancel().catch(() => {})
+  const message = `the URL of this query is too long for a node or a proxy (HTTP ${status}): give oneOf fewer terms, or use WebSocket`
+  return { status: 'error', code: 'URI_TOO_LONG', message, written: 'no' }
+}
+
 function lostBy(error: Error): Lost {
   const { message, cause } = error
   const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
@@ -186,6 +194,7 @@ class HttpTarget implements Target {
     let windowBytes = fields.window as number
     let resume: (() => void) | undefined
     let silentPings = 0
+    let lastPartMs = Number.NEGATIVE_INFINITY
     let isClosed = false
     let isAnswered = true
     let forgetPing: (() => void) | undefined
@@ -205,7 +214,7 @@ class HttpTarget implements Target {
     let timer = this.#platform.later(PING_MS, ping)
     const read = async (): Promise<Reply> => {
       const response = await this.#requestEvents(fields, aborter.signal)
-      if (!response.ok) return errorOf(response, fields.op, undefined)
+      if (!response.ok) return longQuery(response, fields) ?? errorOf(response, fields.op, undefined)
       if (!isOfType(response, 'text/event-stream')) return foreignReply(response)
       const reader = response.body!.getReader()
       const utf8 = new TextDecoder()
@@ -219,6 +228,7 @@ class HttpTarget implements Target {
         if (done) throw new Error('the connection was closed')
         silentPings = 0
         rest += utf8.decode(value, { stream: true })
+        if (value.at(-1) !== LINE_FEED) lastPartMs = this.#platform.monotonicMs()
         // A large value must not be searched again for each of its parts.
         if (!value.includes(LINE_FEED)) continue
         const events = rest.split('\n\n')
@@ -233,6 +243,9 @@ class HttpTarget implements Target {
       .catch(lostBy)
       .then((last) => isClosed || send(last))
     return {
+      get lastPartMs() {
+        return lastPartMs
+      },
       credit(bytes) {
         windowBytes += bytes
         resume?.()
@@ -288,7 +301,8 @@ class HttpTarget implements Target {
   }
 
   async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
-    return replyOf(await this.#request(fields, signal), fields, arriving)
+    const response = await this.#request(fields, signal)
+    return longQuery(response, fields) ?? replyOf(response, fields, arriving)
   }
 }
 
@@ -337,6 +351,7 @@ export class HttpTargets implements Targets {
   async close(): Promise<void> {
     if (this.#platform.isolatesRequests) return
     for (const { standing } of this.#targets) standing.forgetProbe()
+    this.#platform.closeIdle?.()
   }
 
   wait(): () => void {

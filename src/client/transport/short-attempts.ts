@@ -12,7 +12,7 @@ import type { Fields, Target } from './target.js'
 export const SHORT_ATTEMPT_MS = 400
 /**
  * Marks the write of an exact update among the fields of its request, and is not sent. It is false once the update has met
- * a rival: a retry that finds the key changed cannot tell whether its first attempt was stored, and must fail.
+ * a rival. A busy key forgets the first attempt within 400 ms, and the retry would add a second coordinator to its queue.
  */
 export const MAY_BE_SHORT = Symbol()
 /** A quick write takes less. */
@@ -31,9 +31,12 @@ const PAUSE_MS = 60_000
 export class ShortAttempts {
   /** Whether a node's last write was quick. It lacks the nodes that have never had a quick one. */
   readonly #quick = new WeakMap<Target, boolean>()
-  /** The kinds of write that have been quick. Others may always wait for another site. */
-  readonly #quickKinds = new Set<string>()
-  #wasLastQuick = false
+  /**
+   * What has been quick of each kind of write. The rest may always wait for another site. A quick delete may have found
+   * nothing to write, so it speaks only for deletes, and only until one takes too long.
+   */
+  readonly #quickKinds = new Map<string, 'all' | 'delete' | 'none'>()
+  #slowInARow = 0
   #saved = MOST_SAVED
   #open = 0
   #pausedUntilMs = Number.NEGATIVE_INFINITY
@@ -50,10 +53,11 @@ export class ShortAttempts {
   /** True if the first attempt of this request is short; call `ended` for it. */
   begin(fields: Fields, target: Target): boolean {
     const isSmall = ((fields.value as Uint8Array | undefined)?.length ?? 0) <= SMALL_BYTES
-    // A node that has turned slow alone needs them most.
-    const isQuick = this.#quick.get(target) || (this.#quick.has(target) && this.#wasLastQuick)
+    // A node that has turned slow alone needs them most. One slow write does not show that all have.
+    const isQuick = this.#quick.get(target) || (this.#quick.has(target) && this.#slowInARow < 2)
     if (!isPlainWrite(fields) || !isSmall || !isQuick || this.#open + 1 > this.#saved) return false
-    if (!this.#quickKinds.has(kindOf(fields))) return false
+    const quickOfKind = this.#quickKinds.get(kindOf(fields))
+    if (quickOfKind !== 'all' && quickOfKind !== fields.op) return false
     this.#open++
     return true
   }
@@ -65,15 +69,27 @@ export class ShortAttempts {
     target.standing?.doubt(nowMs, AVOIDED_MS)
   }
 
+  /**
+   * The hedge of a read at `target` has won. Writes that cannot leave a node early must now avoid that one. But
+   * if all are slow, it is only the owner of a busy key, and its writes should keep meeting there.
+   */
+  overtaken(target: Target, nowMs: number): void {
+    if (this.#slowInARow < 2) target.standing?.doubt(nowMs, AVOIDED_MS)
+  }
+
   /** Takes the end of any attempt. */
   took(fields: Fields, target: Target, ms: number, isWritten = true): void {
     if (!isPlainWrite(fields)) return
     this.#saved = Math.min(MOST_SAVED, this.#saved + SHARE)
     // A refusal writes nothing, nor does the delete of a missing key. So they are quick on slow disks too.
-    if ((!isWritten || fields.op === 'delete') && ms < QUICK_MS) return
-    this.#wasLastQuick = ms < QUICK_MS
-    if (this.#wasLastQuick || this.#quick.has(target)) this.#quick.set(target, this.#wasLastQuick)
-    if (this.#wasLastQuick && this.#quickKinds.add(kindOf(fields)).size > MOST_KINDS) this.#quickKinds.clear()
+    const [kinds, kind, isQuick] = [this.#quickKinds, kindOf(fields), ms < QUICK_MS]
+    if (kinds.size > MOST_KINDS) kinds.clear()
+    if (isQuick && !isWritten) return
+    if (isQuick && fields.op === 'delete') return void kinds.set(kind, kinds.get(kind) ?? 'delete')
+    this.#slowInARow = isQuick ? 0 : this.#slowInARow + 1
+    if (isQuick || this.#quick.has(target)) this.#quick.set(target, isQuick)
+    if (isQuick) kinds.set(kind, 'all')
+    else if (ms >= SHORT_ATTEMPT_MS && kinds.get(kind) !== 'all') kinds.set(kind, 'none')
   }
 }
 
@@ -86,6 +102,8 @@ function kindOf({ bucket, w }: Fields): string {
  * An ordered write waits for the same owner through any node. A change of a document is not safe to repeat without need:
  * a recent delete or put makes the node refuse the repeat, and a busy document forgets it before the first attempt comes.
  * An exact update differs in both: any owner may decide it, and its condition stops a late attempt.
+ *
+ * An atomic write needs its time too. The node that forwards it finds out its fate and takes over by itself.
  */
 function isPlainWrite(fields: Fields & { readonly [MAY_BE_SHORT]?: boolean }): boolean {
   return fields[MAY_BE_SHORT] ?? (!fields.ordered && (fields.op === 'put' || fields.op === 'delete'))

@@ -35,7 +35,7 @@ export interface KeyState extends Marked {
 }
 
 export interface SuccessReply extends Answer, KeyState {
-  readonly status: 'value' | 'siblings' | 'missing' | 'written' | 'ok' | 'pong'
+  readonly status: 'value' | 'siblings' | 'missing' | 'written' | 'committed' | 'snapshot' | 'ok' | 'pong'
 }
 
 /** With CONDITION_FAILED it shows the key as it is. */
@@ -50,6 +50,10 @@ export interface ErrorReply extends Answer, KeyState {
   readonly forgotten?: true
   /** Set by the client on the refusal of a retry whose first attempt got no answer. */
   readonly isRepeat?: true
+  /** Likewise, if it is a create that had to go without its age. An earlier attempt may yet create the key. */
+  readonly isInDoubt?: boolean
+  /** Set by the client on TRANSACTION_CONFLICT: the failure of an earlier attempt, which has aborted the transaction. */
+  readonly after?: ErrorReply
 }
 
 /** A watched key has changed. */
@@ -60,6 +64,10 @@ export interface ChangeReply extends Answer, KeyState {
   readonly cursor?: string
   /** In a live window: a text that sorts as its listing does. */
   readonly position?: string
+  /** In a live window: the next state of its query needs further changes, or a `cursor`. */
+  readonly more?: true
+  /** The cluster's time, if the value expires. */
+  readonly atMs?: number
 }
 
 /** How far a watch has got. */
@@ -132,6 +140,8 @@ export function creditFor(change: KeyState): number {
 
 /** A watch on one node. */
 export interface Stream {
+  /** When a part of a long answer last came: one of its own, or one that they wait behind. */
+  readonly lastPartMs?: number
   /** Lets the node send this many more bytes. */
   credit(bytes: number): void
   /** Must be called, also after an error or a loss. May be repeated. No answer follows. */

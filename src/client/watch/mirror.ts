@@ -2,8 +2,9 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
  * A live copy of a bucket, kept by a watch. It is never partly filled: after a `restart` it keeps what it has, and drops
- * at `ready` the keys that were not shown again. A live window takes all of that at `ready`, or it would exceed its limit. A state that is shown twice changes nothing, so a value stays the same
- * object until it is written.
+ * at `ready` the keys that were not shown again. A live window takes all of that at `ready`, and later each step of its node
+ * at once, so it goes from one state of its query to the next. A state that is shown twice changes nothing, so a value stays
+ * the same object until it is written.
  */
 import { isPromise } from '../../common/values/realms.js'
 import { bound } from '../async-context.js'
@@ -18,17 +19,22 @@ import { isSignOut } from '../transport/token-source.js'
 import { ExpiryQueue } from './expiry-queue.js'
 import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
 
-/** With `start`, `end`, `reverse` or `limit`, a mirror is a live window: it has the keys of that listing, in its order. */
+/** With `start`, `end`, `reverse`, `limit` or `cursor`, a mirror is a live window: it has the keys of that listing, in its order. */
 export interface MirrorOptions extends RangeOptions {
   /** Only the first keys, up to 100,000. When one leaves, the next moves up. */
   readonly limit?: number | undefined
+  /** Begin where `page` would with this cursor. With a `previous`, it has the last keys before that place. */
+  readonly cursor?: string | null | undefined
   /** Only this key. A token for it is enough. */
   readonly key?: string
   /** False: resolve at once, also while no node answers. The copy stays empty until `isComplete`, however long that takes. */
   readonly wait?: boolean | undefined
 }
 
-/** Reads need no network. An expired value is missing at once, by the program's own clock. Only a live window has its keys in a set order. */
+/**
+ * Reads need no network. Values expire by the cluster's time. Only a live window has its keys in a set order. For a key in
+ * `errors`, `get` and `has` throw.
+ */
 export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposable {
   /** False only with `wait: false`, until the first copy is whole. It then shows all its keys at once. */
   readonly isComplete: boolean
@@ -36,7 +42,7 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
   readonly isCurrent: boolean
   /** Rises with each change of a key. */
   readonly revision: number
-  /** The keys that are missing because `get` would reject them, each with its error. */
+  /** The keys that the bucket's `get` would reject, each with its error. `size` and iterations leave them out. */
   readonly errors: ReadonlyMap<string, Error>
   /** Why it has ended, unless it was closed: the reason of its signal, or an error. It is empty if its user has signed out, or changed to one who may not read it. */
   readonly error: unknown
@@ -52,8 +58,10 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
 
 /** Timers stand still while a machine sleeps, and its clock may be set. */
 const LONGEST_EXPIRY_WAIT_MS = 10_000
+/** The program's two clocks may differ by this much without a jump. */
+const JUMP_MS = 1_000
 
-/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. */
+/** Resolves when the copy is complete. It gives up if it gets no further for `timeoutMs` before that. */
 export async function openMirror<Value>(
   caller: Caller,
   source: Listable<Value>,
@@ -61,31 +69,32 @@ export async function openMirror<Value>(
 ): Promise<Mirror<Value>> {
   checkListing(options)
   const { key, prefix, start, end, reverse, limit, wait } = options
-  const isWindow = (source.fields.index ?? start ?? end ?? reverse ?? limit ?? null) !== null
+  checkOption('cursor', options.cursor, typeof options.cursor === 'string', 'that of a page')
+  const page = options.cursor || undefined
+  const isWindow = (source.fields.index ?? start ?? end ?? reverse ?? limit ?? page ?? null) !== null
   checkOption('key', key, typeof key === 'string', 'a text in a mirror')
   checkOption('key', key, prefix === undefined && !isWindow, 'left out with a prefix, a range or a query')
   const deadline = caller.deadline(options)
   const fields = {
     ...source.fields,
-    // A key that is undefined by mistake must not widen the copy to the whole bucket.
-    ...(prefix === undefined && 'key' in options ? { key } : { prefix }),
+    ...(key === undefined ? { prefix } : { key }),
     initial: true,
     brief: true,
-    // A node of 0.10.0 refuses `reverse`, so it never takes a window for a whole prefix.
+    // `reverse` tells the node that it is a window, even without bounds or a limit.
     ...(isWindow && {
-      start: start ?? undefined,
-      end: end ?? undefined,
+      start,
+      end,
       reverse: !!reverse,
       limit: Number.isFinite(limit) ? limit : undefined,
+      page,
     }),
-    ...(source.lateFields && (await source.lateFields(deadline))),
   }
   const watch = source.watch(fields, only(options)) as EndlessWatch<WatchEvent<Value>>
   const direction = isWindow ? (reverse ? -1 : 1) : 0
   return new Promise((resolve, reject) => {
     const copy = new LiveCopy(
       watch,
-      direction,
+      { direction, limit },
       wait === false ? undefined : deadline.timeoutMs,
       resolve,
       reject,
@@ -132,9 +141,10 @@ class LiveCopy<Value> implements Mirror<Value> {
   #values = new Map<string, Value>()
   /** Of a live window: 1 if its positions ascend, -1 if they descend. Otherwise 0. */
   readonly #direction: number
+  readonly #limit: number | undefined
   readonly #positions = new Map<string, string | undefined>()
   #isSorted = true
-  /** A live window's changes since `restart`, by key, with their positions. */
+  /** A live window's changes since `restart` or the last step, by key, with their positions. */
   #held: Map<unknown, [WatchChange<Value> | WatchError, string | undefined]> | undefined
   /** For each value, a text that is equal if its versions are. */
   readonly #digests = new Map<string, string>()
@@ -159,20 +169,28 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   constructor(
     watch: EndlessWatch<WatchEvent<Value>>,
-    direction: number,
+    { direction, limit }: { readonly direction: number; readonly limit: number | undefined },
     timeoutMs: number | undefined,
     complete: (mirror: Mirror<Value>) => void,
     fail: (error: unknown) => void,
   ) {
     this.#watch = watch
     this.#direction = direction
+    this.#limit = limit
     this.#keyListeners = new Listeners(watch.platform, this.#listenerFailed)
     this.#statusListeners = new Listeners(watch.platform, this.#listenerFailed)
     this.subscribe = this.#keyListeners.add
     this.subscribeToStatus = this.#statusListeners.add
     // A mirror has its own timeout, or was told to have none.
     watch.patienceMs = Number.POSITIVE_INFINITY
-    watch.onStatus = () => this.#tellStatus()
+    watch.onStatus = () => {
+      this.#settle()
+      this.#tellStatus()
+    }
+    watch.onStep = () => {
+      this.#takeHeld()
+      this.#settle()
+    }
     this.#ended = this.#follow(timeoutMs, complete, fail)
   }
 
@@ -190,11 +208,11 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   get(key: string): Value | undefined {
-    return this.#live.get(key)
+    return this.#liveFor(key).get(key)
   }
 
   has(key: string): boolean {
-    return this.#live.has(key)
+    return this.#liveFor(key).has(key)
   }
 
   keys() {
@@ -244,26 +262,22 @@ class LiveCopy<Value> implements Mirror<Value> {
     fail: (error: unknown) => void,
   ): Promise<void> {
     const watch = this.#watch
-    let cursor: string | undefined
-    const startTimer = (): Timer =>
-      answerTimer(watch.platform, timeoutMs!, () => {
-        // A node that reads past deleted keys shows none, but moves the cursor.
-        if (watch.cursor !== cursor) {
-          cursor = watch.cursor
-          patience &&= startTimer()
-          return
-        }
+    let patience: Timer | undefined
+    const wait = (): void => {
+      const leftMs = watch.movedMs + timeoutMs! - watch.platform.monotonicMs()
+      if (leftMs > 0) patience = answerTimer(watch.platform, Math.ceil(leftMs), wait)
+      else {
         fail(timeoutError(watch, timeoutMs!))
         void watch.return()
-      })
-    let patience = timeoutMs === undefined ? undefined : startTimer()
+      }
+    }
+    if (timeoutMs !== undefined) patience = answerTimer(watch.platform, timeoutMs, wait)
     try {
       for await (const event of watch) {
         this.#apply(event)
-        cursor = watch.cursor
-        if (patience === undefined || event.type === 'restart') continue
-        patience.cancel()
-        patience = event.type === 'ready' ? void complete(this) : startTimer()
+        if (event.type !== 'ready') continue
+        patience?.cancel()
+        complete(this)
       }
     } catch (error) {
       this.error = error
@@ -281,16 +295,17 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   #apply(event: WatchEvent<Value>): void {
-    const { position } = this.#watch
+    const { position, isAmid } = this.#watch
     if (event.type === 'change' || event.type === 'error') {
-      if (this.#held) this.#held.set(event.key, [event, position])
-      else this.#take(event, position)
+      if (isAmid) this.#held ??= new Map()
+      if (!this.#held) this.#take(event, position)
+      else this.#hold(event, position)
+      if (!isAmid && !this.#unconfirmed) this.#takeHeld()
     } else if (event.type === 'restart') {
       this.#unconfirmed = new Set([...this.#values.keys(), ...this.errors.keys()])
       if (this.#direction) this.#held = new Map()
     } else {
-      for (const change of this.#held?.values() ?? []) this.#take(...change)
-      this.#held = undefined
+      this.#takeHeld()
       for (const key of this.#unconfirmed ?? []) this.#remove(key)
       this.#unconfirmed = undefined
     }
@@ -301,6 +316,20 @@ class LiveCopy<Value> implements Mirror<Value> {
     }
     this.#settle()
     this.#tellStatus(isFirstReady)
+  }
+
+  #hold(event: WatchChange<Value> | WatchError, position: string | undefined): void {
+    const { key } = event
+    if (typeof key !== 'string') return
+    // Keys that come and go within a step must not pile up.
+    const isNeeded = event.type === 'error' || event.found || this.#values.has(key) || this.errors.has(key)
+    if (isNeeded) this.#held!.set(key, [event, position])
+    else this.#held!.delete(key)
+  }
+
+  #takeHeld(): void {
+    for (const change of this.#held?.values() ?? []) this.#take(...change)
+    this.#held = undefined
   }
 
   #take(event: WatchChange<Value> | WatchError, position: string | undefined): void {
@@ -315,8 +344,9 @@ class LiveCopy<Value> implements Mirror<Value> {
       return
     }
     const expiryMs = event.expiresAt?.getTime()
-    if (!event.found || (expiryMs !== undefined && expiryMs <= this.#watch.platform.wallMs()))
-      return this.#remove(key)
+    // With a limit, `#dropExpired` decides.
+    const isOver = expiryMs !== undefined && !this.#limit && expiryMs <= this.#watch.clock.earliestMs
+    if (!event.found || isOver) return this.#remove(key)
     this.#expiries.set(key, expiryMs)
     // The etag may stay when a sibling expires. An atomic key has only a version, and a brief change has no times.
     const { version } = event as { version?: number }
@@ -349,6 +379,11 @@ class LiveCopy<Value> implements Mirror<Value> {
     return this.isComplete ? this.#values : new Map()
   }
 
+  #liveFor(key: string): ReadonlyMap<string, Value> {
+    if (this.isComplete && this.errors.has(key)) throw this.errors.get(key)
+    return this.#live
+  }
+
   get #sorted(): ReadonlyMap<string, Value> {
     const positionOf = ([key]: [string, Value]) => this.#positions.get(key)!
     if (!this.#isSorted)
@@ -361,9 +396,25 @@ class LiveCopy<Value> implements Mirror<Value> {
     return this.#live
   }
 
+  /** Infinity while a full window is current: its node then sends the expiry and the next key as one step. */
+  get #nextExpiryMs(): number {
+    const isFull = this.#values.size + this.errors.size === this.#limit
+    return isFull && this.isCurrent ? Number.POSITIVE_INFINITY : this.#expiries.nextMs
+  }
+
+  /** While it is current, its node tells of an expiry that it misses. */
+  get #nowMs(): number {
+    const { clock, isCurrent } = this.#watch
+    return isCurrent ? clock.earliestMs : clock.latestMs
+  }
+
   #dropExpired(): void {
-    if (this.#expiries.nextMs === Number.POSITIVE_INFINITY) return
-    for (const key of this.#expiries.takeDue(this.#watch.platform.wallMs())) this.#remove(key)
+    if (this.#nextExpiryMs === Number.POSITIVE_INFINITY) return
+    const nowMs = this.#nowMs
+    const due = this.#expiries.takeDue(nowMs)
+    for (const key of due) this.#remove(key)
+    // If the program's clock was only set ahead, they are still there.
+    if (due.length > 0 && nowMs - this.#watch.clock.earliestMs > JUMP_MS) this.#watch.restart()
   }
 
   /** Tells the listeners, and sets the timer for the next expiry. */
@@ -373,7 +424,7 @@ class LiveCopy<Value> implements Mirror<Value> {
       this.#untold.delete(key)
       this.#keyListeners.tell(key)
     }
-    const dueMs = this.#expiries.nextMs
+    const dueMs = this.#nextExpiryMs
     if (dueMs >= this.#expiryDueMs) return
     this.#expiryDueMs = dueMs
     this.#expiryTimer?.cancel()
@@ -381,7 +432,7 @@ class LiveCopy<Value> implements Mirror<Value> {
       this.#expiryDueMs = Number.POSITIVE_INFINITY
       this.#settle()
     }
-    const waitMs = Math.min(Math.max(dueMs - this.#watch.platform.wallMs(), 0), LONGEST_EXPIRY_WAIT_MS)
+    const waitMs = Math.min(Math.max(dueMs - this.#nowMs, 0), LONGEST_EXPIRY_WAIT_MS)
     this.#expiryTimer = this.#watch.platform.later(waitMs, due, true)
   }
 
@@ -395,6 +446,6 @@ class LiveCopy<Value> implements Mirror<Value> {
 function timeoutError(watch: EndlessWatch<unknown>, timeoutMs: number): RotundaError {
   const attempts = watch.failures
   const why = attempts.map(({ address, reason }) => ` (${address}: ${reason})`).join('')
-  const message = `the mirror is not complete, and no key has arrived for ${timeoutMs} ms${why}`
+  const message = `the mirror is not complete, and has got no further for ${timeoutMs} ms${why}`
   return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true, attempts }, watch.token?.failure)
 }

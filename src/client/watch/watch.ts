@@ -20,16 +20,18 @@ import {
   type ErrorReply,
   type Fields,
   type Lost,
+  type Stream,
   type Target,
   type Targets,
   versionsOf,
 } from '../transport/target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from '../transport/token-source.js'
+import { ClusterClock } from './cluster-clock.js'
 import { MIN_WINDOW_BYTES, WatchWindow } from './watch-window.js'
 
 export interface WatchOptions<Key = string> extends CallOptions {
   /** Only keys that begin with this. */
-  readonly prefix?: string | undefined
+  readonly prefix?: string
   /** Only this key. */
   readonly key?: Key
   /** False: do not begin with the keys that are there. */
@@ -85,6 +87,15 @@ export interface WatchHost {
   tell(event: ClientEvent): void
 }
 
+/** Steers a live window, which asks no node until its pilot has called `aim`. */
+export interface Pilot<Event> {
+  begin(): void
+  /** The event to yield for this one, if any. */
+  take(event: Event, reply?: ChangeReply): Event | undefined
+  end(): void
+}
+
+const AIMED = 'its query has changed'
 /** A node that is cut off says so every two seconds. After this long without that, it has the others back. */
 const CUT_OFF_MS = 5_000
 const CUT_OFF = 'it is cut off from the other nodes'
@@ -92,6 +103,10 @@ const CUT_OFF = 'it is cut off from the other nodes'
 const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
+/** After this many failed streams, reading the same keys once more is no progress. */
+const FRESH_STREAMS = 3
+/** What a node of 0.11 says to a live window with a cursor. During an upgrade, another node may serve it. */
+const NO_PAGES = /^Unknown (field|parameter) "page"/
 
 type StreamReply = ChangeReply | CursorReply | ErrorReply | Lost
 
@@ -117,6 +132,13 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   cursor: string | undefined
   /** That of the last change, in a live window. */
   position: string | undefined
+  /** In a live window: the changes so far end between two states of its query. */
+  isAmid = false
+  /** Called when that is over without a further change. */
+  onStep: (() => void) | undefined
+  pilot: Pilot<WatchMark | Change> | undefined
+  #isAimed = false
+  readonly clock: ClusterClock
   isCurrent = false
   /** Called when `isCurrent` has changed. */
   onStatus: (() => void) | undefined
@@ -126,22 +148,28 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** Why the last stream ended. */
   #lastAttempt: Attempt | undefined
   readonly #host: WatchHost
-  readonly #fields: Fields
+  #fields: Fields
   readonly #changeOf: ChangeOf<Change>
   readonly #events: AsyncGenerator<WatchMark | Change, undefined>
   #isEnded = false
-  #hasRun = false
   #isReady = false
   /** The targets that have failed since the last `ready`, and the addresses that have refused a token since the last answer. */
   #tried: Target[] = []
   #renewed: string[] = []
   /** True if the watch got FORBIDDEN, and the `token` function has given another token since. */
   #hasNewToken = false
-  /** The error of a sign-out. */
-  #signOut: RotundaError | undefined
+  /** The error of a sign-out, or of its pilot. */
+  #failure: unknown
   /** The answers of the present stream that have not been handled yet. */
   #queue: StreamReply[] = []
+  #stream: Stream | undefined
+  /** The streams that have failed since the last `ready`. */
   #pauses = 0
+  /** The changes and new cursors since the last `restart`, and the most that there have been. */
+  #answers = 0
+  #mostAnswers = 0
+  #movedMs: number
+  #mustRestart = false
   /** Cancels the stream, the backoff, or the wait for a target. */
   #cancel: (() => void) | undefined
   #resolve: (() => void) | undefined
@@ -149,6 +177,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   readonly #end = (): void => {
     this.#isEnded = true
     this.#cancel?.()
+    this.pilot?.end()
     this.#wake()
     this.isCurrent = false
   }
@@ -156,6 +185,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   constructor(host: WatchHost, fields: Fields, { signal, timeoutMs }: Deadline, changeOf: ChangeOf<Change>) {
     this.patienceMs = timeoutMs
     this.#host = host
+    this.clock = new ClusterClock(host.platform)
+    this.#movedMs = host.platform.monotonicMs()
     this.#fields = fields
     this.#changeOf = changeOf
     this.#events = this.#run(signal)
@@ -181,6 +212,33 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     return this.#host.token
   }
 
+  /** When it last got further, on the monotonic clock. */
+  get movedMs(): number {
+    const partMs = this.#pauses < FRESH_STREAMS ? this.#stream?.lastPartMs : undefined
+    return Math.max(this.#movedMs, partMs ?? this.#movedMs)
+  }
+
+  /** Has all keys shown again. */
+  restart(reason = "the program's clock has jumped"): void {
+    this.#mustRestart = true
+    this.#queue.unshift({ status: 'lost', reason, mayHaveBegun: true })
+    this.#wake()
+  }
+
+  /** Begins anew, with these fields in its request. */
+  aim(fields: Fields): void {
+    this.#fields = { ...this.#fields, ...fields }
+    this.#isAimed = true
+    this.restart(AIMED)
+  }
+
+  /** Makes the iteration throw. */
+  fail(error: unknown): void {
+    if (this.#isEnded) return
+    this.#failure = error
+    this.#end()
+  }
+
   next(): Promise<IteratorResult<WatchMark | Change>> {
     return this.#events.next()
   }
@@ -202,6 +260,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     const stopListening = onAbort(signal, this.#end)
     const stopListeningToToken = token?.listen((event) => this.#tokenChanged(event))
     try {
+      this.pilot?.begin()
+      while (this.pilot && !this.#isAimed && !this.#isEnded) await this.#woken()
       while (!this.#isEnded) {
         const target = this.#choose(this.#tried)
         if (target === undefined) this.#cancel = targets.wait(this.#wake)
@@ -210,6 +270,11 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           const reason = yield* this.#streamFrom(target)
           if (reason === undefined) break
           this.#cancel!()
+          this.#movedMs = this.movedMs
+          if (reason === AIMED) {
+            this.#setCurrent(false)
+            continue
+          }
           this.#tried = this.#tried.includes(target) ? [target] : [...this.#tried.slice(-MAX_TRIED), target]
           const pauseMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
           this.#cancel = platform.later(jittered(pauseMs, platform.random()), this.#wake).cancel
@@ -223,7 +288,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         this.#cancel?.()
       }
       if (signal?.aborted) throw signal.reason
-      if (this.#signOut) throw this.#signOut
+      if (this.#failure) throw this.#failure
     } finally {
       this.#end()
       forget()
@@ -236,8 +301,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     if (this.#isEnded) return
     if (event === 'signed-out') {
       const { cause } = this.token!.failure!
-      this.#signOut = new RotundaError({ code: 'UNAUTHENTICATED', message: noTokenText(cause), cause })
-      this.#end()
+      this.fail(new RotundaError({ code: 'UNAUTHENTICATED', message: noTokenText(cause), cause }))
       return
     }
     // The stream was opened with the previous user's token, so nothing more of it is shown.
@@ -263,6 +327,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     const { platform, targets, tell } = this.#host
     const queue: StreamReply[] = []
     this.#queue = queue
+    if (this.#mustRestart) this.cursor = undefined
+    this.#mustRestart = false
     const sentMs = platform.monotonicMs()
     const stream = target.watch(
       { ...this.#fields, cursor: this.cursor, window: MIN_WINDOW_BYTES },
@@ -274,6 +340,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         this.#wake()
       },
     )
+    this.#stream = stream
     let cutOffTimer: Timer | undefined
     this.#cancel = () => {
       cutOffTimer?.cancel()
@@ -296,7 +363,6 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         if (reply.code === 'QUORUM_UNMET' || reply.code === 'NOT_READY') targets.lookBehind?.(target)
         return this.#reasonToRetry(reply, target)
       }
-      this.#hasRun = true
       // The token was accepted. It may end again before the watch has caught up.
       this.#renewed = []
       this.#hasNewToken = false
@@ -314,6 +380,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         this.#setCurrent(false)
         if (isNews) tell({ type: 'stale', address: target.address, reason: CUT_OFF })
       } else if (reply.status === 'change') {
+        if (reply.atMs !== undefined) this.clock.hear(reply.atMs)
         const credit = window.take(creditFor(reply), platform.monotonicMs())
         if (credit > 0) stream.credit(credit)
         const change = await this.#changeOf(reply, this.cursor)
@@ -321,16 +388,37 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         // The change of a single key carries the cursor that covers it.
         this.cursor = reply.cursor ?? this.cursor
         this.position = reply.position
-        yield change
+        this.isAmid = reply.more === true
+        this.#moved()
+        const event = this.pilot?.take(change, reply)
+        if (!this.pilot) yield change
+        else if (event) yield event
       } else {
         const { status, cursor } = reply
-        this.cursor = cursor ?? this.cursor
+        this.#marked(reply)
         if (status === 'restart' || status === 'ready')
           this.#setCurrent(status === 'ready' && cutOffTimer === undefined)
-        if (this.#isNews(status)) yield { type: status, cursor: cursor! }
+        const mark = this.#isNews(status) && { type: status, cursor: cursor! }
+        if (mark && (!this.pilot || this.pilot.take(mark))) yield mark
       }
     }
     return undefined
+  }
+
+  #marked({ status, cursor }: CursorReply): void {
+    if (status === 'restart') this.#answers = 0
+    // A node that reads past deleted keys shows none, but moves the cursor.
+    else if (cursor !== this.cursor) this.#moved()
+    this.cursor = cursor ?? this.cursor
+    const endsStep = this.isAmid && status === 'cursor'
+    this.isAmid = false
+    if (endsStep) this.onStep?.()
+  }
+
+  #moved(): void {
+    if (++this.#answers > this.#mostAnswers) this.#mostAnswers = this.#answers
+    else if (this.#pauses >= FRESH_STREAMS) return
+    this.#movedMs = this.platform.monotonicMs()
   }
 
   #setCurrent(isCurrent: boolean): void {
@@ -354,13 +442,12 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** Throws if a retry would get the same error. */
   #reasonToRetry({ code, message, reason }: ErrorReply, target: Target): string {
     const { address } = target
+    if (NO_PAGES.test(message)) return 'its release cannot begin a live window at a cursor'
     if (code === 'OVERLOADED' && this.#findsNoRoom(target))
       throw new RotundaError({ code, message, isRetryable: true })
     if (code === 'UNAUTHENTICATED' && this.#host.token && !this.#renewed.includes(address))
       this.#renewed.push(address)
-    // A node of 0.10.0 refuses a live window with BAD_PARAM. The fields are not at fault if another node has taken them.
-    else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun && !reason))
-      throw new RotundaError({ code, message, reason })
+    else if (!RETRYABLE.includes(code)) throw new RotundaError({ code, message, reason })
     return `${code}: ${message}`
   }
 

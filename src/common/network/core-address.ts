@@ -14,6 +14,11 @@ export function primaryAddress(address: string): string {
   return address.split('/')[0]!
 }
 
+/** One spelling for addresses that are the same. */
+export function normalizeAddress(address: string): string {
+  return address.toLowerCase().replace(/^localhost:/, '127.0.0.1:')
+}
+
 /** The process number in an address, if any. */
 export function coreOf(address: string): number | undefined {
   return numberBy(/^[^/]+\/([1-9]\d{0,2})$/, address)

@@ -21,8 +21,6 @@ export interface Hello {
   readonly storageMax: number
   /** The version of its package, for people; '' where it does not say. */
   readonly build: string
-  /** The node has no cluster, and takes part in bootstrapping one (message `birth`). 0.10.0 asks only such nodes to vote. */
-  readonly births?: true
   /** The node encrypts its links. Two nodes that set this never link in plain text. */
   readonly encrypts?: true
   /** 16 hex digits, new with every start. This and the following come from nodes that have a cluster. */

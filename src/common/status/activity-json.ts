@@ -31,24 +31,20 @@ export type SlowRequestJson = ValueOf<typeof SLOW_REQUEST>
 const TOTAL = object({ requests: COUNT, bytes: COUNT })
 export type TotalJson = ValueOf<typeof TOTAL>
 
-const ACTIVITY_FIELDS = object(
-  {
-    callers: listOf(
-      CALLER_LOAD,
-      'The row of a token leaves out those of its subjects that have a row of their own.',
-    ),
-    keys: listOf(HOT_KEY),
-    slow: listOf(SLOW_REQUEST, `The slowest requests of ${limits.slowRequestMs} ms or more.`),
-    hotSpots: listOf(
-      HOT_SPOT,
-      'The busy processes at which one caller or one key makes most of the load. With neither, it is slow for lack of CPU.',
-    ),
-    problems: listOf(TEXT, 'A sentence for each process whose clients are left out.'),
-  },
-  {
-    total: described(TOTAL, 'Of all callers, listed or not. A member of 0.10.0 counts only those it lists.'),
-  },
-)
+const ACTIVITY_FIELDS = object({
+  callers: listOf(
+    CALLER_LOAD,
+    'The row of a token leaves out those of its subjects that have a row of their own.',
+  ),
+  keys: listOf(HOT_KEY),
+  slow: listOf(SLOW_REQUEST, `The slowest requests of ${limits.slowRequestMs} ms or more.`),
+  hotSpots: listOf(
+    HOT_SPOT,
+    'The busy processes at which one caller or one key makes most of the load. With neither, it is slow for lack of CPU.',
+  ),
+  problems: listOf(TEXT, 'A sentence for each process whose clients are left out.'),
+  total: described(TOTAL, 'Of all callers, listed or not.'),
+})
 export const ACTIVITY = new NamedSchema('Activity', ACTIVITY_FIELDS)
 export type ActivityJson = ValueOf<typeof ACTIVITY>
 
@@ -61,6 +57,6 @@ export interface ActivitySummary {
   readonly slow: readonly SlowRequestJson[]
   /** Of all callers, listed or not. */
   readonly load: number
-  /** Likewise. A member of 0.10.0 sends none. */
-  readonly total?: TotalJson
+  /** Likewise. */
+  readonly total: TotalJson
 }

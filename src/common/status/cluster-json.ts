@@ -56,9 +56,10 @@ export type CallerNameJson = ValueOf<typeof CALLER_NAME>
 
 // Indexes
 
+const INDEXED = described(TEXT, 'One field, such as address.city, or several, such as .city,.status.')
 const GROUPED = described(FLAG, 'True for a grouped index.')
 
-export const INDEX_DEFINITION = object({ ...BUCKET, field: TEXT }, { ...EXACT_BUCKET, grouped: GROUPED })
+export const INDEX_DEFINITION = object({ ...BUCKET, field: INDEXED }, { ...EXACT_BUCKET, grouped: GROUPED })
 export type IndexDefinitionJson = ValueOf<typeof INDEX_DEFINITION>
 /** Tells the indexes of one bucket apart. */
 export type IndexFieldJson = Pick<IndexDefinitionJson, 'field' | 'grouped'>
@@ -70,14 +71,14 @@ const BUILD_PROGRESS = {
 }
 
 /** It does not name the bucket, because every token may read a member's condition. */
-const UNBUILT_INDEX = object({ id: TEXT, field: TEXT, ...BUILD_PROGRESS, grouped: GROUPED })
+const UNBUILT_INDEX = object({ id: TEXT, field: INDEXED, ...BUILD_PROGRESS, grouped: GROUPED })
 export type UnbuiltIndexJson = ValueOf<typeof UNBUILT_INDEX>
 export type IndexBuildJson = Pick<UnbuiltIndexJson, keyof typeof BUILD_PROGRESS>
 
 export const INDEX = new NamedSchema(
   'Index',
   closedObject(
-    { field: TEXT, ready: described(FLAG, 'All members that are up have built it.') },
+    { field: INDEXED, ready: described(FLAG, 'All members that are up have built it.') },
     {
       grouped: GROUPED,
       queriesWork: described(FLAG, "Unless ready: a majority of every key's owners has built it."),
@@ -113,10 +114,7 @@ const PACE_OF_NODE = object({
 export type PaceJson = ValueOf<typeof PACE_OF_NODE>
 export type PaceInEffectJson = Pick<PaceJson, keyof typeof PACE_IN_EFFECT>
 
-export const PACE_SET = new NamedSchema(
-  'PaceSet',
-  object({ ...PACE_IN_EFFECT, notFollowing: listOf(TEXT, 'Always empty.') }),
-)
+export const PACE_SET = new NamedSchema('PaceSet', object(PACE_IN_EFFECT))
 export type PaceSetJson = ValueOf<typeof PACE_SET>
 
 // A node's condition: its report on itself, for diagnostics
@@ -347,6 +345,13 @@ const ATOMIC_KEYS = object({
 })
 export type AtomicKeysJson = ValueOf<typeof ATOMIC_KEYS>
 
+const STUCK_TRANSACTION = object(
+  { id: TEXT, seconds: described(COUNT, 'Since this member first saw it open.') },
+  { code: described(TEXT, 'The error of the last try to end it. Missing before the first has failed.') },
+)
+const STUCK_TRANSACTIONS = object({ count: COUNT, oldest: listOf(STUCK_TRANSACTION) })
+export type StuckTransactionsJson = ValueOf<typeof STUCK_TRANSACTIONS>
+
 /** `keys` includes the deleted ones that tombstone GC has not removed yet. */
 const LARGE_GROUP = object(
   { id: COUNT, keys: COUNT, bytes: COUNT },
@@ -481,10 +486,23 @@ const CONDITION_ALWAYS = {
     'The last whole backup. Null: the cluster has never had one, and expects none.',
   ),
 }
+const KEYS = object(
+  {
+    secrets: listOf(TEXT, 'The ids of the secrets that it accepts. The first signs.'),
+    cas: listOf(TEXT, 'With tls: auto, the ids of its CAs. The first signs.'),
+  },
+  { rotatesTo: described(TEXT, 'During a rotation: the id of the new CA.') },
+)
+export type KeysJson = ValueOf<typeof KEYS>
 const CONDITION_FIELDS = object(CONDITION_ALWAYS, {
+  keys: KEYS,
   hasClusterCa: described(
     FLAG,
     "It issues its certificate from the cluster's CA, whose end then counts as the certificate's.",
+  ),
+  stuckTransactions: described(
+    STUCK_TRANSACTIONS,
+    'Set while it knows of transactions that have been open for over 30 seconds.',
   ),
 })
 export const CONDITION = new NamedSchema('Condition', CONDITION_FIELDS)
@@ -492,19 +510,15 @@ export type ConditionJson = ValueOf<typeof CONDITION>
 
 // GET /v1/cluster
 
-const KEY_REQUESTS_FIELDS = object(
-  {
-    reads: COUNT,
-    writes: COUNT,
-    failures: described(COUNT, 'Those that were answered with a status of 500 or more.'),
-    versions: listOf(COUNT, 'Reads of plain keys that showed one version, two, and more.'),
-    limitsSeconds: listOf(NUMBER, 'The bounds of the latency classes.'),
-    counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
-  },
-  {
-    inTime: described(COUNT, 'Those in `counts` that did not fail, and took at most 300 ms. From 0.11.0 on.'),
-  },
-)
+const KEY_REQUESTS_FIELDS = object({
+  reads: COUNT,
+  writes: COUNT,
+  failures: described(COUNT, 'Those that were answered with a status of 500 or more.'),
+  versions: listOf(COUNT, 'Reads of plain keys that showed one version, two, and more.'),
+  limitsSeconds: listOf(NUMBER, 'The bounds of the latency classes.'),
+  counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
+  inTime: described(COUNT, 'Those in `counts` that did not fail, and took at most 300 ms.'),
+})
 /** Requests for keys since the node started. */
 const KEY_REQUESTS = new NamedSchema('KeyRequests', KEY_REQUESTS_FIELDS)
 export type KeyRequestsJson = ValueOf<typeof KEY_REQUESTS>
@@ -616,52 +630,60 @@ const REFUSED = object({
   peerAddress: TEXT,
   build: described(TEXT, 'The version of its package; empty if its secret differs.'),
   why: enumOf(
-    ['other-cluster', 'no-common-version', 'other-secret', 'clone', 'split'],
-    "`clone`: a second process of a member. `split`: it belongs to a second cluster with this one's id or addresses.",
+    ['other-cluster', 'no-common-version', 'other-secret', 'stranger', 'clone', 'split'],
+    "`stranger`: another node, with another secret, answers at this member's address. `clone`: a second process of a member. `split`: it belongs to a second cluster with this one's id or addresses.",
   ),
   reason: described(TEXT, 'A sentence.'),
 })
 export type RefusedNode = ValueOf<typeof REFUSED>
 
-const CLUSTER_FIELDS = object({
-  clusterId: TEXT,
-  self: described(TEXT, 'The id of the node that answers.'),
-  n: COUNT,
-  r: COUNT,
-  w: COUNT,
-  q: described(COUNT, 'Number of partitions.'),
-  ringDigest: described(
-    TEXT,
-    '16 hex digits: a digest of the placement table and the settings it follows from.',
-  ),
-  pendingHints: COUNT,
-  tombstones: described(COUNT, 'Keys of which this node holds nothing but tombstones.'),
-  reapingStoppedBy: listOf(
-    GC_BLOCKER,
-    'Members that tombstone GC on this node waits for. Empty if there is nothing to collect.',
-  ),
-  transfers: described(COUNT, 'Partitions that are moving to other owners.'),
-  stalls: listOf(STALL, 'Jobs that stand still, on this node or on those that it reaches.'),
-  toHandOver: described(COUNT, 'The moving partitions that this node still has to transfer.'),
-  move: orNull(MOVE, 'The progress of rebalancing; null if no partition is moving.'),
-  reapHistory: orNull(
-    GC_HISTORY,
-    'This member’s position in its history of tombstone GC. A backup records it; a restore uses it to find which of its keys may have been deleted since.',
-  ),
-  waitsFor: orNull(
-    TEXT,
-    'What the node waits for while it does not know the members of a cluster, in a sentence.',
-  ),
-  versions: described(object({ wire: COUNT, storage: COUNT }), 'The versions that all members use together.'),
-  features: listOf(TEXT, 'The features that every member supports, such as expiry, watch and documents.'),
-  refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
-  members: listOf(MEMBER),
-  condition: orNull(CONDITION, 'The condition of the answering node; null: it is not a member yet.'),
-  requests: orNull(
-    KEY_REQUESTS,
-    'Requests for keys at the node that was asked; null: another member gave the answer.',
-  ),
-})
+const CLUSTER_FIELDS = object(
+  {
+    clusterId: TEXT,
+    self: described(TEXT, 'The id of the node that answers.'),
+    n: COUNT,
+    r: COUNT,
+    w: COUNT,
+    q: described(COUNT, 'Number of partitions.'),
+    ringDigest: described(
+      TEXT,
+      '16 hex digits: a digest of the placement table and the settings it follows from.',
+    ),
+    pendingHints: COUNT,
+    tombstones: described(COUNT, 'Keys of which this node holds nothing but tombstones.'),
+    reapingStoppedBy: listOf(
+      GC_BLOCKER,
+      'Members that tombstone GC on this node waits for. Empty if there is nothing to collect.',
+    ),
+    transfers: described(COUNT, 'Partitions that are moving to other owners.'),
+    stalls: listOf(STALL, 'Jobs that stand still, on this node or on those that it reaches.'),
+    toHandOver: described(COUNT, 'The moving partitions that this node still has to transfer.'),
+    move: orNull(MOVE, 'The progress of rebalancing; null if no partition is moving.'),
+    reapHistory: orNull(
+      GC_HISTORY,
+      'This member’s position in its history of tombstone GC. A backup records it; a restore uses it to find which of its keys may have been deleted since.',
+    ),
+    waitsFor: orNull(
+      TEXT,
+      'What the node waits for while it does not know the members of a cluster, in a sentence.',
+    ),
+    versions: described(
+      object({ wire: COUNT, storage: COUNT }),
+      'The versions that all members use together.',
+    ),
+    features: listOf(TEXT, 'The features that every member supports, such as expiry, watch and documents.'),
+    refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
+    members: listOf(MEMBER),
+    condition: orNull(CONDITION, 'The condition of the answering node; null: it is not a member yet.'),
+    requests: orNull(
+      KEY_REQUESTS,
+      'Requests for keys at the node that was asked; null: another member gave the answer.',
+    ),
+  },
+  {
+    indexDigest: described(TEXT, 'It changes when this node hears that an index was created or dropped.'),
+  },
+)
 export const CLUSTER = new NamedSchema('Cluster', CLUSTER_FIELDS)
 export type ClusterJson = ValueOf<typeof CLUSTER>
 
@@ -785,6 +807,10 @@ const PLAN_FIELDS = object(
     members: listOf(PLANNED_MEMBER),
   },
   {
+    basis: described(
+      TEXT,
+      'A digest of the members and settings that the plan starts from. A change that names it is refused once they differ. Nodes of 0.11.0 give none.',
+    ),
     loss: LOSS_FORECAST,
     majorityLoss: described(
       MAJORITY_LOSS,
@@ -831,7 +857,7 @@ const BUCKET_USAGE = object({ ...BUCKET, keys: COUNT, bytes: COUNT }, EXACT_BUCK
 export type BucketUsageJson = ValueOf<typeof BUCKET_USAGE>
 
 const INDEX_USAGE = object(
-  { ...BUCKET, field: TEXT, bytes: COUNT, ready: FLAG },
+  { ...BUCKET, field: INDEXED, bytes: COUNT, ready: FLAG },
   { ...EXACT_BUCKET, grouped: GROUPED },
 )
 export type IndexUsageJson = ValueOf<typeof INDEX_USAGE>

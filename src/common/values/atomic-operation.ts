@@ -7,6 +7,39 @@ export const ABSENT = 0
 /** Stands for the version in a write that has no condition. */
 export const ANY = -1
 
+/** Of a named create that its client has sent before. See protocol/atomic/creates.ts. */
+export interface Retry {
+  /** By the client's clock, so each attempt of a create has a greater one. */
+  readonly ageMs: number
+  /** The wall time of the first attempt, as the node that got this one reckons it. */
+  readonly firstSentMs: number
+}
+
+/** One attempt of a transaction. */
+export interface Holder {
+  /** The key of its record. */
+  readonly transaction: Uint8Array
+  /** The version of the pending record. */
+  readonly attempt: number
+}
+
+/** See protocol/atomic/holds.ts. */
+export interface Hold extends Holder {
+  /** The ballot that stored it. The transaction's write gets it as its version. */
+  readonly stamp: number
+  /** False if the transaction only reads the key, so that gets need not wait. */
+  readonly writes: boolean
+}
+
+/** What a write leaves in a key. */
+export interface AtomicContent {
+  /** Undefined: deleted. */
+  readonly value: Uint8Array | undefined
+  readonly attributes: Uint8Array
+  /** In wall milliseconds; 0: never. */
+  readonly expiryMs: number
+}
+
 export type AtomicOperation =
   | { readonly kind: 'get' }
   | {
@@ -22,6 +55,9 @@ export type AtomicOperation =
       readonly expiryMs?: number
       /** The client's operation id (1 to 64 bytes), by which a repeat counts once. */
       readonly name: Uint8Array | undefined
+      readonly retry?: Retry
+      /** The value is a transaction's record, which may be larger than others. */
+      readonly isRecord?: true
     }
   | {
       readonly kind: 'delete'
@@ -34,6 +70,16 @@ export type AtomicOperation =
   /** `by` is a safe integer. `ttlMs` applies only if the key is missing. */
   | { readonly kind: 'increment'; readonly by: number; readonly ttlMs: number }
   | ({ readonly kind: 'lock' } & LockStep)
+  | (Omit<Hold, 'stamp'> & {
+      readonly kind: 'hold'
+      readonly expects: number
+      /** The result is to have the value. */
+      readonly reads: boolean
+      /** Without it, another hold gives the result `blocked`. */
+      readonly waits: boolean
+    })
+  /** Ends the hold with this stamp, or with 0 any of the holder. Only then is `write` applied. */
+  | (Holder & { readonly kind: 'release'; readonly stamp: number; readonly write: AtomicContent | undefined })
 
 export interface AtomicValue {
   readonly version: number
@@ -63,3 +109,8 @@ export type AtomicResult =
     }
   /** Of an increment: the value is no safe integer, or the sum would be none. Nothing was written. */
   | { readonly result: 'uncountable'; readonly why: 'no-integer' | 'overflow' }
+  | { readonly result: 'held'; readonly stamp: number; readonly current: AtomicValue | undefined }
+  /** The hold is not there any more. */
+  | { readonly result: 'released' }
+  /** Another transaction holds the key. The node that leads the key lets all requests wait, but a hold without `waits`. */
+  | { readonly result: 'blocked'; readonly hold: Hold }

@@ -29,7 +29,7 @@ export class DataPanel {
   #running: readonly (Follower | undefined)[] = []
   /** The chosen key, and those that were left with unsaved text, by address. */
   readonly #panels = new Map<string, KeyPanel>()
-  /** What the replicas and the watches depend on. Undefined while the node does not answer. */
+  /** What the replicas, the watches and the filter depend on. Undefined while the node does not answer. */
   #cluster: string | undefined
 
   /** Of the view that an `earlier` token had, only the unsaved text is taken over. */
@@ -78,7 +78,7 @@ export class DataPanel {
   /** Called whenever the page is drawn. Undefined while the node does not answer. */
   consider(cluster: ClusterJson | undefined): void {
     const members = cluster?.members.map(({ id, liveness }) => `${id} ${liveness}`)
-    const now = cluster && `${cluster.ringDigest} ${cluster.transfers > 0} ${members}`
+    const now = cluster && `${cluster.ringDigest} ${cluster.transfers > 0} ${cluster.indexDigest} ${members}`
     if (now !== this.#cluster && now !== undefined) this.resume()
     this.#cluster = now
     const found = this.#key?.follower.found

@@ -64,26 +64,32 @@ export function changedFields(base: string, mine: string): [string, string] {
   return [objectOf([...from]), objectOf([...to])]
 }
 
-/** A three-way merge: applies the edit from `base` to `mine` to `theirs`. Undefined if the two changes overlap. */
-export function rebased(base: string, mine: string, theirs: string): string | undefined {
+/**
+ * A three-way merge: applies the edit from `base` to `mine` to `theirs`. Undefined if the two changes overlap,
+ * unless they are of JSON and `mine` prevails.
+ */
+export function rebased(base: string, mine: string, theirs: string, prevails = false): string | undefined {
   if (mine === base || mine === theirs) return theirs
   if (theirs === base) return mine
   if (!(isCompact(theirs) && isJson(base) && isJson(mine))) return mergedLines(base, mine, theirs)
-  const merged = mergedJson([base, mine, theirs].map(withoutSpaces))
+  const merged = mergedJson([base, mine, theirs].map(withoutSpaces), prevails)
   return merged && editable(theirs).toStored(merged)
 }
 
 /** Merges objects field by field. An absent field is ''. */
-function mergedJson(sides: readonly string[]): string | undefined {
+function mergedJson(sides: readonly string[], prevails: boolean): string | undefined {
   const [base, mine, theirs] = sides
   if (mine === base || mine === theirs) return theirs
   if (theirs === base) return mine
-  if (!sides.every((json) => json.startsWith('{'))) return undefined
+  if (!sides.every((json) => json.startsWith('{'))) return prevails ? mine : undefined
   const parts = sides.map(partsOf)
   const objects = parts.map((all) => new Map(all.map((part) => [part.slice(0, endOfString(part, 0)), part])))
   if (objects.some(({ size }, at) => size < parts[at]!.length)) return undefined
   const fields = [...new Set([...objects[2]!.keys(), ...objects[1]!.keys()])].map((name) => {
-    const json = mergedJson(objects.map((object) => object.get(name)?.slice(name.length + 1) ?? ''))
+    const json = mergedJson(
+      objects.map((object) => object.get(name)?.slice(name.length + 1) ?? ''),
+      prevails,
+    )
     return json && `${name}:${json}`
   })
   return fields.includes(undefined) ? undefined : `{${fields.filter(Boolean).join(',')}}`

@@ -10,6 +10,19 @@ import { visible } from './names.js'
 /** A browser gives these for a file that it knows nothing of. */
 const UNKNOWN_TYPES = ['', 'application/octet-stream']
 
+/** The first bytes of the encodings that can be recognised. */
+const SIGNATURES = new Map([
+  ['gzip', [0x1f, 0x8b]],
+  ['x-gzip', [0x1f, 0x8b]],
+  ['zstd', [0x28, 0xb5, 0x2f, 0xfd]],
+])
+const NO_ENCODING = 'none'
+
+/** Undefined if the bytes cannot tell. */
+function isEncoded(value: Uint8Array, encoding: string): boolean | undefined {
+  return SIGNATURES.get(encoding.toLowerCase())?.every((byte, at) => value[at] === byte)
+}
+
 export class FileField {
   readonly #changed: () => void
   readonly #hasDocument: () => boolean
@@ -32,12 +45,17 @@ export class FileField {
     return this.#file?.isObject === true && this.#hasDocument()
   }
 
-  /** The version as it is, if no file is chosen. */
+  /** The version as it is, if no file is chosen. Throws if the file lacks its encoding. */
   appliedTo(version: Version): Version {
     if (this.#file === undefined) return version
     const { contentEncoding: _, ...rest } = version
     if (this.#isDocument) return { ...rest, value: this.#file.value, contentType: 'application/json' }
-    const { contentType, contentEncoding } = this.#form.values
+    const { contentType, contentEncoding: typed } = this.#form.values
+    const contentEncoding = typed.trim() === NO_ENCODING ? '' : typed.trim()
+    if (isEncoded(this.#file.value, contentEncoding) === false)
+      throw new Error(
+        `The file is not ${contentEncoding}. Compress it, or give the encoding ${NO_ENCODING}. Nothing was written.`,
+      )
     return { ...rest, value: this.#file.value, contentType, ...(contentEncoding && { contentEncoding }) }
   }
 
@@ -66,7 +84,13 @@ export class FileField {
           'div',
           { id: 'file-type', class: 'row fields' },
           form.input('contentType', 'Content type', { required: true }),
-          form.input('contentEncoding', 'Content encoding', { placeholder: 'none', 'aria-label': undefined }),
+          form.input('contentEncoding', 'Content encoding', {
+            placeholder: version.contentEncoding
+              ? `${version.contentEncoding} or ${NO_ENCODING}`
+              : NO_ENCODING,
+            required: version.contentEncoding !== undefined,
+            'aria-label': undefined,
+          }),
         ),
     ]
   }
@@ -77,8 +101,13 @@ export class FileField {
         throw new Error(`It has ${bytesText(file.size)}, which is more than any node stores.`)
       const value = new Uint8Array(await file.arrayBuffer())
       this.#file = { name: file.name, value, isObject: objectText(value) !== undefined }
-      const isKnown = contentEncoding === '' && !UNKNOWN_TYPES.includes(file.type)
-      this.#form.fill({ contentType: isKnown ? file.type : contentType, contentEncoding })
+      // Where the bytes cannot tell whether the file has the value's encoding, the user must.
+      const hasEncoding = contentEncoding !== '' && isEncoded(value, contentEncoding)
+      const isKnown = hasEncoding === false && !UNKNOWN_TYPES.includes(file.type)
+      this.#form.fill({
+        contentType: isKnown ? file.type : contentType,
+        contentEncoding: hasEncoding === undefined ? '' : hasEncoding ? contentEncoding : NO_ENCODING,
+      })
       this.#refusal = undefined
     } catch (error) {
       this.#refusal = `${visible(file.name)} was not taken. ${(error as Error).message}`

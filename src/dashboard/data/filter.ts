@@ -1,5 +1,9 @@
 /** Turns what a user has typed into the conditions of a query. The table shows `7` and `"7"` alike, so both are meant. */
 import { escaped, INVISIBLE } from '../../common/encoding/json-scan.js'
+import { parseTypedFields } from '../../common/typed-fields.js'
+
+/** For each field of an index, the name of its value in a range. */
+export const EQUALS = ['equals', 'equals2', 'equals3', 'equals4'] as const
 
 export const RANGE_FIELDS = [
   'prefix',
@@ -7,7 +11,7 @@ export const RANGE_FIELDS = [
   'end',
   'reverse',
   'index',
-  'equals',
+  ...EQUALS,
   'from',
   'below',
   'startsWith',
@@ -17,6 +21,17 @@ export const RANGE_FIELDS = [
 export type Range = { readonly [Name in (typeof RANGE_FIELDS)[number]]?: string }
 /** Begins the name of a grouped index in a range. No field begins with a dot. */
 export const GROUPED = '.'
+
+/** The fields of the index of a range. */
+export function fieldsOf({ index = '' }: Range): string[] {
+  return parseTypedFields(index.startsWith(GROUPED) ? index.slice(1) : index)
+}
+
+/** What was typed for the first fields, up to the first that has nothing. */
+export function equalsOf(range: Range): string[] {
+  const typed = EQUALS.map((name) => range[name] ?? '')
+  return typed.slice(0, [...typed, ''].indexOf(''))
+}
 
 export type Term = string | number | boolean | null
 
@@ -51,6 +66,14 @@ export function termsOf(typed: string): Term[] {
   return [...new Set([...(value === undefined || isInexact(value) ? [] : [value]), textOf(typed), typed])]
 }
 
+/** Each combination of the terms that the values for the first fields may stand for. */
+export function headsOf(range: Range): Term[][] {
+  return equalsOf(range).reduce<Term[][]>(
+    (heads, typed) => heads.flatMap((head) => termsOf(typed).map((term) => [...head, term])),
+    [[]],
+  )
+}
+
 /** True if the range has bounds for the field, and all read as numbers. */
 export function hasNumberBounds({ from, below }: Range): boolean {
   const bounds = [from, below].filter((bound) => bound !== undefined)
@@ -58,36 +81,39 @@ export function hasNumberBounds({ from, below }: Range): boolean {
 }
 
 /** Why the form's fields make no query. The node would say the same in the words of its API. */
-export function mistakeIn({
-  prefix,
-  start,
-  end,
-  index,
-  equals,
-  from,
-  below,
-  startsWith,
-}: Range): string | undefined {
+export function mistakeIn(range: Range): string | undefined {
+  const { prefix, start, end, index, from, below, startsWith } = range
+  const [fields, filled] = [fieldsOf(range), equalsOf(range).length]
+  const [open, isSeveral] = [fields[filled], fields.length > 1]
   const conditions = [
-    equals && '“equals”',
+    open === undefined ? '“equals”' : '',
     startsWith && '“Field starts with”',
     (from && '“Field from”') || (below && '“Field below”'),
   ].filter(Boolean)
   if (!index) return conditions[0] && `Choose a field under “Filter by” for ${conditions[0]}.`
+  if (EQUALS.slice(fields.length).some((name) => range[name]))
+    return 'The address has more values than the index has fields. Press Search.'
+  if (EQUALS.slice(filled).some((name) => range[name]))
+    return `The fields are searched in their order. Type a value for ${open}, or empty those after it.`
+  if (isSeveral && open === undefined && conditions.length > 1)
+    return `${conditions[1]} applies to the first field without a value. Empty it, or the value for ${fields.at(-1)}.`
   if (conditions.length > 1)
     return `${conditions[0]} and ${conditions[1]} cannot be combined. Empty one of them.`
   const isGrouped = index.startsWith(GROUPED)
-  if (isGrouped && !/^[^/]*\/$/.test(prefix ?? ''))
-    return 'This field is searched within one group. Type the group as “Key prefix”, with one slash at its end, such as acme/.'
+  if (isGrouped && !prefix?.includes('/'))
+    return 'This field is searched within one group. Begin “Key prefix” with the group, such as acme/.'
   const bound = (!isGrouped && prefix && 'Key prefix') || (start && 'From key') || (end && 'Below key')
-  if (!bound || equals) return undefined
+  if (!bound || open === undefined) return undefined
+  if (isSeveral) return `“${bound}” needs a value for each field. Type one for ${open}, or empty “${bound}”.`
   return `With a field chosen, “${bound}” needs a value in “equals”. Type one, or empty “${bound}”.`
 }
 
 /** Why a value that the table shows may not have been found. */
-export function missHint({ equals = '' }: Range): string | undefined {
-  if (isInexact(literal(equals))) return 'Only texts were searched: an index cannot find a number this large.'
-  return /^\s*[[{]/.test(equals)
+export function missHint(range: Range): string | undefined {
+  const typed = equalsOf(range)
+  if (typed.map(literal).some(isInexact))
+    return 'Only texts were searched: an index cannot find a number this large.'
+  return typed.some((one) => /^\s*[[{]/.test(one))
     ? 'A filter finds no whole list or object. Type one element of a list.'
     : undefined
 }

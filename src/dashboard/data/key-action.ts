@@ -9,6 +9,7 @@ import { timeText } from '../../diagnostics/storage/replicas.js'
 import { button, type Child, focus, html, mayDiscard, refusal, submitted } from '../dom.js'
 import {
   hasDocument,
+  InexactPutError,
   isStillDocument,
   lastToExpire,
   OverlapError,
@@ -42,8 +43,10 @@ const WORDS = {
 
 const UNAPPLIED = 'Your edit cannot be merged, so the editor now has the current value. You had typed:'
 
+const FROM_CURRENT = 'Continue from the current value'
+
 const NO_CHANGE =
-  'The document is in use, so it must stay a JSON object, and the edited fields must fit into one change. Nothing was written.'
+  'The document is in use, so it must stay a JSON object. Nothing was written. To store another kind of value, delete the key first.'
 
 export class KeyAction {
   readonly #listener: Listener
@@ -106,14 +109,13 @@ export class KeyAction {
         html('pre', { tabindex: 0, 'aria-label': title }, shownValue(intent.version).text),
       ],
       intent.to === 'upload' && this.#file!.panel(intent.version),
-      (intent.to === 'edit' || intent.to === 'upload') &&
-        this.#expiry.panel(this.#usualExpiry(intent.version)),
+      intent.to !== 'delete' && this.#expiry.panel(this.#usualExpiry(intent.version, found)),
       html('p', { class: 'note' }, this.#effect()),
       html(
         'div',
         { id: 'decision', class: 'stack' },
         !overlaps && refusal(error?.message),
-        (hasChanged || overlaps) && this.#choices(found, overlaps ? error.message : undefined),
+        (hasChanged || overlaps) && this.#choices(found, overlaps ? error : undefined),
         html(
           'div',
           { id: 'confirmation', class: 'row' },
@@ -130,11 +132,13 @@ export class KeyAction {
     )
   }
 
-  #usualExpiry({ expiresAt }: Version): string {
-    const { versions } = this.#seen
-    if (versions.length === 0) return 'As the bucket says'
-    if (versions.length > 1 && hasDocument(this.#seen)) return 'With the last sibling'
-    return `As before: ${expiresAt === undefined ? 'never' : timeText(expiresAt)}`
+  /** What `#send` stores if the user chooses none. */
+  #usualExpiry(version: Version, found: Found): string {
+    const giver = expiryGiver(version, found)
+    if (giver === undefined || this.#seen.versions.length === 0) return 'As the bucket says'
+    const isOwn = found.versions.length === 1 || (!hasDocument(found) && isSameVersion(giver, version))
+    const when = giver.expiresAt === undefined ? 'never' : timeText(giver.expiresAt)
+    return `${isOwn ? 'As before' : 'With the last sibling'}: ${when}`
   }
 
   #effect(): string {
@@ -152,33 +156,33 @@ export class KeyAction {
     return `${place}${intent.version.document ? ', with this document’s changes until then' : ''}.`
   }
 
-  #choices(found: Found, overlap: string | undefined): Node {
+  #choices(found: Found, overlap: OverlapError | undefined): Node {
     const isGone = found.versions.length === 0
     const isDeletion = this.#intent.to === 'delete'
     const what = isGone ? 'The key was deleted or has expired' : 'The key has changed'
-    const words = isGone ? 'Create it again' : 'Continue from the current value'
+    const words = isGone ? 'Create it again' : FROM_CURRENT
     const onward =
-      isGone !== isDeletion
-        ? button(words, () => this.#accept(found))
-        : found.versions.length === 1 && this.continuation(words, found, found.versions[0]!)
-    const [anyway, effect] = this.#anyway(found, overlap !== undefined)
+      isGone !== isDeletion ? button(words, () => this.#accept(found)) : !isGone && this.#continuation(found)
+    const [anyway, effect] = this.#anyway(found, overlap)
     return html(
       'div',
       { class: 'notice is-soon stack' },
-      html('p', { role: 'alert' }, overlap ?? `${what} since you began.`),
+      html('p', { role: 'alert' }, overlap?.message ?? `${what} since you began.`),
       html('div', { class: 'row' }, onward, anyway && button(anyway, () => this.#force())),
       effect && html('small', {}, effect),
     )
   }
 
   /** The way out for a key that changes faster than anybody can confirm: the words of its button, and what it does. */
-  #anyway(found: Found, overlaps: boolean): string[] {
+  #anyway(found: Found, overlap: OverlapError | undefined): string[] {
     if (found.versions.length === 0 || found.bucket.atomic) return []
     if (this.#intent.to === 'delete')
       return [
         isStillDocument(this.#seen, found) ? 'Delete it with its changes' : 'Delete only what I saw before',
       ]
-    if (overlaps) return ['Write anyway', 'Writing anyway overwrites those changes. It makes no sibling.']
+    if (overlap instanceof InexactPutError)
+      return ['Write anyway', 'A change that arrives during your write then becomes a sibling.']
+    if (overlap) return ['Write anyway', 'Writing anyway overwrites those changes. It makes no sibling.']
     if (hasDocument(found)) return []
     return [
       'Write anyway',
@@ -186,29 +190,34 @@ export class KeyAction {
     ]
   }
 
-  /** The button that moves an outdated edit to this version. Typed text needs one that is text. */
-  continuation(words: string, found: Found, version: Version): Child {
+  /** The button that moves an outdated edit to this state. */
+  #continuation(found: Found): Child {
     const intent = this.#intent
-    const theirs = version.contentEncoding === undefined ? textIn(version.value) : undefined
-    if (this.#isWriting || isSame(found, this.#seen)) return false
-    if (intent.to === 'upload')
-      return button(words, () => {
-        this.#intent = { to: 'upload', version }
-        this.#accept(found)
-      })
-    if (intent.to !== 'edit' || theirs === undefined) return false
+    if (intent.to === 'delete' || intent.to === 'keep' || this.#isWriting || isSame(found, this.#seen))
+      return false
+    const successor = successorOf(intent.version, this.#seen, found)
+    const [first, second] = found.versions
+    const theirs = successor && successor.contentEncoding === undefined ? textIn(successor.value) : undefined
+    const isMoved = intent.to === 'upload' ? successor !== undefined : theirs !== undefined
+    const words = isMoved && !second ? FROM_CURRENT : `Continue with your ${this.#file ? 'file' : 'text'}`
     return button(words, () => {
-      const base = textIn(intent.version.value)!
-      const merged = rebased(base, this.#text(base), theirs)
-      // The merged text may have other line ends than the version.
-      const shown = merged && editable(merged).shown
-      const fits = shown !== undefined && editable(theirs).toStored(shown) === merged
-      const { isEdited, text } = this.#editor!
-      if (!fits && isEdited) this.#unapplied.push(text)
-      this.#editor = new Editor(fits ? shown : editable(theirs).shown, fits && isEdited)
-      this.#intent = { to: 'edit', version }
+      if (theirs !== undefined && this.#editor) this.#rebase(textIn(intent.version.value)!, theirs)
+      else if (this.#editor) this.#editor.isEdited = true
+      // The write to a document is the difference from it.
+      const version = isMoved ? successor! : !second && first!.document ? first! : intent.version
+      this.#intent = { to: intent.to, version }
       this.#accept(found)
     })
+  }
+
+  #rebase(base: string, theirs: string): void {
+    const merged = rebased(base, this.#text(base), theirs)
+    // The merged text may have other line ends than the version.
+    const shown = merged && editable(merged).shown
+    const fits = shown !== undefined && editable(theirs).toStored(shown) === merged
+    const { isEdited, text } = this.#editor!
+    if (!fits && isEdited) this.#unapplied.push(text)
+    this.#editor = new Editor(fits ? shown : editable(theirs).shown, fits && isEdited)
   }
 
   #accept(found: Found): void {
@@ -225,11 +234,12 @@ export class KeyAction {
 
   async #write(isForced: boolean): Promise<void> {
     if (this.#isWriting) return
+    const mayMakeSibling = isForced && this.#refusal instanceof InexactPutError
     this.#isWriting = true
     this.#refusal = undefined
     this.#listener.changed()
     try {
-      await this.#send(isForced)
+      await this.#send(isForced, mayMakeSibling)
       this.#listener.ended(WORDS[this.#intent.to].done)
     } catch (error) {
       this.#isWriting = false
@@ -238,18 +248,19 @@ export class KeyAction {
     }
   }
 
-  async #send(isForced: boolean): Promise<void> {
+  async #send(isForced: boolean, mayMakeSibling: boolean): Promise<void> {
     const [intent, seen, { ttl }] = [this.#intent, this.#seen, this.#expiry]
     const version = intent.to !== 'delete' && this.#edited(intent.version)
     const text = version && version.contentEncoding === undefined && objectText(version.value)
     if (intent.to !== 'delete' && hasDocument(seen) && text)
-      if (await writeDocument({ seen, version: intent.version, text, ttl, isForced })) return
+      if (await writeDocument({ seen, version: intent.version, text, ttl, isForced, mayMakeSibling })) return
     const now = await read(seen.bucket, seen.key)
     // No context stays current for a document that is in use.
     if (!version && isForced && isStillDocument(seen, now))
       return await remove({ ...now, context: undefined })
     // The page may lag, and in a bucket that shows only the newest version the context protects nothing.
-    if (!isSame(now, seen) && (!isForced || (version && hasDocument(now)))) {
+    const isCurrent = isSame(now, seen)
+    if (!isCurrent && (!isForced || (version && hasDocument(now)))) {
       this.#listener.outdated()
       throw new Error(
         version && isStillDocument(seen, now)
@@ -257,7 +268,11 @@ export class KeyAction {
           : 'Another client changed the key first. Nothing was written.',
       )
     }
-    await (version ? replace(seen, version, ttl) : remove(seen))
+    if (intent.to === 'delete' || !version) return await remove(seen)
+    const { expiresAt } = expiryGiver(intent.version, now) ?? version
+    // The newer context covers touches too. A sibling gets the expiry that was shown, whatever came between.
+    const kept = { ...version, expiresAt }
+    await (isCurrent ? replace(now, kept, ttl) : replace(seen, kept, ttl, { keepExpiry: undefined }))
   }
 
   /** The stored text with the user's edit. */
@@ -276,6 +291,25 @@ export class KeyAction {
       throw new Error(
         `The value was JSON, and your ${this.#file ? 'file' : 'text'} is not. Nothing was written.`,
       )
-    return hasDocument(this.#seen) ? { ...edited, expiresAt: lastToExpire(this.#seen).expiresAt } : edited
+    return edited
   }
+}
+
+/** The version whose expiry a write of `chosen` keeps: that one as it is now, or else the last to expire. */
+function expiryGiver(chosen: Version, now: Found): Version | undefined {
+  if (now.versions.length === 0) return undefined
+  const own = !hasDocument(now) && now.versions.find((one) => isSameVersion(one, chosen))
+  return own || lastToExpire(now)
+}
+
+/**
+ * What has become of a version, if that is certain. Only there can an edit of it be applied: a sibling never had its
+ * fields, and a merge would take them for deleted.
+ */
+function successorOf(version: Version, seen: Found, { versions }: Found): Version | undefined {
+  const own = versions.find((one) => isSameVersion(one, version))
+  if (own !== undefined) return own
+  if (seen.versions.length <= 1 && versions.length === 1) return versions[0]
+  const documents = versions.filter(({ document }) => document)
+  return version.document && documents.length === 1 ? documents[0] : undefined
 }

@@ -51,11 +51,13 @@ export class KeyPanel {
       return alike.length === 1 ? alike[0]!.letter : undefined
     }
     const letters = versions.map(letterOf)
-    const describe = (version: Version, among: readonly Version[]) => description(version, among, letterOf)
     // Versions that a replica still holds, but that reads no longer return.
     const unshown = known.filter(({ letter }) => !letters.includes(letter))
-    const cards = versions.map((version) => this.#version(found, version, describe(version, versions)))
-    const action = this.#action?.panel(found, describe)
+    const cards = versions.map((version) =>
+      this.#version(found, version, description(version, versions, letterOf, version.expiresAt)),
+    )
+    // The form has a field for the expiry, which need not be that of the version.
+    const action = this.#action?.panel(found, (version, among) => description(version, among, letterOf))
     return [
       this.#done !== undefined && html('p', { class: 'done', role: 'status' }, this.#done),
       html(
@@ -112,7 +114,6 @@ export class KeyPanel {
         hasSiblings && begin('Keep this one …', 'keep'),
         kind !== 'bytes' && begin(hasSiblings ? 'Merge by hand …' : 'Edit …', 'edit'),
         (kind === 'bytes' || isCut) && begin('Replace …', 'upload'),
-        hasSiblings && this.#action?.continuation('Merge by hand from this one', found, version),
         button('Download', () => download(found.key, version)),
       ),
     )
@@ -148,6 +149,7 @@ function description(
   version: Version,
   among: readonly Version[],
   letterOf: (version: Version) => string | undefined,
+  expiresAt?: string,
 ): Child[] {
   const { value, contentType, contentEncoding, meta } = version
   const marks = [
@@ -163,7 +165,7 @@ function description(
       'p',
       {},
       letter !== undefined && html('b', { class: 'letter' }, letter),
-      html('span', {}, ` ${bytesText(value.length)}, ${originText(version)}`),
+      html('span', {}, ` ${bytesText(value.length)}, ${originText({ ...version, expiresAt })}`),
     ),
     html('small', {}, marks.filter(Boolean).join(' · ')),
     other &&

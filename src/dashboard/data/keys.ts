@@ -1,10 +1,12 @@
 /** Reads, watches and writes keys with their content type, encoding and meta. */
+
 import { type Client, open } from '../../client/browser.js'
 import { amended, RotundaError } from '../../client/errors.js'
 import type { Fields, Reply } from '../../client/transport/target.js'
+import { joinFields } from '../../common/index-fields.js'
 import type { Explained } from '../../diagnostics/storage/replicas.js'
 import { ApiError, ask, token } from '../api.js'
-import { GROUPED, hasNumberBounds, mistakeIn, type Range, termsOf, textOf } from './filter.js'
+import { fieldsOf, GROUPED, hasNumberBounds, headsOf, mistakeIn, type Range, textOf } from './filter.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -78,6 +80,10 @@ export async function loadScopes(): Promise<void> {
   scopes = reply ? (reply.scopes as string[] | undefined) : undefined
 }
 
+export function mayAdminister(): boolean {
+  return scopes?.includes('admin') ?? true
+}
+
 /** Without a bucket: whether the token may write any. */
 export function mayWrite(to: Bucket | undefined): boolean {
   const allows = (scope: string) => {
@@ -126,35 +132,32 @@ export async function listKeys(bucket: Bucket, range: Range): Promise<Keys> {
   const mistake = mistakeIn(range)
   if (mistake !== undefined) throw new Error(mistake)
   const { prefix, start, end, cursor, index, reverse } = range
-  const field = index?.startsWith(GROUPED) ? { index: index.slice(1), grouped: true } : { index }
-  const scope = { op: 'list', ...bucket, ...field, prefix }
+  const field = {
+    index: index && joinFields(fieldsOf(range)),
+    grouped: index?.startsWith(GROUPED) || undefined,
+  }
+  const scope = { op: 'list', ...bucket, ...field, prefix, ...equalTerms(range) }
   const paged = { start, end, cursor, reverse: reverse !== undefined, values: true, limit: KEYS_PER_PAGE }
-  const page = await query(scope, paged, range)
+  const page = await callNode({ ...scope, ...paged, ...(await bounds(scope, range)) })
   const values = (page.entries as Reply[]).map((entry) => foundIn(entry, bucket, '').versions)
   return { ...(page as unknown as Keys), values }
 }
 
-async function query(scope: Fields, paged: Fields, range: Range): Promise<Reply> {
-  const listing = { ...scope, ...paged }
-  const { equals, from, below, startsWith } = range
-  if (equals === undefined) {
-    // A range has one type. `2030` may also be where a date begins, or a postcode.
-    const isOfNumbers = hasNumberBounds(range) && (await hasNumbers(scope))
-    const json = (typed: string | undefined) =>
-      typed && JSON.stringify(isOfNumbers ? Number(typed) : textOf(typed))
-    return callNode({ ...listing, from: json(from), below: json(below), startsWith: json(startsWith) })
-  }
-  const terms = termsOf(equals)
-  const likeliest = () => callNode({ ...listing, equals: JSON.stringify(terms[0]) })
-  if (terms.length === 1) return likeliest()
-  return callNode({ ...listing, oneOf: JSON.stringify(terms) }).catch((error: Error) => {
-    // Members of 0.10.0 know no `oneOf`. Any other mistake is refused again.
-    if (error instanceof RotundaError && error.code === 'BAD_PARAM') return likeliest()
-    throw error
-  })
+function equalTerms(range: Range): Fields {
+  if (range.equals === undefined) return {}
+  const terms = fieldsOf(range).length > 1 ? headsOf(range) : headsOf(range).flat()
+  return terms.length === 1 ? { equals: JSON.stringify(terms[0]) } : { oneOf: JSON.stringify(terms) }
 }
 
-/** True if the index has a number. */
+async function bounds(scope: Fields, range: Range): Promise<Fields> {
+  // A range has one type. `2030` may also be where a date begins, or a postcode.
+  const isOfNumbers = hasNumberBounds(range) && (await hasNumbers(scope))
+  const json = (typed: string | undefined) =>
+    typed && JSON.stringify(isOfNumbers ? Number(typed) : textOf(typed))
+  return { from: json(range.from), below: json(range.below), startsWith: json(range.startsWith) }
+}
+
+/** True if the field that bounds apply to has a number. */
 async function hasNumbers(scope: Fields): Promise<boolean> {
   for (let cursor: unknown; cursor !== null;) {
     const page = await callNode({ ...scope, from: `${-Number.MAX_VALUE}`, limit: 1, cursor })
@@ -199,22 +202,33 @@ export function isSame({ versions }: Found, { versions: others }: Found): boolea
   return versions.length === others.length && versions.every(isAmong)
 }
 
-export function isSameVersion({ value, writtenAt, version, expiresAt }: Version, other: Version): boolean {
-  if (version !== other.version || writtenAt !== other.writtenAt || expiresAt !== other.expiresAt)
-    return false
+/** A touch leaves a version the same. */
+export function isSameVersion({ value, writtenAt, version }: Version, other: Version): boolean {
+  if (version !== other.version || writtenAt !== other.writtenAt) return false
   if (value === other.value) return true
   return value.length === other.value.length && value.every((byte, index) => byte === other.value[index])
 }
 
-/** Replaces exactly the versions that were read. Without `ttl`, a key that had none gets its bucket's default. */
-export function replace(found: Found, by: Version, ttl: Ttl | undefined): Promise<void> {
+/** Replaces exactly the versions that were read. Without `ttl`, a key that had none gets its bucket's default. `more` are further fields of the put. */
+export function replace(found: Found, by: Version, ttl: Ttl | undefined, more?: Fields): Promise<void> {
   const { value, contentType, contentEncoding, meta, expiresAt } = by
   const isNew = found.versions.length === 0
   // An edit keeps the expiry, also "never" in a bucket with a default.
   const kept = expiresAt === undefined && !found.bucket.atomic ? { ttl: 'none' } : { expiresAt }
-  const expiry = ttl === undefined && !isNew ? kept : { ttl }
+  // Of siblings, the chosen one gives the expiry.
+  const follows = !found.bucket.atomic && found.versions.length === 1 && { keepExpiry: true }
+  const expiry = ttl === undefined && !isNew ? { ...kept, ...follows } : { ttl }
   const op = !found.bucket.atomic ? 'put' : isNew ? 'atomic.create' : 'atomic.replace'
-  return write(found, { op, value, contentType, contentEncoding, meta, ...expiry, ...conditionOf(found) })
+  return write(found, {
+    op,
+    value,
+    contentType,
+    contentEncoding,
+    meta,
+    ...expiry,
+    ...conditionOf(found),
+    ...more,
+  })
 }
 
 export function remove(found: Found): Promise<void> {

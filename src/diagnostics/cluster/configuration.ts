@@ -2,9 +2,10 @@
 
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
+import { joinNames } from '../../common/status/wording.js'
 import { duration } from '../amounts.js'
 import { type Check, perHost, perMember } from '../finding.js'
-import { isUp, joinNames, processesByHost, sharedAddresses } from '../members.js'
+import { isUp, processesByHost, sharedAddresses } from '../members.js'
 
 /** Beyond a default lease, a second wrong clock would give locks a second holder. */
 const FAR_MS = 30_000
@@ -144,7 +145,7 @@ export const clusters = perMember(({ name }, { knownElsewhere }) => {
 export const secrets: Check = ({ members }) => {
   const refusals = members.flatMap(({ name, report }) =>
     (report?.refused ?? [])
-      .filter(({ why }) => why === 'other-secret')
+      .filter(({ why }) => why === 'other-secret' || why === 'stranger')
       .map((one) => ({ ...one, by: hostName(name) })),
   )
   return members.flatMap(({ id, name }) => {
@@ -155,7 +156,9 @@ export const secrets: Check = ({ members }) => {
       members: [name, refusal.by],
       problem: refusal.reason,
       remedy:
-        'Both are running. Restart the one whose secret was changed with the secret file of the other members: docs/operate/nodes.md#the-secret',
+        refusal.why === 'stranger'
+          ? `Stop that node. If its host is meant to be ${name}, move its settings and data aside, and invite it: docs/operate/recovery.md#replacing-a-dead-machine`
+          : 'Both are running. Restart the one whose secret was changed with the secret file of the other members: docs/operate/nodes.md#the-secret',
     }
   })
 }

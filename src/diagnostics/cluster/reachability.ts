@@ -4,10 +4,11 @@ import { hostName, isCoreName } from '../../common/core-names.js'
 import type { Absence, MemberJson, RefusedNode } from '../../common/status/cluster-json.js'
 import { share } from '../../common/status/loss-forecast.js'
 import { ABSENCES, LINK_TROUBLES } from '../../common/status/terms.js'
+import { joinNames } from '../../common/status/wording.js'
 import { duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
 import { PROBES_ONLY_REMEDY } from '../load/requests.js'
-import { isUp, joinNames, urlOf } from '../members.js'
+import { isUp, urlOf } from '../members.js'
 import { largestOf } from '../storage/losses.js'
 import type { Survey, SurveyedMember } from '../survey.js'
 
@@ -223,7 +224,10 @@ export const pendingJoins: Check = ({ members }) =>
  */
 export function withoutNewcomers(survey: Survey): { settled: Survey; findings: Finding[] } {
   const misses = survey.members.flatMap(({ report }) => report?.misses ?? [])
-  const newcomers = survey.members.filter(({ id, isNew, report }) => {
+  const awaited = survey.members.filter((one) => one.address === '' && !isReached(survey, one))
+  const newcomers = survey.members.filter(({ id, name, isNew, report }) => {
+    // Its place is only reserved, as `pendingJoins` tells.
+    if (awaited.some((one) => one.name === hostName(name))) return false
     const gaps = [...misses.filter((missed) => missed.id === id), ...(report?.misses ?? [])]
     const isStarting = gaps.length > 0 || report === undefined || report.condition.reasons.length > 0
     return isNew && isStarting && misses.every((missed) => missed.id !== id || missed.silentSeconds == null)

@@ -1,9 +1,9 @@
 /** Checks of the API tokens that clients use. */
 import type { TokensJson } from '../../common/status/cluster-json.js'
 import { TOKEN_MISTAKES } from '../../common/status/terms.js'
+import { joinNames } from '../../common/status/wording.js'
 import { longDuration } from '../amounts.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 import type { Survey } from '../survey.js'
 
 /** The entries of all members' reports, grouped by `keyOf`. */

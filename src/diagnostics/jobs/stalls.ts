@@ -3,9 +3,9 @@
 import { hostName, isCoreName } from '../../common/core-names.js'
 import type { StallJson } from '../../common/status/cluster-json.js'
 import { stallCauses } from '../../common/status/stall-causes.js'
+import { joinNames } from '../../common/status/wording.js'
 import { missingMembers } from '../cluster/reachability.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 import type { Survey } from '../survey.js'
 
 const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {

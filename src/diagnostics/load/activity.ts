@@ -4,9 +4,9 @@ import { hostName } from '../../common/core-names.js'
 import type { ActivityJson, SlowRequestJson } from '../../common/status/activity-json.js'
 import type { CallerNameJson, HotSpotJson } from '../../common/status/cluster-json.js'
 import { CALLER_FIGURES, KEY_FIGURES } from '../../common/status/terms.js'
+import { joinNames } from '../../common/status/wording.js'
 import { bytesText } from '../amounts.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 import { bucketLabel } from './usage.js'
 
 const FIRST_ROWS = 10
@@ -69,13 +69,10 @@ export function activityNotes(activity: ActivityJson): string[] {
 }
 
 /** Under an even load, the first keys of a ranking are only those that were sampled. */
-function heavyKeys({ callers, keys, total }: ActivityJson): ActivityJson['keys'] {
-  // A node of 0.10.0 tells no total.
-  const parts = total ? [total] : callers
-  const [requests, bytes] = KEY_FIGURES.map((figure) => parts.reduce((sum, row) => sum + row[figure], 0))
+function heavyKeys({ keys, total }: ActivityJson): ActivityJson['keys'] {
   return keys.filter((key) => {
     const share = key.requests >= SURE_REQUESTS ? SMALL_SHARE : NOTABLE_SHARE
-    return key.requests > share * requests! || key.bytes > share * bytes!
+    return key.requests > share * total.requests || key.bytes > share * total.bytes
   })
 }
 

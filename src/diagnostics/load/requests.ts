@@ -2,9 +2,10 @@
 
 import { hostName } from '../../common/core-names.js'
 import type { ClientsJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { count, duration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
-import { joinNames, processesByHost } from '../members.js'
+import { processesByHost } from '../members.js'
 import type { Survey } from '../survey.js'
 
 /** Fewer failures, or a smaller share, are normal: a member that stops takes some requests with it. */

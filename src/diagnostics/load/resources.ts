@@ -5,10 +5,11 @@ import { limits } from '../../common/limits.js'
 import { accessOf, EXPOSURES } from '../../common/status/access.js'
 import type { ConditionJson } from '../../common/status/cluster-json.js'
 import { sicknessText } from '../../common/status/terms.js'
+import { joinNames } from '../../common/status/wording.js'
 import { bytesText, duration, longDuration } from '../amounts.js'
 import { type Check, type Finding, perHost } from '../finding.js'
 import { refillOf, refillText } from '../jobs/refill.js'
-import { joinNames, processesByHost } from '../members.js'
+import { processesByHost } from '../members.js'
 import { fileBudget } from './file-budget.js'
 
 /** Above this share of its limit, the process may be killed at any moment. */
@@ -267,7 +268,7 @@ export const certificates = perHost(({ name }, condition) => {
   const leftMs = certificateEndsMs - wallMs
   const what = `${name}'s ${hasClusterCa ? 'CA' : 'certificate'}`
   const remedy = hasClusterCa
-    ? 'Give the cluster and its clients a new CA; no node needs a restart: docs/operate/tls.md#replace-the-ca'
+    ? 'Give the cluster and its clients a new CA; no node needs a restart: docs/operate/keys.md'
     : 'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/reference/certificates.md#the-files'
   if (leftMs <= 0) return { urgency: 'now', problem: `${what} has expired: clients refuse it`, remedy }
   return (

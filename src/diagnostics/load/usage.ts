@@ -6,8 +6,8 @@ import type {
   MemberUsageJson,
   UsageJson,
 } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { bytesText } from '../amounts.js'
-import { joinNames } from '../members.js'
 import { fieldLabel } from '../storage/indexes.js'
 
 export function bucketLabel({ bucket, bucket64, atomic }: BucketNameJson): string {

@@ -3,8 +3,8 @@
 import { hostName } from '../../common/core-names.js'
 import type { AtomicBlocker, AtomicKeysJson } from '../../common/status/cluster-json.js'
 import { share } from '../../common/status/loss-forecast.js'
+import { joinNames } from '../../common/status/wording.js'
 import type { Check, Finding } from '../finding.js'
-import { joinNames } from '../members.js'
 
 interface Words {
   /** What is so with one member, and with several. */

@@ -2,9 +2,10 @@
 
 import { limits } from '../../common/limits.js'
 import type { ConditionJson, ExpiryJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { bytesText, count, duration } from '../amounts.js'
 import type { Check, Finding } from '../finding.js'
-import { joinNames, processesByHost, withReason } from '../members.js'
+import { processesByHost, withReason } from '../members.js'
 import type { SurveyedMember } from '../survey.js'
 
 const HOUR_SECONDS = 3_600

@@ -2,9 +2,9 @@
 
 import { GROUPED_SUFFIX } from '../../common/groups.js'
 import type { BucketNameJson } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
 import { bytesText, count } from '../amounts.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 
 const SHOWN = 5
 const UNNAMED = ' ("rotunda doctor" names it if its token may read the bucket)'

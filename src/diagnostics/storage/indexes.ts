@@ -5,9 +5,10 @@ import type {
   IndexJson,
   UnbuiltIndexJson,
 } from '../../common/status/cluster-json.js'
+import { joinNames } from '../../common/status/wording.js'
+import { typedFields } from '../../common/typed-fields.js'
 import { duration } from '../amounts.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 import type { SurveyedMember } from '../survey.js'
 
 type Build = IndexBuildJson & { readonly member: string }
@@ -22,7 +23,7 @@ function progressText(builds: readonly Build[]): string {
 }
 
 export function fieldLabel({ field, grouped }: IndexFieldJson): string {
-  return grouped ? `${field} (grouped)` : field
+  return `${typedFields(field)}${grouped ? ' (grouped)' : ''}`
 }
 
 export function indexStateText({ ready, queriesWork, building = [] }: IndexJson): string {

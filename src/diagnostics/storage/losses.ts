@@ -7,8 +7,8 @@ import type {
   RecordedLoss,
 } from '../../common/status/cluster-json.js'
 import { share } from '../../common/status/loss-forecast.js'
+import { joinNames } from '../../common/status/wording.js'
 import type { Check } from '../finding.js'
-import { joinNames } from '../members.js'
 import type { Survey } from '../survey.js'
 import { timeText } from './replicas.js'
 

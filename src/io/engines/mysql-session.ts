@@ -109,6 +109,10 @@ export class MysqlSession {
     this.#fail(new EngineError('closed', 'the session has been ended'))
   }
 
+  [Symbol.dispose](): void {
+    this.end()
+  }
+
   #ask(call: (done: (error: Error | null, rows: MysqlRows) => void) => void): Promise<MysqlRows> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     return new Promise((resolve, reject) => {

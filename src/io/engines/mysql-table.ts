@@ -60,25 +60,17 @@ export function asideName(table: string, wallMs: number): string {
 
 /** For readers: opening the engine would create a missing table. */
 export async function hasTable(server: MysqlServer, table: string): Promise<boolean> {
-  const session = await MysqlSession.open(server, () => {})
-  try {
-    const sql = 'SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?'
-    return (await session.execute(sql, [table])).length > 0
-  } finally {
-    session.end()
-  }
+  using session = await MysqlSession.open(server, () => {})
+  const sql = 'SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?'
+  return (await session.execute(sql, [table])).length > 0
 }
 
 /** Renames a table that must no longer be used. It is kept because it may hold the last copy of a row. */
 export async function setTableAside({ server, table, durable }: MysqlTable, wallMs: number): Promise<void> {
-  const session = await MysqlSession.open(server, () => {})
-  try {
-    await takeTable(session, table, durable)
-    const aside = asideName(table, wallMs)
-    await session.query(`RENAME TABLE ${quoted(table)} TO ${quoted(aside)}`)
-  } finally {
-    session.end()
-  }
+  using session = await MysqlSession.open(server, () => {})
+  await takeTable(session, table, durable)
+  const aside = asideName(table, wallMs)
+  await session.query(`RENAME TABLE ${quoted(table)} TO ${quoted(aside)}`)
 }
 
 /** Servers give a switch as a number or a word: from MariaDB 12.0.1 on, `read_only` is OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. Other words give NaN. */

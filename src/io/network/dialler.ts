@@ -43,6 +43,7 @@ export class Dialler {
   #stopped = false
   /** In a row. */
   #proofsRefused = 0
+  #isStranger = false
 
   /** `expected` is the node that must answer; `undefined` accepts any. */
   constructor(
@@ -68,6 +69,15 @@ export class Dialler {
 
   /** The node at this address runs, and has another secret than this one. */
   get hasOtherSecret(): boolean {
+    return this.#isRefused && !this.#isStranger
+  }
+
+  /** The same, but it is not the node that is expected there. */
+  get findsStranger(): boolean {
+    return this.#isRefused && this.#isStranger
+  }
+
+  get #isRefused(): boolean {
     return this.#proofsRefused >= REFUSALS_OF_OTHER_SECRET && !this.#linked()
   }
 
@@ -98,6 +108,7 @@ export class Dialler {
   #over(outcome: Outcome): void {
     this.#attempt = undefined
     this.#proofsRefused = outcome.kind === 'failed' && outcome.isProofRefused ? this.#proofsRefused + 1 : 0
+    this.#isStranger = outcome.kind === 'failed' && outcome.isStranger
     // Retry soon, since a second refusal confirms that the secrets differ.
     if (this.#proofsRefused === 1) this.#backoff.reset()
     switch (outcome.kind) {
@@ -170,6 +181,8 @@ export type Outcome =
       readonly hello?: Hello
       /** The other side hung up on our proof of the secret, or its own proof was wrong. */
       readonly isProofRefused: boolean
+      /** The proof went to an unknown node, in the place of the expected one. */
+      readonly isStranger: boolean
     }
   | { readonly kind: 'aborted' }
 
@@ -187,6 +200,7 @@ export class DialAttempt implements OpenDial {
   /** How it connects. Both connections of a link are alike. */
   readonly #isEncrypted: boolean
   #challengedId: string | undefined
+  #isStranger = false
   #link: Link | undefined
   /** The socket whose handshake is under way. */
   #socket: PeerSocket | undefined
@@ -321,6 +335,7 @@ export class DialAttempt implements OpenDial {
     const seeks = this.#expected?.name
     const isKnown = isNamed(peerId) || links.get(peerId) !== undefined
     if (channel === 'data' || seeks === undefined || isKnown) return wrong()
+    this.#isStranger = true
     socket.onMessage = (answer) =>
       this.#reading(() => {
         const { hello } = handshake.answered(answer)
@@ -396,8 +411,9 @@ export class DialAttempt implements OpenDial {
   #fail(reason: DialFailure, text: string, hello?: Hello): void {
     const { peerId } = this
     const whom = { ...(peerId === undefined ? {} : { peerId }), ...(hello === undefined ? {} : { hello }) }
-    const isProofRefused = this.challenged && (reason === 'refused' || reason === 'bad-proof')
-    this.#finish({ kind: 'failed', reason, text, isProofRefused, ...whom }, text)
+    const isStranger = this.#isStranger
+    const isProofRefused = (this.challenged || isStranger) && (reason === 'refused' || reason === 'bad-proof')
+    this.#finish({ kind: 'failed', reason, text, isProofRefused, isStranger, ...whom }, text)
   }
 
   #finish(outcome: Outcome, text: string): void {

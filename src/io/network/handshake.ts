@@ -18,6 +18,7 @@ import {
   encodeBegin,
   encodeChallenge,
   encodeProof,
+  MAC_BYTES,
   type Proof,
   seal,
   unseal,
@@ -188,13 +189,21 @@ export class Keyring {
     return binding === undefined ? this : new Keyring(this.#secrets, binding)
   }
 
+  /** True if it has all secrets of the other. */
+  covers(other: Keyring): boolean {
+    return other.#secrets.every((one) => this.#secrets.some((own) => Buffer.compare(one, own) === 0))
+  }
+
   /** HMAC-SHA256 over the parts in order, 32 bytes, with the first secret. */
   sign(side: Side, parts: readonly Uint8Array[]): Buffer {
     return mac(this.#keys[side][0]!, parts)
   }
 
   verifies(side: Side, parts: readonly Uint8Array[], claimed: Uint8Array): boolean {
-    return this.#keys[side].some((key) => timingSafeEqual(mac(key, parts), claimed))
+    return (
+      claimed.length === MAC_BYTES &&
+      this.#keys[side].some((key) => timingSafeEqual(mac(key, parts), claimed))
+    )
   }
 }
 

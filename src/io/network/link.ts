@@ -81,6 +81,10 @@ export class Link implements LinkOrigin {
     return this.#connections.control?.socket.isEncrypted === true
   }
 
+  get sockets(): PeerSocket[] {
+    return Object.values(this.#connections).map(({ socket }) => socket)
+  }
+
   has(channel: Channel): boolean {
     return this.#connections[channel] !== undefined
   }

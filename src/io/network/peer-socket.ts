@@ -5,6 +5,7 @@ import { limits } from '../../common/limits.js'
 import { coreOf } from '../../common/network/core-address.js'
 import { sharedLookup } from '../../common/network/name-lookup.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
+import type { Side } from './handshake.js'
 import { bindingOf, dialEncrypted } from './tls.js'
 
 /** The path of the peer WebSocket, optionally with the number of a process (core-address.ts). */
@@ -94,6 +95,9 @@ export class PeerSocket {
   onGone: () => void = () => {}
   /** For outgoing sockets: it still waits for a name server. */
   isLookingUp = (): boolean => false
+  /** The last ping's content, if it had one. See `WsNetwork.setSecrets`. */
+  renewedProof: Buffer | undefined
+  readonly side: Side
   readonly #ws: WebSocket
   #raw: Socket | undefined
   #ended = false
@@ -102,12 +106,15 @@ export class PeerSocket {
 
   constructor(ws: WebSocket, raw?: Socket) {
     this.#ws = ws
+    this.side = raw === undefined ? 'dialler' : 'acceptor'
     ws.on('error', (error: NodeJS.ErrnoException) => this.#finish(endingOf(error)))
     ws.on('close', (code, reason) => {
       this.#finish(endingOfClose(code, reason))
       this.onGone()
     })
-    ws.on('ping', () => {
+    ws.on('ping', (content) => {
+      // A copy, since it may be a part of a large buffer.
+      if (content.length > 0) this.renewedProof = Buffer.from(content)
       if (!this.#ended) this.onPing()
     })
     ws.on('message', (bytes, isBinary) => {
@@ -138,6 +145,11 @@ export class PeerSocket {
     return this.#ended
   }
 
+  /** It is open and encrypted, and its handshake has succeeded. */
+  get canRenewProof(): boolean {
+    return this.#trusted && !this.#ended && this.isEncrypted
+  }
+
   /** The other side is proven: from now on it may send as much as it likes, and is told why when it is closed. */
   trust(): void {
     this.#trusted = true
@@ -149,8 +161,8 @@ export class PeerSocket {
     this.#ws.send(bytes, written)
   }
 
-  ping(): void {
-    this.#ws.ping()
+  ping(content?: Uint8Array): void {
+    this.#ws.ping(content)
   }
 
   /** Closes gracefully. Only a proven peer is told the text. */

@@ -36,6 +36,8 @@ import { InboundHandshake, PeerServer, type Refusal, type UnprovenConnection } f
 import { connectPeer, type Ending, type PeerSocket } from './peer-socket.js'
 import { count, type NetworkStats } from './stats.js'
 
+const RENEWAL = Buffer.from('renewal')
+
 export class WsNetwork implements Network {
   readonly #options: WsNetworkOptions
   readonly #timing: NetworkTiming
@@ -55,6 +57,7 @@ export class WsNetwork implements Network {
   /** When each link that is up came up. */
   readonly #upSinceMs = new Map<Link, number>()
   #keyring: Keyring
+  #isRotating = false
   #hello: HelloSource = () => {
     throw new Error('the network was not started')
   }
@@ -119,10 +122,7 @@ export class WsNetwork implements Network {
   }
 
   dial(address: string): void {
-    const known = this.#seeds.get(address)
-    const dialler = known ?? this.#dialler(address)
-    this.#seeds.set(address, dialler)
-    dialler.dialNow()
+    this.#seeds.getOrInsertComputed(address, () => this.#dialler(address)).dialNow()
   }
 
   undial(address: string): void {
@@ -173,13 +173,40 @@ export class WsNetwork implements Network {
     return [...this.#named].filter(([, dialler]) => dialler.hasOtherSecret).map(([id]) => id)
   }
 
+  withStranger(): readonly string[] {
+    return [...this.#named].filter(([, dialler]) => dialler.findsStranger).map(([id]) => id)
+  }
+
   isCongested(peerId: string): boolean {
     return this.#links.get(peerId)?.isCongested === true
   }
 
-  /** Takes a new keyring for the handshakes from now on; connections that are up stay. Throws RangeError as the constructor. */
+  /**
+   * Takes a new keyring. Throws RangeError as the constructor.
+   *
+   * A connection must not outlive the secret that has admitted it, and members should not lose theirs. So while a node
+   * has several secrets, it proves the one that signs in a ping on each connection. When a secret is dropped, only the
+   * connections with a proof of another stay.
+   */
   setSecrets(secrets: readonly Uint8Array[]): void {
+    const before = this.#keyring
     this.#keyring = new Keyring(secrets)
+    this.#isRotating = secrets.length > 1
+    if (this.#keyring.covers(before)) return this.#renewProofs()
+    for (const socket of this.#sockets) {
+      const { renewedProof, side, canRenewProof } = socket
+      const theirs = side === 'dialler' ? 'acceptor' : 'dialler'
+      const keyring = canRenewProof ? this.#keyring.boundTo(socket.binding) : undefined
+      if (!(renewedProof && keyring?.verifies(theirs, [RENEWAL], renewedProof)))
+        socket.destroy('dropped', 'its secret was dropped')
+    }
+  }
+
+  #renewProofs(): void {
+    for (const link of this.#links.all())
+      for (const socket of link.state === 'up' ? link.sockets : [])
+        if (socket.canRenewProof)
+          socket.ping(this.#keyring.boundTo(socket.binding).sign(socket.side, [RENEWAL]))
   }
 
   stats(): NetworkStats {
@@ -358,6 +385,7 @@ export class WsNetwork implements Network {
 
   #tick(): void {
     for (const link of this.#links.all()) link.tick()
+    if (this.#isRotating) this.#renewProofs()
     this.#slabs.shrink()
   }
 }

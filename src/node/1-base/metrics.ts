@@ -93,7 +93,7 @@ export const METRICS = {
   rows_recovered_total: 'Unreadable rows that were fetched from other replicas',
   frames_received_total: 'Frames received from other members',
   frames_malformed_total: 'Malformed frames received from other members',
-  bugs_total: 'Bugs in Rotunda that this node has logged',
+  bugs_total: 'Bugs in Rotunda that failed a request or a task, while the node went on',
   pauses_total: 'How often the process was paused or got no processor time',
   tables_learned_total: 'How often a request showed that two members knew different rings',
   read_repairs_sent_total: 'Read repair: writes sent to outdated replicas',
@@ -102,6 +102,9 @@ export const METRICS = {
   writes_sparing_total:
     'Puts and atomic increments that let an owner beyond W share a sync with a later write',
   writes_hurried_total: 'Such writes that were late, and waited for that owner after all',
+  merges_written_total:
+    'Further rounds after concurrent writes of a document with an index of several fields',
+  merges_unfinished_total: 'Writes that were answered although such a round had reached no quorum',
   large_writes_waiting: 'Writes of large values that wait for their turn',
   peer_messages_waiting: 'Messages that wait because the connection to a member is full',
   peer_messages_held_total: 'Messages that had to wait because the connection to a member was full',
@@ -175,6 +178,11 @@ export const METRICS = {
     'Atomic keys: writes in one round trip, because this node also made the one before',
   atomic_inquiries_total:
     'Atomic keys: forwarded writes that lost their answer, so the key was asked for their outcome',
+  transaction_commits_total: 'Transactions: requests that this node answered as committed',
+  transaction_conflicts_total: 'Transactions: requests that a failed check or an abort ended here',
+  transaction_recoveries_total: 'Transactions that this node ended in place of their coordinator',
+  transactions_open: 'Transactions that have not ended, of those whose records this node holds',
+  transactions_stuck: 'Those of them that have been open for over 30 seconds',
   watches: 'Watches that this node serves',
   windows: 'Live windows that this node serves. Those of one prefix count as one watch',
   watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
@@ -197,7 +205,6 @@ export function newCounts() {
   return {
     framesIn: 0,
     badFrames: 0,
-    bugs: 0,
     pauses: 0,
     learned: 0,
     repairsSent: 0,
@@ -208,6 +215,8 @@ export function newCounts() {
     readsSkipping: 0,
     writesSparing: 0,
     writesHurried: 0,
+    mergesWritten: 0,
+    mergesUnfinished: 0,
   }
 }
 

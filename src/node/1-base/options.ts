@@ -1,5 +1,6 @@
 /** The ports and options that a node is constructed with. */
 
+import type { KeysJson } from '../../common/status/cluster-json.js'
 import type { SupportedVersions } from '../../formats/version-ranges.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
@@ -38,6 +39,8 @@ export interface NodePorts {
   readonly host?: Host
   /** Absent: the node has no files, or the primary process checks them. */
   readonly nextStart?: NextStart | undefined
+  /** Names the secrets and CAs that are in use. Absent: the node has none. */
+  readonly keyIds?: () => KeysJson
   /** The server's TLS certificate, for diagnostics. It may be renewed. Absent: clients are served without TLS. */
   readonly certificate?:
     | {
@@ -187,6 +190,8 @@ export interface StartFailure {
   readonly unmerged?: Unmerged
   /** With `superseded`: so are the directories of the member's other processes. */
   readonly withWorkers?: boolean
+  /** With `fault`: the cluster has refused to admit the node. */
+  readonly isRefusal?: boolean
 }
 
 /**

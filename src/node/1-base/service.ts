@@ -55,6 +55,8 @@ export interface Service {
   tick?(nowMs: number, pausedMs: number): void
   /** The run ends while the process goes on. Answers the requests that are neither conversations nor `waits`. */
   abort?(): void
+  /** Of a service for requests: takes what its other hooks throw. Without it, that ends the process (bugs.ts). */
+  onBug?(error: unknown): void
   /** No event follows. Cancels its timers. */
   stop?(): void
 }
@@ -63,6 +65,15 @@ export interface MessageRoute {
   /** The message is a reply, which shows that the peer is responsive. */
   readonly isAnswer: boolean
   handle(from: string, message: Message): void
+}
+
+function tell(service: Service, event: () => void): void {
+  if (service.onBug === undefined) return event()
+  try {
+    event()
+  } catch (error) {
+    service.onBug(error)
+  }
 }
 
 export class Services {
@@ -93,7 +104,7 @@ export class Services {
 
   step(conversation: number, input: Input): void {
     const owner = this.#ownerOf(conversation)
-    if (owner !== undefined) this.#runSlice(owner, () => owner.step?.(conversation, input))
+    if (owner !== undefined) tell(owner, () => this.#runSlice(owner, () => owner.step?.(conversation, input)))
   }
 
   get isBusy(): boolean {
@@ -105,18 +116,18 @@ export class Services {
   }
 
   peerUp(peer: string, hello: Hello): void {
-    for (const service of this.#all) service.peerUp?.(peer, hello)
+    for (const service of this.#all) tell(service, () => service.peerUp?.(peer, hello))
   }
 
   away(input: PeerUnavailable): void {
     for (const service of this.#all) {
       if (input.kind === 'lost') service.peerReports?.forget(input.to)
-      service.away?.(input)
+      tell(service, () => service.away?.(input))
     }
   }
 
   adopted(ringChanged: boolean): void {
-    for (const service of this.#all) service.adopted?.(ringChanged)
+    for (const service of this.#all) tell(service, () => service.adopted?.(ringChanged))
   }
 
   reopened(report: ReopenReport): void {
@@ -124,10 +135,11 @@ export class Services {
   }
 
   tick(nowMs: number, pausedMs: number): void {
-    for (const service of this.#all) {
-      service.waits?.expire(nowMs)
-      if (service.tick !== undefined) this.#runSlice(service, () => service.tick?.(nowMs, pausedMs))
-    }
+    for (const service of this.#all)
+      tell(service, () => {
+        service.waits?.expire(nowMs)
+        if (service.tick !== undefined) this.#runSlice(service, () => service.tick?.(nowMs, pausedMs))
+      })
   }
 
   abort(): void {

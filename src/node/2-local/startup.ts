@@ -317,14 +317,16 @@ export class Startup {
     const { partitions } = tableOf(state.birth, state.changes)
     const earlier = decodeStarts(this.#records.get(RECORDS.starts))
     const starts = [...earlier, own].slice(-limits.startsRemembered)
-    const treesRecord = report.lost === 'table' ? INDEX_HAS_GAPS : this.#records.get(RECORDS.trees)
+    // A lost tail may have taken the mark of a table repair with it, and the index rows that were written again.
+    const hasGaps = report.lost === 'table' || report.lost === 'tail'
+    const treesRecord = hasGaps ? INDEX_HAS_GAPS : this.#records.get(RECORDS.trees)
     loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.
       this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
       // Otherwise only the side file knows of the others, and a failing disk may lose that next.
       if (forgotOthers) this.#guard.write([FORGOT_OTHERS], () => {})
       // The side file tells of a table repair only until the refill has begun.
-      if (report.lost === 'table') this.#guard.write([INDEX_GAPS], () => {})
+      if (hasGaps) this.#guard.write([INDEX_GAPS], () => {})
       this.#listener.started({
         report,
         state,

@@ -6,7 +6,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { contentOf } from '../../protocol/coordinator/chosen-names.js'
+import { contentOf, isChosen } from '../../protocol/coordinator/chosen-names.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { type QuorumChoice, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
@@ -15,6 +15,7 @@ import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
+import type { PauseMark } from '../../protocol/liveness/pause-mark.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
 import { WIRE_NEEDED } from '../../wire/versions.js'
 import { isOutOfRange, OVERLOADED, outOfRange } from '../1-base/api/refusals.js'
@@ -27,23 +28,25 @@ import type { StartupMembers } from '../3-cluster/joining/startup-members.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 import { putUpdate } from './documents/update-put.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
+import type { MergeWriter } from './merge-writer.js'
 import { ReadReplicaSelector } from './read-replica-selector.js'
 import type { SpareOwners } from './spare-owners.js'
 import { isExactUpdate, type RoutingFacts, routeOf } from './write-route.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
-  readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'readsSkipping' | 'writesSparing' | 'writesHurried'>
+  readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'readsSkipping'> & WriteRunnerDeps['counts']
   /** See ReadReplicaSelectorDeps. */
   readonly steadyMs: number
   hasFrameFor(peer: string): boolean
   readonly replica: Replica
   /** Services that are created after the coordinator. */
   readonly node: WriteRunnerDeps['node'] & {
+    readonly peerMonitor: { readonly freshMark: PauseMark }
     readonly startupMembers: StartupMembers
     readonly membershipService: {
       readonly holdsWrites: boolean
-      readonly versions: Pick<VersionNegotiation, 'inUse'>
+      readonly versions: Pick<VersionNegotiation, 'inUse' | 'wireWith'>
     }
   }
 }
@@ -55,6 +58,12 @@ const JOIN_TIMEOUT: Failure = {
   code: 'TIMEOUT',
   message: 'Writes were paused while a node joined the cluster: try again; nothing was written.',
   begun: false,
+}
+const NO_UPDATE_NAMES: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'An update of a plain key takes a chosen idempotency key only once every member runs 0.12.0 or later; nothing was written.',
 }
 const NO_CLUSTER: Failure = {
   status: 'error',
@@ -103,6 +112,10 @@ export class Coordinator {
     return this.#writes.largeWrites.waiting
   }
 
+  get merges(): MergeWriter {
+    return this.#writes.merges
+  }
+
   get spareOwners(): SpareOwners {
     return this.#writes.spareOwners
   }
@@ -121,18 +134,17 @@ export class Coordinator {
 
   write(request: WriteRequest, done: WriteDone): void {
     if (request.update !== undefined) return putUpdate(this, request, done)
-    const { wallMs, operation = NOTHING } = request
+    const { wallMs, ageMs, operation = NOTHING } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
     const newest = set?.newest === true
     const isPut = request.kind === 'put' || request.kind === 'replace'
-    // A member that knows no ballots would take an ordered put for a replacing one.
-    const ifUnchanged = request.ifUnchanged === true && this.#hasBallots
+    const ifUnchanged = request.ifUnchanged === true
     const context = ifUnchanged ? (request.context ?? NOTHING) : request.context
     const mayReplace = context === undefined && (newest || request.kind === 'replace')
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    const isRetry = request.ageMs !== undefined && request.context === undefined && kind !== 'put'
+    const isRetry = ageMs !== undefined && request.context === undefined && kind !== 'put'
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
@@ -155,16 +167,25 @@ export class Coordinator {
       returnObject: request.returnObject,
       preferred: request.preferred,
       deadlineMs: request.deadlineMs,
+      pauseMark: this.#deps.node.peerMonitor.freshMark,
       forwarded: false,
       isOrdered: request.isOrdered,
-      firstSentMs: isRetry ? Math.max(0, wallMs - request.ageMs!) : undefined,
+      firstSentMs: isRetry ? Math.max(0, wallMs - ageMs) : undefined,
       writtenUpToMs: request.writtenUpToMs,
-      // A higher ballot may drop an update, and its name must not outlast it.
-      content: ifUnchanged ? undefined : contentOf(request, kind, request.value),
+      content: contentOf(request, kind, request.value),
+      keepsExpiry: request.keepsExpiry,
     }
     this.route(
       ifUnchanged
-        ? { ...write, isOrdered: true, ifUnchanged, isRepeat: request.ageMs !== undefined, preferred: '' }
+        ? {
+            ...write,
+            isOrdered: true,
+            ifUnchanged,
+            mustExist: request.mustExist,
+            isRepeat: ageMs !== undefined,
+            ageMs,
+            preferred: '',
+          }
         : write,
       request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )
@@ -213,6 +234,7 @@ export class Coordinator {
         // Changes that meet at one owner share a write, and leave no versions to join.
         preferred: withinZone(placement, nearZone).owners[0] ?? '',
         deadlineMs: request.deadlineMs,
+        pauseMark: this.#deps.node.peerMonitor.freshMark,
         forwarded: false,
         isOrdered: request.isOrdered || change.update?.digest !== undefined,
         isRepeat: ageMs !== undefined,
@@ -303,8 +325,9 @@ export class Coordinator {
     return membershipService.holdsWrites || startupMembers.isTooSmall
   }
 
-  get #hasBallots(): boolean {
-    return this.#deps.node.membershipService.versions.inUse.wire >= WIRE_NEEDED.ballots
+  /** A member of 0.11.0 would not keep the chosen name of an update, and exits if it finds one. */
+  get #remembersUpdates(): boolean {
+    return this.#deps.node.membershipService.versions.inUse.wire >= WIRE_NEEDED.updateNames
   }
 
   get #isFull(): boolean {
@@ -317,7 +340,12 @@ export class Coordinator {
   /** Takes a write whose defaults are filled in. */
   route(given: CoordinatedWrite, answer: WriteDone): void {
     const placement = this.placement(given.rowKey)
-    const isExact = given.isOrdered && isExactUpdate(given, placement) && this.#hasBallots
+    const isExact = given.isOrdered && isExactUpdate(given, placement)
+    if (given.content !== undefined && (isExact || given.ifUnchanged) && !this.#remembersUpdates) {
+      if (given.ifUnchanged && isChosen(given.operation)) return answer(NO_UPDATE_NAMES)
+      const order = given.order && { order: { ...given.order, content: undefined } }
+      return this.route({ ...given, content: undefined, ...order }, answer)
+    }
     const write = isExact ? { ...given, isExact, sloppy: false } : given
     const route = routeOf(write, placement, this.#routingFacts)
     if (typeof route !== 'string') return answer(route)

@@ -9,15 +9,19 @@ import { choiceOf, remoteFailure } from '../../protocol/coordinator/forward.js'
 import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
+import type { PauseMark } from '../../protocol/liveness/pause-mark.js'
+import { blindTimesOf } from '../../wire/forwarding.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
-import { blindTimesOf } from '../../wire/messages.js'
 import { isBegun, OVERLOADED } from '../1-base/api/refusals.js'
 import type { Failure } from '../1-base/api/requests.js'
+import type { Bugs } from '../1-base/bugs.js'
 import type { Peers } from '../2-local/peers/peers.js'
 import type { Admission } from './admission.js'
+import type { ReadDone, WriteDone } from './coordinated.js'
 import type { Coordinator } from './coordinator.js'
 
 export interface ForwardHandlerDeps {
+  readonly bugs: Pick<Bugs, 'guard'>
   readonly clock: Clock
   readonly peers: Peers
   readonly admission: Admission
@@ -25,12 +29,13 @@ export interface ForwardHandlerDeps {
   reply(to: string, message: Message): void
   /** Pings the peer, which `owesRoundTrip` until it has answered. */
   requireRoundTrip(peer: string): void
+  freshMark(): PauseMark
 }
 
 interface TakenForward {
   readonly status: 'ok'
   readonly deadlineMs: number
-  /** Call it with the answer. */
+  /** Call it with the answer. Only the first call counts. */
   ended(): void
 }
 
@@ -122,9 +127,9 @@ export class ForwardHandler {
       this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remoteFailure(OVERLOADED, false) })
       return
     }
-    this.#forwarded++
-    this.#deps.coordinator.read(order, (outcome) => {
-      this.#forwarded--
+    const ended = this.#count()
+    const done: ReadDone = (outcome) => {
+      ended()
       const remote =
         outcome.status === 'error'
           ? remoteFailure(outcome, false)
@@ -135,7 +140,8 @@ export class ForwardHandler {
               fastest: outcome.fastest,
             } as const)
       this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remote })
-    })
+    }
+    this.#deps.bugs.guard(deadlineMs, done, (answer) => this.#deps.coordinator.read(order, answer))
   }
 
   write(from: string, message: ForwardWrite): void {
@@ -166,17 +172,19 @@ export class ForwardHandler {
       returnObject: message.returnObject,
       preferred: '',
       deadlineMs: forward.deadlineMs,
+      pauseMark: this.#deps.freshMark(),
       forwarded: true,
       isOrdered: message.isOrdered,
       firstSentMs,
       writtenUpToMs,
       content: message.content,
+      keepsExpiry: message.keepsExpiry,
     }
-    const { isRelayed, isRepeat } = message
+    const { isRelayed, isRepeat, ageMs, mustExist } = message
     const sent = message.isOrdered
-      ? { ...write, sender: from, isRelayed, isRepeat, ifUnchanged: message.kind === 'put' }
+      ? { ...write, sender: from, isRelayed, isRepeat, ageMs, mustExist, ifUnchanged: message.kind === 'put' }
       : write
-    this.#deps.coordinator.route(order === undefined ? sent : { ...sent, order }, (outcome) => {
+    const done: WriteDone = (outcome) => {
       forward.ended()
       const remote =
         outcome.status === 'error'
@@ -190,7 +198,10 @@ export class ForwardHandler {
               ...(outcome.expiryMs === undefined ? undefined : { expiryMs: outcome.expiryMs }),
             } as const)
       this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
-    })
+    }
+    this.#deps.bugs.guard(forward.deadlineMs, done, (answer) =>
+      this.#deps.coordinator.route(order === undefined ? sent : { ...sent, order }, answer),
+    )
   }
 
   /**
@@ -211,12 +222,17 @@ export class ForwardHandler {
     if (this.#deps.peers.owesRoundTrip(from)) return WAS_OUT_OF_REACH
     if (isShared) return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: () => {} }
     if (this.#hasTooManyForwards) return OVERLOADED
-    this.#forwarded++
-    return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: this.#forwardEnded }
+    return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: this.#count() }
   }
 
-  readonly #forwardEnded = (): void => {
-    this.#forwarded--
+  /** Counts a request as in progress, until the returned function is called. */
+  #count(): () => void {
+    let isOpen = true
+    this.#forwarded++
+    return () => {
+      if (isOpen) this.#forwarded--
+      isOpen = false
+    }
   }
 
   /**

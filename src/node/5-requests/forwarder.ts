@@ -18,12 +18,13 @@ import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { Placement } from '../../protocol/effects.js'
 import { unless } from '../../protocol/liveness/member-health.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { VersionsInUse } from '../../protocol/membership/versions.js'
-import { encodeBlindTimes, type ForwardAtomicDone, type ForwardWriteDone } from '../../wire/messages.js'
+import { encodeBlindTimes } from '../../wire/forwarding.js'
+import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
 import { WIRE_NEEDED } from '../../wire/versions.js'
 import type { Counts } from '../1-base/metrics.js'
 import type { Conversations } from '../2-local/peers/conversations.js'
 import type { Peers } from '../2-local/peers/peers.js'
+import type { VersionNegotiation } from '../2-local/peers/version-negotiation.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 
 export interface ForwarderDeps {
@@ -34,13 +35,15 @@ export interface ForwarderDeps {
   readonly conversations: Conversations
   readonly counts: Pick<Counts, 'coordinatedAsFallback'>
   /** Services that are created later. */
-  readonly node: { readonly membershipService: { readonly versions: { readonly inUse: VersionsInUse } } }
+  readonly node: {
+    readonly membershipService: { readonly versions: Pick<VersionNegotiation, 'wireWith'> }
+  }
 }
 
 /** Runs if no owner begins the request. Without one, the request fails. */
 type Fallback = (() => void) | undefined
 
-/** An owner that has refused a forwarded write is avoided at least this long. */
+/** An owner that has refused a forwarded write, or let an exact update time out, is avoided at least this long. */
 const REFUSED_MS = 1_000
 const OPERATION_BYTES = 8
 /** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
@@ -61,7 +64,7 @@ export class Forwarder {
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
-    this.#forward(this.#bodyOf(write), withinZone(placement, write.zone), write, done, fallback)
+    this.#forward(forwardBody(write), withinZone(placement, write.zone), write, done, fallback)
   }
 
   /**
@@ -106,13 +109,18 @@ export class Forwarder {
     fallback: Fallback,
     isRelayed = false,
   ): void {
-    const body = { ...this.#bodyOf(this.withOperationId(write)), isRelayed }
+    const body = { ...forwardBody(this.withOperationId(write)), isRelayed }
     this.#forward(body, { owners }, write, done, fallback)
   }
 
-  /** True if this node has told the others to pass it over, and a forwarded ordered write has another owner to go to. */
-  isPassedOver({ zone }: CoordinatedWrite, placement: Placement): boolean {
+  /**
+   * True if this node has told the others to pass it over, and a forwarded ordered write has another owner to go to.
+   * An exact update goes back to the owner that has sent it as soon as this node's disk is late.
+   */
+  isPassedOver({ zone, isExact, sender }: CoordinatedWrite, placement: Placement): boolean {
     const { peers, membership } = this.#deps
+    if (isExact && peers.health.isLateAlone(membership.self) && placement.owners.includes(sender!))
+      return true
     if (!peers.health.of(membership.self).saysFailing) return false
     const orderers = this.#orderers(withinZone(placement, zone).owners)
     return orderers.length > 0 && !orderers.includes(membership.self)
@@ -136,13 +144,6 @@ export class Forwarder {
     return { ...write, operation, operationIsClients: true }
   }
 
-  #bodyOf(write: CoordinatedWrite): ForwardedWrite {
-    const { content } = write
-    if (content === undefined) return forwardBody(write)
-    const isKnown = this.#deps.node.membershipService.versions.inUse.wire >= WIRE_NEEDED.contentDigests
-    return isKnown ? { ...forwardBody(write), content } : forwardBody(write)
-  }
-
   /** In the order of the preference list. An owner that stops could close its connection on a write, and leave it in doubt. */
   #orderers(owners: readonly string[], isExact = false): readonly string[] {
     const { peers, membership } = this.#deps
@@ -150,15 +151,16 @@ export class Forwarder {
       !peers.isStopping(owner) && (owner === membership.self || peers.isUp(owner))
     const orderers = peers.health.orderers(owners.filter(isThere))
     // An exact update does not need all nodes to agree on its coordinator.
-    return isExact
-      ? unless((owner) => owner !== membership.self && peers.health.isSick(owner), orderers)
-      : orderers
+    const isLate = (owner: string) =>
+      owner !== membership.self &&
+      (peers.health.isSick(owner) || peers.health.isLateAlone(owner) || peers.isSilent(owner))
+    return isExact ? unless(isLate, orderers) : orderers
   }
 
   #forward<Body extends ForwardBody>(
     body: Body,
     placement: Pick<Placement, 'owners'>,
-    { preferred = '', deadlineMs, isExact }: Partial<CoordinatedWrite> & { deadlineMs: number },
+    { preferred = '', deadlineMs, isExact, pauseMark }: Partial<CoordinatedWrite> & { deadlineMs: number },
     done: (outcome: ForwardAnswer<Body>) => void,
     fallback: Fallback,
   ): void {
@@ -182,12 +184,19 @@ export class Forwarder {
       fresh: peers.isFresh(owner, nowMs),
       lateAfterMs: peers.lateAfterMs(owner),
     }))
-    const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
+    // The links decide: they know of a downgrade before the version in use falls.
+    const { versions } = this.#deps.node.membershipService
+    const isOld = (owner: string) => versions.wireWith(owner) < WIRE_NEEDED.updateNames
+    const sent = body.type === 'forwardWrite' && owners.some(isOld) ? { ...body, isWire20: true } : body
+    const machine = new ForwardMachine(id, sent, targets, placement.owners.length, deadlineMs, pauseMark)
     conversations.begin(machine, nowMs, (outcome) => {
       const code = outcome.status === 'error' && isOrdered(body) ? outcome.code : ''
       if (/^(TIMEOUT|QUORUM_UNMET|STORAGE_FULL)$/.test(code))
         for (const owner of machine.awaited)
           peers.health.failed(owner, clock.monotonicMs(), code === 'TIMEOUT' ? deadlineMs - nowMs : undefined)
+      // The client's retry must not wait for the same owner.
+      if (isExact && code === 'TIMEOUT')
+        for (const owner of machine.awaited) peers.health.doubt(owner, clock.monotonicMs(), REFUSED_MS)
       if (outcome.status !== 'unreached') done(outcome)
       else if (fallback === undefined) done(outcome.failure)
       else {
@@ -210,6 +219,7 @@ function forwardBody(write: CoordinatedWrite): ForwardedWrite {
     wallMs,
     expiryMs,
     operation,
+    content: write.content,
     attributes,
     value,
     rowKey,
@@ -217,7 +227,10 @@ function forwardBody(write: CoordinatedWrite): ForwardedWrite {
     blind,
     isOrdered: write.isOrdered,
     isExact: write.isExact,
+    mustExist: write.mustExist,
+    keepsExpiry: write.keepsExpiry,
     isRepeat: write.ifUnchanged && write.isRepeat,
+    ageMs: write.ifUnchanged ? write.ageMs : undefined,
     returnObject,
     strict: !write.sloppy,
     context: context ?? encodeBlindTimes(write),

@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.js'
 export interface LargeWrite {
   readonly bytes: number
   readonly deadlineMs: number
-  /** Must call `ended` once, when the write is answered. */
+  /** Must call `ended` when the write is answered, and must not throw. Only the first call counts. */
   begin(ended: () => void): void
   refuse(): void
 }
@@ -75,7 +75,10 @@ export class LargeWriteQueue {
   #begin(write: LargeWrite): void {
     const beganMs = this.#now()
     this.#underWayBytes += write.bytes
+    let isUnderWay = true
     write.begin(() => {
+      if (!isUnderWay) return
+      isUnderWay = false
       this.#underWayBytes -= write.bytes
       this.#tookMs += WEIGHT * (this.#now() - beganMs - this.#tookMs)
       this.#next()

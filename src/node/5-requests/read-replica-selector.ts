@@ -9,12 +9,11 @@
  */
 
 import type { Random } from '../../ports/random.js'
-import type { Placement } from '../../protocol/effects.js'
+import { NO_NODES, type Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Peers } from '../2-local/peers/peers.js'
 
 const ASKS_ALL_ONE_IN = 16
-const NO_NODES: readonly string[] = []
 /** Conversations are checked for lateness no more often than this. */
 const LEAST_LATE_MS = 25
 

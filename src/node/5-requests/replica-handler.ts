@@ -19,6 +19,7 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
+import type { Bugs } from '../1-base/bugs.js'
 import type { InFlightTracker } from '../1-base/in-flight-tracker.js'
 import type { Outbox } from '../2-local/peers/outbox.js'
 import { PeerLatencySampler } from '../2-local/peers/peer-latency-sampler.js'
@@ -31,6 +32,7 @@ const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
 
 export interface ReplicaHandlerDeps extends DeferredRequestsDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly replica: Replica
   readonly promises: Pick<Promises, 'mayVote' | 'promise'>
   readonly admission: Admission
@@ -80,6 +82,16 @@ export class ReplicaHandler {
 
   /** Stores the object; `stored` replies once it is durable. `sinceMs` is the arrival time of a deferred request. */
   #store(from: string, message: ReplicaWrite, sinceMs?: number): void {
+    try {
+      this.#submit(from, message, sinceMs)
+    } catch (error) {
+      this.#deps.bugs.report(error)
+      // Reads of the key may wait for this answer.
+      this.stored(from, message.id, 'unavailable', false)
+    }
+  }
+
+  #submit(from: string, message: ReplicaWrite, sinceMs?: number): void {
     const { membership } = this.#deps
     const { id, ring, rowKey, object, durable } = message
     const placement = membership.ring.placementOf(rowKey)
@@ -149,14 +161,16 @@ export class ReplicaHandler {
     id: number,
     fault: LocalFault | 'refused' | undefined,
     buffered: boolean,
-    bid?: KeyMerge['bid'],
+    merge?: Pick<KeyMerge, 'bid' | 'met'>,
   ): void {
     if (id === 0) return
+    const bid = merge?.bid
     this.#latency.ended(to, id)
     const refusal = bid && fault === undefined ? this.#refusalOfBallot(bid.rowKey, bid.ballot) : undefined
     if (refusal !== undefined) return this.#replyWritten(to, id, ...refusal)
     const held = buffered ? ReplicaStatus.buffered : ReplicaStatus.ok
-    this.#replyWritten(to, id, fault === undefined ? held : statusOf(fault), NOTHING)
+    if (fault === undefined) this.#replyWritten(to, id, held, merge?.met ?? NOTHING)
+    else this.#replyWritten(to, id, statusOf(fault), NOTHING)
   }
 
   read(from: string, message: ReplicaRead): void {
@@ -225,9 +239,18 @@ export class ReplicaHandler {
       else if (!row.known && !row.isDamaged && !isWanted())
         reply({ ...answer, status: ReplicaStatus.overloaded })
       else reply(row.isDamaged ? { ...answer, damaged: true } : answer)
+    }
+    const take = (row: LocalRow): void => {
+      try {
+        tell(row)
+      } catch (error) {
+        this.#deps.bugs.report(error)
+        const status = ReplicaStatus.unavailable
+        reply({ type: 'replicaRow', id, status, incomplete: false, object: NOTHING, state: NOTHING })
+      }
       reads.leave(begun)
     }
-    replica.read(rowKey, tell, isWanted)
+    replica.read(rowKey, take, isWanted)
   }
 
   /**
@@ -263,7 +286,7 @@ export class ReplicaHandler {
     if (id === 0) return
     const answer = { type: 'replicaWritten', id, status, state } as const
     const mayWait = !this.gathered.isEmpty && this.gathered.answered(to, id)
-    if (mayWait && status === ReplicaStatus.ok) this.#deps.outbox.postSoon(to, answer)
+    if (mayWait && status === ReplicaStatus.ok && state.length === 0) this.#deps.outbox.postSoon(to, answer)
     else this.#deps.reply(to, answer)
   }
 

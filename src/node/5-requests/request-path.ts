@@ -11,18 +11,22 @@
  * request.
  */
 
+import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { WireError } from '../../formats/bytes.js'
 import { KernelError, liveCount } from '../../kernel/index.js'
 import type { Channel } from '../../ports/network.js'
+import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input, IoEffect, KeyMachine } from '../../protocol/effects.js'
+import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { Ticket } from '../../protocol/replica/read-gate.js'
 import { Promises } from '../../protocol/updates/promises.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
+import { type Bugs, contained, containedScheduler } from '../1-base/bugs.js'
 import { InFlightTracker } from '../1-base/in-flight-tracker.js'
 import type { Counts } from '../1-base/metrics.js'
 import type { NodeOptions, NodePorts } from '../1-base/options.js'
@@ -55,6 +59,7 @@ export interface NodeServices {
   readonly peers: Peers
   readonly peerMonitor: PeerMonitor
   readonly counts: Counts
+  readonly bugs: Bugs
   readonly governor: Governor
   readonly startupMembers: StartupMembers
   readonly services: Services
@@ -77,6 +82,8 @@ const LATE_CHECK_MS = 25
 /** Of an operation whose result goes nowhere. */
 const UNAWAITED = { conversation: 0, peer: '', messageId: 0 } as const
 
+const NOT_APPLIED: Failure = { status: 'error', code: 'INTERNAL', begun: false }
+
 const DURABLE: Input = { kind: 'committed', fault: undefined }
 const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 
@@ -91,7 +98,9 @@ function isForReplica({ type }: Message): boolean {
   return type === 'replicaWrite' || type === 'replicaRead' || type === 'hintedWrite'
 }
 
-function committed(fault: (KeyEffect & { kind: 'committed' })['fault'], buffered: boolean): Input {
+function committed({ fault, operation }: KeyEffect & { kind: 'committed' }, buffered: boolean): Input {
+  const met = operation.kind === 'merge' ? operation.met : undefined
+  if (fault === undefined && met !== undefined) return { kind: 'committed', fault, buffered, met }
   if (fault === undefined) return buffered ? BUFFERED : DURABLE
   return { kind: 'committed', fault: fault === 'refused' ? 'unavailable' : fault }
 }
@@ -109,6 +118,8 @@ export class RequestPath {
   readonly startingCores: StartingCores
   readonly promises: Promises
   readonly #ports: NodePorts
+  /** For all but the flush, whose exceptions are storage's. */
+  readonly #scheduler: Scheduler
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
   readonly #hintEffects: HintEffects
@@ -135,13 +146,14 @@ export class RequestPath {
   ) {
     this.#ports = ports
     this.#node = node
-    const { clock, random, scheduler, network } = ports
-    const { membership, peers, counts, governor } = node
+    const { clock, random, network } = ports
+    const { membership, peers, counts, governor, bugs } = node
+    this.#scheduler = containedScheduler(ports.scheduler, bugs.report)
     this.throttle = new StreamThrottle(membership, clock.monotonicMs(), options.transferRate)
     const { perform, reply, wake } = this
     this.outbox = new Outbox({
       network,
-      scheduler,
+      scheduler: this.#scheduler,
       unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
       isOpen: (id) => this.#isOpen(id),
       wake,
@@ -153,7 +165,7 @@ export class RequestPath {
     }
     const firstId = (random.below(0xffff_fff0) % FIRST_IDS) + 1
     const ids = { taken: () => node.services.idsInUse(), candidate: options.idCandidate }
-    this.conversations = new Conversations(firstId, perform, (bug) => this.#reportBug(bug), begun, ids)
+    this.conversations = new Conversations(firstId, perform, bugs.report, begun, ids)
     const { outbox, replica, conversations } = this
     this.#hintEffects = this.#newHintEffects()
     this.startingCores = new StartingCores({
@@ -170,44 +182,37 @@ export class RequestPath {
     this.promises = new Promises(membership, (state) => node.membershipService.offer(state))
     const { admission, reads, promises } = this
     const { inlineObjectBytes = limits.inlineObjectBytes, steadyMs = limits.steadyMs } = options
+    const shared = { bugs, promises, clock, scheduler: this.#scheduler, membership, replica, reply }
     this.#replicaHandler = new ReplicaHandler({
-      promises,
-      clock,
-      scheduler,
-      membership,
+      ...shared,
       governor,
-      replica,
       reads,
       admission,
       outbox,
-      reply,
       inlineObjectBytes,
     })
     this.coordinator = new Coordinator({
-      promises,
-      clock,
-      scheduler,
+      ...shared,
       random,
       guard,
-      membership,
       peers,
       counts,
-      replica,
       conversations,
       node,
-      reply,
       steadyMs,
       hasFrameFor: (peer) => this.outbox.hasFrameFor(peer),
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })
     this.forwards = new ForwardHandler({
+      bugs,
       clock,
       peers,
       admission,
       coordinator: this.coordinator,
       reply,
       requireRoundTrip: (peer) => node.peerMonitor.requireRoundTrip(peer),
+      freshMark: () => node.peerMonitor.freshMark,
     })
   }
 
@@ -233,10 +238,29 @@ export class RequestPath {
     }
     const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
     return new Replica(stores, provisional, hasRows, trees, {
-      keyEffect: (effect) => this.#keyEffect(effect),
-      hintEffect: (effect) => this.#hintEffects.report(effect),
+      keyEffect: this.#listening((effect) => this.#keyEffect(effect)),
+      hintEffect: this.#listening((effect) => this.#hintEffects.report(effect)),
       wake: this.wake,
     })
+  }
+
+  /** A queue's listener must not throw: the results of other keys come after it. */
+  #listening<Result extends KeyEffect | HintEffect>(
+    take: (effect: Result) => void,
+  ): (effect: Result) => void {
+    const { report } = this.#node.bugs
+    return (effect) => {
+      if (effect.kind === 'committed' && effect.bug !== undefined) {
+        const { operation, bug } = effect
+        report(bug.error)
+        if (operation.kind === 'write') return this.conversations.fail(operation.conversation, NOT_APPLIED)
+      }
+      try {
+        take(effect)
+      } catch (error) {
+        report(error)
+      }
+    }
   }
 
   #newHintEffects(): HintEffects {
@@ -261,9 +285,9 @@ export class RequestPath {
 
   #checkLateSoon(): void {
     if (this.#cancelLateCheck !== undefined || this.#stopped) return
-    const { clock, scheduler } = this.#ports
+    const { clock } = this.#ports
     const dueMs = clock.monotonicMs() + LATE_CHECK_MS
-    this.#cancelLateCheck = scheduler.after(LATE_CHECK_MS, () => {
+    this.#cancelLateCheck = this.#scheduler.after(LATE_CHECK_MS, () => {
       this.#cancelLateCheck = undefined
       const nowMs = clock.monotonicMs()
       this.#checkLate(nowMs, Math.max(0, nowMs - dueMs))
@@ -279,10 +303,14 @@ export class RequestPath {
     giveUpOnSickReplicas(this.conversations, this.#node, nowMs)
   }
 
-  /** Sends a message that expects no answer. */
+  /** Sends a message that expects no answer. Never throws, so that a refusal after a bug can be sent with it. */
   readonly reply = (to: string, message: Message): void => {
-    if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
-    else this.post(to, message, 0)
+    try {
+      if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
+      else this.post(to, message, 0)
+    } catch (error) {
+      this.#node.bugs.report(error)
+    }
   }
 
   readonly post = (to: string, message: Message, conversation: number): void => {
@@ -324,6 +352,7 @@ export class RequestPath {
     const { clock } = this.#ports
     const { membership } = this.#node
     return {
+      onBug: this.#node.bugs.report,
       get isBusy() {
         return conversations.isBusy
       },
@@ -354,6 +383,7 @@ export class RequestPath {
   get deferred(): Service {
     const { coordinator } = this
     return {
+      onBug: this.#node.bugs.report,
       waits: coordinator.waits,
       adopted: () => {
         this.#replicaHandler.adopted()
@@ -381,7 +411,7 @@ export class RequestPath {
       this.#dispatch(from, message, channel)
     } catch (error) {
       if (isMalformed(error)) throw error
-      this.#reportBug(error)
+      this.#node.bugs.report(error)
     }
   }
 
@@ -536,7 +566,7 @@ export class RequestPath {
       const counts = !incomplete && this.#node.membership.gate.counts(ticket, rowKey)
       this.#route(conversation, { kind: 'row', object, known, counts })
     }
-    this.replica.read(rowKey, tell, () => this.#isOpen(conversation))
+    this.replica.read(rowKey, contained(tell, this.#node.bugs.report), () => this.#isOpen(conversation))
   }
 
   #isOpen(conversation: number): boolean {
@@ -549,8 +579,9 @@ export class RequestPath {
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
       const { write, context, base } = effect
-      if (base !== undefined) this.replica.submit(rowKey, { kind: 'merge', ...UNAWAITED, object: base })
-      this.replica.submit(rowKey, { kind: 'write', conversation, write, context })
+      const basis = base && ({ kind: 'merge', ...UNAWAITED, object: base } as const)
+      if (basis !== undefined) this.replica.submit(rowKey, basis)
+      this.replica.submit(rowKey, { kind: 'write', conversation, write, context, basis })
     } else {
       const { object, completes = false, durable = false, isOfJob = false } = effect
       this.replica.submit(rowKey, {
@@ -581,8 +612,8 @@ export class RequestPath {
           this.#node.tombstoneGc.dropFinished(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.vote !== undefined) operation.vote.done(fault)
         else if (operation.kind === 'merge' && operation.peer !== '')
-          this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered, operation.bid)
-        else this.#route(operation.conversation, committed(fault, buffered))
+          this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered, operation)
+        else this.#route(operation.conversation, committed(effect, buffered))
         return
       }
       case 'suspect':
@@ -603,7 +634,7 @@ export class RequestPath {
   /** One retry is enough however many peers differ, since it asks all of them again. */
   #scheduleRetry(conversation: number): void {
     if (this.#retryTimers.has(conversation)) return
-    const cancel = this.#ports.scheduler.after(this.conversations.nextRetryMs(conversation), () => {
+    const cancel = this.#scheduler.after(this.conversations.nextRetryMs(conversation), () => {
       this.#retryTimers.delete(conversation)
       this.#awaitingMembership.delete(conversation)
       this.#updatePlacement(conversation)
@@ -641,17 +672,11 @@ export class RequestPath {
   }
 
   #badFrame(peer: string, error: unknown): void {
-    if (!isMalformed(error)) return this.#reportBug(error)
+    if (!isMalformed(error)) return this.#node.bugs.report(error)
     const { log, network } = this.#ports
     this.#node.counts.badFrames++
     log.warn('bad-frame', { peer, reason: error.message })
     network.drop(peer, `it sent a malformed message: ${error.message}`)
-  }
-
-  #reportBug(error: unknown): void {
-    const { log } = this.#ports
-    this.#node.counts.bugs++
-    log.error('bug', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })
   }
 }
 

@@ -12,7 +12,7 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { Placement } from '../../protocol/effects.js'
+import { NO_NODES, type Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
 import type { Peers } from '../2-local/peers/peers.js'
@@ -40,7 +40,6 @@ export interface Spared {
   answered(): void
 }
 
-const NO_NODES: readonly string[] = []
 const NO_TIMER = () => {}
 
 export class SpareOwners {

@@ -19,7 +19,7 @@ import type { CoordinatedWrite, WritePlan } from '../../protocol/coordinator/wri
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import { resolvesNewest } from '../../protocol/membership/membership.js'
-import { UnchangedPut } from '../../protocol/updates/unchanged-put.js'
+import { ExactPuts, UnchangedPut } from '../../protocol/updates/unchanged-put.js'
 import type { Message } from '../../wire/messages.js'
 import { OVERLOADED } from '../1-base/api/refusals.js'
 import type { Failure, Written } from '../1-base/api/requests.js'
@@ -27,16 +27,18 @@ import type { Counts } from '../1-base/metrics.js'
 import type { Durability, StorageGuard } from '../1-base/storage/index.js'
 import type { Peers } from '../2-local/peers/peers.js'
 import type { WriteDone } from './coordinated.js'
+import type { Ended, QueuedWrite, Turn } from './documents/change-queue.js'
 import { ChangeWriter, type ChangeWriterDeps } from './documents/change-writer.js'
-import { type Coordination, ExactUpdates, type ExactUpdatesDeps, failureOfUpdate } from './exact-updates.js'
+import { type Coordination, ExactUpdates, type ExactUpdatesDeps } from './exact-updates.js'
 import { LargeWriteQueue } from './large-write-queue.js'
+import { hasMerge, MergeWriter, type MergeWriterDeps } from './merge-writer.js'
 import type { ReadReplicaSelector } from './read-replica-selector.js'
 import { type Spared, SpareOwners } from './spare-owners.js'
 
 export interface WriteRunnerDeps extends ChangeWriterDeps, ExactUpdatesDeps {
   readonly scheduler: Scheduler
   readonly peers: Peers
-  readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
+  readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'> & MergeWriterDeps['counts']
   readonly guard: StorageGuard
   readonly durability: Durability
   reply(to: string, message: Message): void
@@ -50,6 +52,7 @@ const LEAST_LATE_MS = 25
 export class WriteRunner {
   readonly largeWrites: LargeWriteQueue
   readonly changes: ChangeWriter
+  readonly merges: MergeWriter
   readonly spareOwners: SpareOwners
   readonly #deps: WriteRunnerDeps
   readonly #exact: ExactUpdates
@@ -64,11 +67,13 @@ export class WriteRunner {
     this.#disks = { lateAfterMs: this.#usual.lateAfterMs, isLate: deps.peers.health.isAvoided }
     this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
+    const durably = { durableBy: () => this.#durableBy, disks: this.#disks }
+    this.merges = new MergeWriter(deps, durably)
     const coordination: Coordination = {
+      ...durably,
       replicaSelector,
       canRelay: this.#canRelay,
-      durableBy: () => this.#durableBy,
-      disks: this.#disks,
+      merges: this.merges,
       onAnswer: (done) => this.#onAnswer(done),
     }
     this.#exact = new ExactUpdates(deps, coordination)
@@ -84,54 +89,72 @@ export class WriteRunner {
   run(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
     const { value, order } = write
     if (order !== undefined) return this.changes.take({ write, order, done })
-    const isLarge = value.length > limits.largeValueBytes
-    if (write.isOrdered || write.ifUnchanged) {
-      const begin = (ended: WriteDone) =>
-        isLarge ? this.#queueLarge(write, ended) : this.#beginLate(write, ended)
-      this.changes.take({ write, done, begin })
-    } else if (isLarge) this.#queueLarge(write, done)
+    if (write.isOrdered || write.ifUnchanged) this.changes.take({ write, done, begin: this.#beginOrdered })
+    else if (value.length > limits.largeValueBytes)
+      this.#queueLarge<Written>([write], done, (ended) => this.#beginNow(write, ended))
     else this.#begin(write, needed, placement, done)
   }
 
-  #queueLarge(write: CoordinatedWrite, done: WriteDone): void {
-    const [bytes, { deadlineMs }] = [write.value.length, write]
+  /** Only one of `writes` is stored. */
+  #queueLarge<Outcome>(
+    writes: readonly CoordinatedWrite[],
+    done: (outcome: Outcome | Failure) => void,
+    begin: (ended: typeof done) => void,
+  ): void {
+    const deadlineMs = Math.max(...writes.map((write) => write.deadlineMs))
     this.largeWrites.take({
-      bytes,
+      bytes: Math.max(...writes.map(({ value }) => value.length)),
       deadlineMs,
       begin: (ended) => {
-        this.#beginLate(write, (outcome) => {
+        const answer: typeof done = (outcome) => {
           ended()
           done(outcome)
-        })
+        }
+        this.#deps.bugs.guard(deadlineMs, answer, begin)
       },
       refuse: () => done(OVERLOADED),
     })
   }
 
-  /** After a wait, the key may have other owners. */
-  #beginLate(write: CoordinatedWrite, done: WriteDone): void {
-    if (write.ifUnchanged) return this.#putIfUnchanged(write, done)
-    this.#beginNow(write, done)
+  readonly #beginOrdered = (turn: Turn<QueuedWrite>, done: Ended<QueuedWrite>): void => {
+    const writes = turn.changes.map(({ write }) => write)
+    const begin = (ended: Ended<QueuedWrite>): void => {
+      const write = writes[0]!
+      if (write.isExact) return this.#putExactly(turn, ended)
+      if (!write.ifUnchanged) return this.#beginNow(write, ended)
+      write.prunable = this.#deps.node.prunable.at(write.wallMs)
+      const deriver = new UnchangedPut(write, this.#visibilityOf(write))
+      this.#beginNow({ ...write, deriver }, (outcome) => ended(deriver.refusal ?? outcome))
+    }
+    if (writes.every(({ value }) => value.length <= limits.largeValueBytes)) begin(done)
+    else this.#queueLarge(writes, done, begin)
   }
 
+  /** After a wait, the key may have other owners. */
   #beginNow(write: CoordinatedWrite, done: WriteDone, attempt = 0): void {
     const now = this.#deps.membership.ring.placementOf(write.rowKey)
     this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt)
   }
 
-  /** Unless it is exact, only this node's row is compared with its context. */
-  #putIfUnchanged(write: CoordinatedWrite, done: WriteDone): void {
-    write.prunable = this.#deps.node.prunable.at(write.wallMs)
-    if (!write.isExact) {
-      const deriver = new UnchangedPut(write)
-      return this.#beginNow({ ...write, deriver }, (outcome) => done(deriver.refusal ?? outcome))
-    }
-    this.#exact.run<UnchangedPut>(
-      write,
-      (_, earlier) => new UnchangedPut(write, earlier?.dot),
-      ({ outcome, judged, applied }) =>
-        done(
-          outcome.status === 'ok' ? outcome : failureOfUpdate(judged?.refusal ?? outcome, applied.length > 0),
+  #visibilityOf({ rowKey }: CoordinatedWrite): { nowMs: number; newest: boolean } {
+    return { nowMs: this.#deps.clock.wallMs(), newest: resolvesNewest(this.#deps.membership, rowKey) }
+  }
+
+  #putExactly(turn: Turn<QueuedWrite>, ended: Ended<QueuedWrite>): void {
+    const { node } = this.#deps
+    const wanted = () => turn.wanted().map(({ write }) => write)
+    this.#exact.run<ExactPuts>(
+      turn.changes.map(({ write }) => write),
+      (dot, applied) => {
+        const { nowMs, newest } = this.#visibilityOf(turn.changes[0]!.write)
+        const appliedAt = (put: CoordinatedWrite) =>
+          applied.filter(({ update }) => update.written.includes(put)).map(({ dot }) => dot.counter)
+        return new ExactPuts(wanted, { dot, nowMs, newest, prunable: node.prunable.at(nowMs), appliedAt })
+      },
+      ({ judged, outcome, failureOf }) =>
+        ended(
+          ({ write }) =>
+            failureOf(write, write.isRepeat === true) ?? judged!.answerTo(write, outcome as Written),
         ),
     )
   }
@@ -158,6 +181,7 @@ export class WriteRunner {
     const answer = this.#onAnswer(done)
     conversations.begin(machine, nowMs, (outcome) => {
       spared?.answered()
+      if (hasMerge(outcome)) return this.merges.beforeAnswer([write], outcome.merge, () => answer(outcome))
       if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS) return answer(outcome)
       this.#beginNow(write, done, attempt + 1)
     })

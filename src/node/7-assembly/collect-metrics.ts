@@ -10,6 +10,7 @@ import type { Measurements } from '../1-base/api/administration.js'
 import type { MetricName, Series } from '../1-base/metrics.js'
 import { SLICE_KINDS } from '../1-base/slices.js'
 import type { StorageGuard } from '../1-base/storage/index.js'
+import { stuckTransactions } from '../6-features/transactions/stuck.js'
 import type { NodeParts } from './wiring/parts.js'
 
 export function measurements(
@@ -62,7 +63,7 @@ export function measurements(
   out.set('rows_recovered_total', running.rebuilder.rowsRecovered)
   out.set('frames_received_total', counts.framesIn)
   out.set('frames_malformed_total', counts.badFrames)
-  out.set('bugs_total', counts.bugs)
+  out.set('bugs_total', running.bugs.count)
   out.set('pauses_total', counts.pauses)
   out.set('tables_learned_total', counts.learned)
   out.set('read_repairs_sent_total', counts.repairsSent)
@@ -84,6 +85,7 @@ export function measurements(
   gcMeasurements(running, out)
   expiryMeasurements(running, out)
   watchMeasurements(running, out)
+  transactionMeasurements(running, out)
   healthMeasurements(running, out)
   return out
 }
@@ -147,7 +149,7 @@ function tableMeasurements({ scrub }: NodeParts, out: Map<Series, number>): void
   out.set('scrub_period_seconds', report?.scrubPeriodSeconds ?? 0)
 }
 
-function indexMeasurements({ indexBuilder }: NodeParts, out: Map<Series, number>): void {
+function indexMeasurements({ indexBuilder, counts: shared }: NodeParts, out: Map<Series, number>): void {
   const { reports, counts } = indexBuilder
   out.set('indexes', reports.length)
   out.set('indexes_building', reports.filter(({ isBuilt }) => !isBuilt).length)
@@ -158,6 +160,8 @@ function indexMeasurements({ indexBuilder }: NodeParts, out: Map<Series, number>
   )
   out.set('index_keys_filed_total', counts.keysFiled)
   out.set('index_entries_swept_total', counts.entriesSwept)
+  out.set('merges_written_total', shared.mergesWritten)
+  out.set('merges_unfinished_total', shared.mergesUnfinished)
 }
 
 function healthMeasurements(running: NodeParts, out: Map<Series, number>): void {
@@ -260,6 +264,17 @@ function watchMeasurements(
   out.set('atomic_prepares_skipped_total', atomicKeys.counts.preparesSkipped)
   out.set('atomic_inquiries_total', atomicKeys.counts.inquiries)
   out.set('watch_queued_bytes', watches.memory.bytes)
+}
+
+function transactionMeasurements(
+  { transactions, sweeper, ports }: NodeParts,
+  out: Map<Series, number>,
+): void {
+  out.set('transaction_commits_total', transactions.counts.commits)
+  out.set('transaction_conflicts_total', transactions.counts.conflicts)
+  out.set('transaction_recoveries_total', transactions.counts.recoveries)
+  out.set('transactions_open', sweeper.open.size)
+  out.set('transactions_stuck', stuckTransactions(sweeper.open, ports.clock.monotonicMs())?.count ?? 0)
 }
 
 function refillMeasurements({ membership, refillProgress }: NodeParts, out: Map<Series, number>): void {

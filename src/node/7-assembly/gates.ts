@@ -3,12 +3,14 @@
 import { isGroupedBucket } from '../../common/groups.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { atomicBucket, isAtomicBucket } from '../../protocol/atomic/key-space.js'
+import { type PauseMark, WAS_PAUSED } from '../../protocol/liveness/pause-mark.js'
+import { writesAny } from '../../protocol/transactions/request.js'
 import type { Database } from '../1-base/api/database.js'
 import type { Failure } from '../1-base/api/requests.js'
 import { mayHaveTooManyTerms, type Put } from '../6-features/indexes/term-limit.js'
 import type { RunningNode } from './running.js'
 
-type KeyCall = 'get' | 'write' | 'changeDocument' | 'atomic' | 'list' | 'bucketNames' | 'watch'
+type KeyCall = 'get' | 'write' | 'changeDocument' | 'atomic' | 'transaction' | 'list' | 'bucketNames'
 export type GatedCall = KeyCall | 'setBucket' | 'restore'
 export type RequestOf<Call extends GatedCall> = Parameters<Database[Call]>[0]
 
@@ -24,14 +26,14 @@ interface Gates<Request> {
   needsTime?(request: Request, running: RunningNode): boolean
   /** The bucket that it writes to, if that may be the cluster's first use of groups. */
   bucketWritten?(request: Request, running: RunningNode): Uint8Array | undefined
-  /** The value that it stores, if that may have too many terms for an index. It is checked last. */
-  largePut?(request: Request): Put | undefined
+  /** The values that it stores, if they may have too many terms for an index. They are checked last. */
+  largePuts?(request: Request, hasTuples: boolean): readonly Put[] | undefined
   /** Added to each refusal. */
   readonly refusal?: Partial<Failure>
 }
 
 const OF_WRITES: Gates<RequestOf<'write' | 'changeDocument'>> = {
-  isUnsafeLate: ({ operation }) => operation !== undefined,
+  isUnsafeLate: () => true,
   needsTime: ({ bucket, expiryMs }, { parts }) =>
     expiryMs !== 0 && (expiryMs ?? parts.buckets.view(bucket)?.ttlMs) !== undefined,
   bucketWritten: ({ bucket }) => bucket,
@@ -42,7 +44,8 @@ export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   write: {
     ...OF_WRITES,
     isReserved: ({ bucket }) => isAtomicBucket(bucket),
-    largePut: (request) => (mayHaveTooManyTerms(request.value) ? request : undefined),
+    largePuts: (request, hasTuples) =>
+      mayHaveTooManyTerms(request.value, hasTuples) ? [request] : undefined,
   },
   changeDocument: OF_WRITES,
   atomic: {
@@ -50,17 +53,34 @@ export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
     needsTime: ({ operation }) => operation.kind !== 'get',
     bucketWritten: ({ operation, bucket }) =>
       operation.kind !== 'get' && isGroupedBucket(bucket) ? atomicBucket(bucket) : undefined,
-    largePut: ({ operation, bucket, key, deadlineMs }) =>
-      'value' in operation && mayHaveTooManyTerms(operation.value)
-        ? { bucket: atomicBucket(bucket), key, value: operation.value, deadlineMs }
+    largePuts: ({ operation, bucket, key, deadlineMs }, hasTuples) =>
+      'value' in operation && mayHaveTooManyTerms(operation.value, hasTuples)
+        ? [{ bucket: atomicBucket(bucket), key, value: operation.value, deadlineMs }]
         : undefined,
+    refusal: { begun: false },
+  },
+  transaction: {
+    isUnsafeLate: writesAny,
+    needsTime: writesAny,
+    // A key that is only read gets a hold, which needs its final place too.
+    bucketWritten: (request, { parts }) =>
+      request.parts
+        .flatMap(({ bucket }) => (isGroupedBucket(bucket) ? [atomicBucket(bucket)] : []))
+        .find((one) => parts.groups.mustHold(one)),
+    largePuts: ({ parts, deadlineMs }, hasTuples) => {
+      const puts = parts.flatMap(({ bucket, key, write }) =>
+        write?.value !== undefined && mayHaveTooManyTerms(write.value, hasTuples)
+          ? { bucket: atomicBucket(bucket), key, value: write.value, deadlineMs }
+          : [],
+      )
+      return puts.length > 0 ? puts : undefined
+    },
     refusal: { begun: false },
   },
   list: {
     isUnsafeLate: ({ precedesWrites }) => precedesWrites === true,
   },
   bucketNames: {},
-  watch: {},
   setBucket: { neverWaits: true },
   restore: {
     neverWaits: true,
@@ -71,33 +91,39 @@ export const GATES: { readonly [Call in GatedCall]: Gates<RequestOf<Call>> } = {
   },
 }
 
-/** False if the request was refused, or will be made again later. */
+/** False if the request was refused, or will be made again later. `mark` is from its arrival. */
 export function passesGates<Request extends { readonly deadlineMs: number }>(
   gates: Gates<Request>,
   request: Request,
   running: RunningNode,
+  mark: PauseMark,
   refuse: (failure: Failure) => void,
   retry: () => void,
 ): boolean {
   const { groups } = running.parts
-  const refusal = refusalAt(gates, request, running)
+  const refusal = refusalAt(gates, request, running, mark)
   const bucket = gates.bucketWritten?.(request, running)
   if (refusal !== undefined) refuse({ ...refusal, ...gates.refusal })
   else if (bucket === undefined || !groups.mustHold(bucket)) return true
-  else groups.hold({ bucket, deadlineMs: request.deadlineMs, retry, refuse })
+  else
+    groups.hold({ bucket, deadlineMs: request.deadlineMs, retry: unlessPaused(mark, refuse, retry), refuse })
   return false
 }
 
-export function refusalAt<Request>(gates: Gates<Request>, request: Request, running: RunningNode) {
+function refusalAt<Request>(gates: Gates<Request>, request: Request, running: RunningNode, mark: PauseMark) {
   if (gates.isReserved?.(request)) return refused('BAD_KEY', 'This bucket name is reserved for atomic keys')
-  if (gates.isUnsafeLate?.(request) && running.mayReadBacklog())
-    return refused('NOT_READY', 'The node was paused for a while')
+  if (gates.isUnsafeLate?.(request) && mark.hasWaited) return WAS_PAUSED
   if (gates.needsTime && running.parts.ports.clock.isChecking && gates.needsTime(request, running))
     return refused(
       'NOT_READY',
       "The node's clock has just jumped, and it asks the other members for the time",
     )
   return undefined
+}
+
+/** For a write that goes on after a wait. */
+export function unlessPaused(mark: PauseMark, refuse: (failure: Failure) => void, goOn: () => void) {
+  return () => (mark.hasWaited ? refuse(WAS_PAUSED) : goOn())
 }
 
 function refused(code: Failure['code'], why: string): Failure {

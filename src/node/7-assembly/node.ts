@@ -9,8 +9,10 @@ import { type SavedBucket, savedBuckets } from '../../protocol/backups/bucket-li
 import { bucketProperties } from '../../protocol/buckets/buckets.js'
 import { placesByGroup, rowKeyIn } from '../../protocol/groups/layout.js'
 import type { IndexDefinition } from '../../protocol/indexes/definitions.js'
+import type { PauseMark } from '../../protocol/liveness/pause-mark.js'
 import { largestBuckets } from '../../protocol/replica/bucket-tally.js'
 import type { TokenSet } from '../../protocol/tokens/tokens.js'
+import { usesTransactions } from '../../protocol/transactions/first-use.js'
 import type { BucketAmount } from '../../wire/space.js'
 import type {
   ActivitySource,
@@ -34,7 +36,7 @@ import { LockWaiters } from '../6-features/atomic/lock-waiters.js'
 import { placedIn } from '../6-features/backups/restorer.js'
 import { withinTermLimit } from '../6-features/indexes/term-limit.js'
 import { measurements } from './collect-metrics.js'
-import { GATES, type GatedCall, passesGates, type RequestOf, refusalAt } from './gates.js'
+import { GATES, type GatedCall, passesGates, type RequestOf, unlessPaused } from './gates.js'
 import { Supervisor } from './supervisor.js'
 import { clusterView, explainPlacement, ringView } from './views.js'
 import type { InnerPorts } from './wiring/base.js'
@@ -53,8 +55,8 @@ export class RotundaNode implements Database {
   constructor(ports: NodePorts, options: NodeOptions) {
     this.clock = new ClusterClock(ports.clock, ports.log, options.sharesClock)
     this.#ports = { ...ports, clock: this.clock }
-    this.locks = new LockWaiters({ ...this.#ports, database: this })
     this.supervisor = new Supervisor(ports, options, this, () => this.#activitySource)
+    this.locks = new LockWaiters({ ...this.#ports, bugs: this.supervisor.lasting.bugs, database: this })
   }
 
   get #parts(): NodeParts | undefined {
@@ -63,6 +65,10 @@ export class RotundaNode implements Database {
 
   get requestLimit(): number {
     return this.#parts?.requests.admission.limit ?? limits.requestsInFlight
+  }
+
+  get pauseMark(): PauseMark | undefined {
+    return this.#enter()?.peerMonitor.pauseMark
   }
 
   get largestRowBytes(): number {
@@ -92,33 +98,44 @@ export class RotundaNode implements Database {
     this.#parts?.clientOutcomes.count(kind, error)
   }
 
+  countBug(): void {
+    this.supervisor.lasting.bugs.count++
+  }
+
   /**
-   * Takes a request through its gates (gates.ts). `timed` answers like `done`, and reports the latency of a success to
-   * the governor, which paces background work by it.
+   * Takes a request through its gates (gates.ts). `run` must answer through `timed` or `untimed`. The first reports the
+   * latency of a success to the governor, which paces background work by it.
    */
-  #admit<Call extends Exclude<GatedCall, 'watch'>, Outcome extends { readonly status: string }>(
+  #admit<Call extends GatedCall, Outcome extends { readonly status: string }>(
     call: Call,
     request: RequestOf<Call>,
     done: (outcome: Outcome | Failure) => void,
-    run: (parts: NodeParts, timed: typeof done) => void,
+    run: (parts: NodeParts, timed: typeof done, untimed: typeof done) => void,
   ): void {
     const [gates, running] = [GATES[call], this.supervisor.serving]
-    const retry = (): void => this[call](request as never, done as never)
     if (running === undefined) {
+      const retry = (): void => this[call](request as never, done as never)
       const refuse = () => done({ ...this.supervisor.notReady, ...gates.refusal })
       if (gates.neverWaits || gates.isUnsafeLate?.(request)) return refuse()
       return this.supervisor.hold(request.deadlineMs, retry, refuse)
     }
     const { parts } = running
     const beganMs = running.enter()
-    const timed: typeof done = (outcome) => {
-      if (outcome.status === 'ok') parts.governor.served(this.clock.monotonicMs() - beganMs)
-      done(outcome)
-    }
-    if (!passesGates(gates, request, running, done, retry)) return
-    const put = gates.largePut?.(request)
-    if (put === undefined) run(parts, timed)
-    else withinTermLimit(parts.requests, put, done, () => run(parts, timed))
+    const mark = parts.peerMonitor.pauseMark
+    parts.bugs.guard<Outcome>(request.deadlineMs, done, (answer) => {
+      const retry = (): void => this[call](request as never, answer as never)
+      if (!passesGates(gates, request, running, mark, answer, retry)) return
+      const timed: typeof done = (outcome) => {
+        if (outcome.status === 'ok') parts.governor.served(this.clock.monotonicMs() - beganMs)
+        answer(outcome)
+      }
+      const puts = gates.largePuts?.(request, parts.requests.replica.indexBuilds.hasTuples)
+      if (puts === undefined) return run(parts, timed, answer)
+      const write = unlessPaused(mark, answer, () => run(parts, timed, answer))
+      const check = (at: number): void =>
+        at === puts.length ? write() : withinTermLimit(parts.requests, puts[at]!, answer, () => check(at + 1))
+      check(0)
+    })
   }
 
   /** The only gate of all other requests. Undefined unless the node serves. */
@@ -141,24 +158,31 @@ export class RotundaNode implements Database {
     )
 
   readonly atomic: Database['atomic'] = (request, done) =>
-    this.#admit('atomic', request, done, ({ atomicKeys }, timed) => atomicKeys.request(request, timed))
+    this.#admit('atomic', request, done, ({ atomicKeys }, timed, untimed) =>
+      // The wait for a turn says nothing about the node's load.
+      atomicKeys.request(request, request.waitedMs === undefined ? timed : untimed),
+    )
+
+  /** Its time includes the waits for other transactions, so the governor does not get it. */
+  readonly transaction: Database['transaction'] = (request, done) =>
+    this.#admit('transaction', request, done, ({ transactions }, _, untimed) =>
+      transactions.request(request, untimed),
+    )
 
   readonly list: Database['list'] = (request, done) => {
     // Long pages are bulk work, as of an export. Their times would hide how long other clients wait.
     const isShort = request.limit <= limits.listPageKeysDefault
-    this.#admit('list', request, done, ({ listing }, timed) =>
-      listing.begin(request, this.clock.monotonicMs(), isShort ? timed : done),
+    this.#admit('list', request, done, ({ listing }, timed, untimed) =>
+      listing.begin(request, this.clock.monotonicMs(), isShort ? timed : untimed),
     )
   }
 
   readonly bucketNames: Database['bucketNames'] = (request, done) =>
-    this.#admit('bucketNames', request, done, ({ bucketNames }) => bucketNames(request, done))
+    this.#admit('bucketNames', request, done, ({ bucketNames }, _, untimed) => bucketNames(request, untimed))
 
   readonly watch: Database['watch'] = (request, wake) => {
     const parts = this.#enter()
     if (parts === undefined) return this.supervisor.notReady
-    const refusal = refusalAt(GATES.watch, request, this.supervisor.running!)
-    if (refusal !== undefined) return refusal
     return 'window' in request ? parts.windows.begin(request, wake) : parts.watches.begin(request, wake)
   }
 
@@ -202,8 +226,8 @@ export class RotundaNode implements Database {
   }
 
   readonly setBucket: Database['setBucket'] = (request, done) =>
-    this.#admit('setBucket', request, done, ({ buckets, secondCopy }) =>
-      buckets.put(request, secondCopy.after('membership', request, done)),
+    this.#admit('setBucket', request, done, ({ buckets, secondCopy }, _, untimed) =>
+      buckets.put(request, secondCopy.after('membership', request, untimed, { isForAll: true })),
     )
 
   readonly changeIndex: Database['changeIndex'] = (request, done) => {
@@ -288,8 +312,8 @@ export class RotundaNode implements Database {
   readonly copy: Database['copy'] = (request, done) => this.#enter(done)?.backups.copy(request, done)
 
   readonly restore: Database['restore'] = (request, done) =>
-    this.#admit('restore', request, done, ({ backups, membership }) =>
-      backups.restore({ ...request, rows: placedIn(membership, request.rows) }, done),
+    this.#admit('restore', request, done, ({ backups, membership }, _, untimed) =>
+      backups.restore({ ...request, rows: placedIn(membership, request.rows) }, untimed),
     )
 
   readonly recordBackup: Database['recordBackup'] = (request, done) =>
@@ -298,6 +322,10 @@ export class RotundaNode implements Database {
   /** With those that a failing disk has kept this node from saving. They are in effect at the other members. */
   savedBuckets(): readonly SavedBucket[] | undefined {
     return this.#parts && savedBuckets(bucketProperties(this.#parts.membership.latest.buckets))
+  }
+
+  get usesTransactions(): boolean {
+    return this.#parts !== undefined && usesTransactions(this.#parts.membership.latest)
   }
 
   readonly change: Database['change'] = (request, done) => {
@@ -330,6 +358,7 @@ export class RotundaNode implements Database {
       parts.peers,
       (after) => parts.jobs.demandsOf(after),
       parts.partitionSizes.large,
+      this.tokenBook.live,
     )
   }
 

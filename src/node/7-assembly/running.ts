@@ -2,6 +2,7 @@
 
 import type { Channel, DialFailure, Hello } from '../../ports/network.js'
 import type { LifeCycle, LifeFacts, Phase } from '../../protocol/life-cycle.js'
+import { factsOf } from '../../protocol/membership/state.js'
 import { hasUnsupportedMember } from '../../protocol/membership/versions.js'
 import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { ReopenReport } from '../1-base/storage/index.js'
@@ -146,11 +147,6 @@ export class RunningNode implements LifeFacts {
     return this.parts.peerMonitor.enter(this.#ports.clock.monotonicMs())
   }
 
-  /** True if the input read now may have waited through a pause. */
-  mayReadBacklog(): boolean {
-    return this.parts.peerMonitor.mayReadBacklog(this.enter())
-  }
-
   peerUp(peer: string, hello: Hello): void {
     this.parts.peers.connected(hello, this.enter())
     this.parts.services.peerUp(peer, hello)
@@ -206,14 +202,17 @@ export class RunningNode implements LifeFacts {
   }
 
   /**
-   * Peers know no later run of this directory, so the actors of its incarnation can be reused. A single node cannot
-   * check that, and does not reuse them.
+   * Peers know no later run of this directory, so the actors of its incarnation can be reused. After a clean stop that
+   * takes a peer which has kept running: the others may have been reverted together with this node.
    */
   #confirmed(): void {
     const { incarnation, boot } = this.parts.guard
     const { own, ring } = this.parts.membership
     this.#ports.log.info('identity-confirmed', { boot: own.boot, incarnation })
-    if (ring.members.length > 1) this.parts.requests.replica.renew(new ActorSource(incarnation, boot))
+    const { started, peers } = this.parts
+    const hasKeptRunning = (id: string) => peers.helloOf(id)?.session === factsOf(started.state, id)?.session
+    const isSafe = started.report.clean ? peers.ids.some(hasKeptRunning) : ring.members.length > 1
+    if (isSafe) this.parts.requests.replica.renew(new ActorSource(incarnation, boot))
   }
 
   /** A clone has run as this member, or the directory has gone back. Its actors may have been used, and it lacks writes. */

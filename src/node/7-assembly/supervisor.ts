@@ -292,7 +292,7 @@ export class Supervisor {
     this.tokenHistory = 'unknown'
     this.#lastKnown = undefined
     const { incarnation, boot } = report
-    this.hello = { ...this.hello, nodeId, clusterId: '', boot, incarnation, births: true }
+    this.hello = { ...this.hello, nodeId, clusterId: '', boot, incarnation }
     this.#listen(() => {
       const { name, address, peerAddress, zone, weight, place } = this.#options
       this.#joiner = new Joiner({
@@ -307,7 +307,7 @@ export class Supervisor {
         hearMs: limits.hearMembersMs,
         begin: () => startup.found(nodeId, report),
         accepted: (...told) => startup.joined(...told, report),
-        refused: (message) => this.#startDone({ kind: 'fault', message }),
+        refused: (message) => this.#startDone({ kind: 'fault', message, isRefusal: true }),
       })
       this.#tickJoiner()
     })
@@ -332,8 +332,7 @@ export class Supervisor {
       activitySource: this.#activitySource,
     })
     const { id: nodeId, boot, incarnation } = started.own
-    const { births: _, ...hello } = this.hello
-    this.hello = { ...hello, nodeId, boot, incarnation, clusterId: started.state.birth.clusterId }
+    this.hello = { ...this.hello, nodeId, boot, incarnation, clusterId: started.state.birth.clusterId }
     this.#listen(() => {
       this.#joiner = undefined
       this.started = started

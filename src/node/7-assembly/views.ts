@@ -9,7 +9,6 @@ import { lastBackupOf } from '../../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { EVERY_BUCKET, isMarked, layoutOf } from '../../protocol/groups/layout.js'
-import type { Change } from '../../protocol/membership/history.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { digestText } from '../../protocol/membership/ring.js'
 import {
@@ -30,6 +29,7 @@ import { cannotStart, misnamedCertificate } from '../4-upkeep/health/placement-w
 import { partitionsWithoutMajority } from '../4-upkeep/health/quorum-reach.js'
 import { isMeasured } from '../4-upkeep/rebalance/room.js'
 import { unbuiltIndexes } from '../6-features/indexes/cluster-indexes.js'
+import { stuckTransactions } from '../6-features/transactions/stuck.js'
 import { unknownBacklogs } from './collect-metrics.js'
 import type { NodeParts } from './wiring/parts.js'
 
@@ -48,6 +48,7 @@ export function clusterView(running: NodeParts): ClusterView {
     w: quorum(ring.n),
     partitions: ring.partitions,
     ringDigest: digestText(ring.digest),
+    indexDigest: running.indexes.digest,
     members: state.facts
       .filter(({ id }) => isJoined(membership, id))
       .map(({ id }) => memberView(running, id, statusOf(id))),
@@ -96,11 +97,8 @@ function statuses({ state, ring }: Membership): (id: string) => MemberView['stat
   }
 }
 
-function memberView(
-  { membership, peers, refillProgress, ports }: NodeParts,
-  id: string,
-  status: MemberView['status'],
-): MemberView {
+function memberView(running: NodeParts, id: string, status: MemberView['status']): MemberView {
+  const { membership, peers, refillProgress, ports } = running
   const facts = factsOf(membership.state, id)!
   const { weight, zone } = weightAndZone(membership.state, id)
   const { name, peerAddress, incomplete } = facts
@@ -123,8 +121,7 @@ function memberView(
     silentSeconds: heardMs === undefined ? undefined : Math.round((nowMs - heardMs) / 1_000),
     ...(absence && { absence }),
     status,
-    ...(status === 'joining' &&
-      hasJustJoined(membership.state.changes, id, ports.clock.wallMs()) && { isNew: true }),
+    ...(hasJustJoined(running, id, status) && { isNew: true }),
     ...(status === 'removed' && !removed(membership.state).includes(id) && { hasLeft: true }),
     replacedBy:
       successor === undefined ? undefined : (factsOf(membership.state, successor)?.name ?? successor),
@@ -135,11 +132,19 @@ function memberView(
 /** Several rounds of gossip and of dialling. */
 const NEW_MS = 15_000
 
-function hasJustJoined(changes: readonly Change[], id: string, wallMs: number): boolean {
-  const join = changes.find(({ kind, member, cores }) =>
-    kind === 'join' ? member === id : cores?.includes(id),
+/** A replacement may start long after its place was reserved, and may own a small one before it is ready. */
+function hasJustJoined(
+  { membership, restarts, ports }: NodeParts,
+  id: string,
+  status: MemberView['status'],
+): boolean {
+  if (status !== 'joining' && status !== 'member') return false
+  const join = membership.state.changes.find((one) =>
+    isArrival(one) ? one.member === id : one.cores?.includes(id),
   )
-  return join !== undefined && Math.abs(wallMs - join.atMs) < NEW_MS
+  if (status === 'member' && join?.kind !== 'replace') return false
+  const isRecent = (ms?: number) => ms !== undefined && Math.abs(ports.clock.wallMs() - ms) < NEW_MS
+  return isRecent(join?.atMs) || isRecent(restarts.firstStartMs(id))
 }
 
 /** One that has been emptied needs no attention. */
@@ -256,6 +261,7 @@ function conditionOf(running: NodeParts): Condition {
     comparedSeconds: Math.round(running.antiEntropy.syncTimes.oldestAgeSeconds()),
     inTheClear: ports.network.inTheClear?.() ?? [],
     ...certificateCondition(ports),
+    keys: ports.keyIds?.(),
     tokens: running.tokenMonitor.report(),
     memoryShortage: running.options.memory?.shortage,
     means: ports.host?.resources(),
@@ -276,6 +282,7 @@ function conditionOf(running: NodeParts): Condition {
     majorityLoss: running.losses.majority,
     withoutMajority: partitionsWithoutMajority(running.membership, running.peers),
     atomic: running.atomicAvailability.report,
+    stuckTransactions: stuckTransactions(running.sweeper.open, ports.clock.monotonicMs()),
     lastBackup: lastBackupOf(running.membership.state),
     pace: { ...running.pace.inEffect, ...running.governor.moving, transferRate: options.transferRate },
     groups: { large: running.largeGroups.found, ungrouped: ungroupedBuckets(running) },

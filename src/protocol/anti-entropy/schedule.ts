@@ -33,10 +33,7 @@ export function sharedPartitions(
   owners.forEach((list, partition) => {
     if (!list.includes(self)) return
     for (const owner of list) {
-      const known = shared.get(owner)
-      if (owner === self) continue
-      if (known === undefined) shared.set(owner, [partition])
-      else known.push(partition)
+      if (owner !== self) shared.getOrInsert(owner, []).push(partition)
     }
   })
   return shared

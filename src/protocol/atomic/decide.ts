@@ -1,13 +1,22 @@
 /**
  * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
- * linearizable. One decision has at most one write: a put, a delete, all increments, or all steps of a lock.
+ * linearizable. One decision has at most one write: a put, a delete, all increments, all steps of a lock, or a
+ * transaction's hold. The release of the hold before comes first, and does not count.
  */
 
-import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../common/values/atomic-operation.js'
+import {
+  ABSENT,
+  ANY,
+  type AtomicOperation,
+  type AtomicResult,
+  type Retry,
+} from '../../common/values/atomic-operation.js'
 import { afterStep, type LockStep, lockIn, lockText } from '../../common/values/lock-value.js'
 import { ByteWriter } from '../../formats/bytes.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
 import { isChosen } from '../coordinator/chosen-names.js'
+import { mayHaveForgotten, voidAgeOf, withCreate, withVoid } from './creates.js'
+import { isReleaseOf, isSameHolder } from './holds.js'
 import {
   CHOSEN_BYTES,
   hasOtherWrite,
@@ -69,8 +78,12 @@ export interface Decision {
 }
 
 type Conditional = Extract<AtomicOperation, { kind: 'put' | 'delete' }>
+type Holding = Extract<AtomicOperation, { kind: 'hold' }>
 type Increment = Extract<AtomicOperation, { kind: 'increment' }>
 
+const RELEASED: AtomicResult = { result: 'released' }
+/** A transaction is told no value for a failed check. */
+const CHECK_FAILED: AtomicResult = { result: 'refused', current: undefined, forgotten: false }
 const NOTHING = new Uint8Array(0)
 const DELETED = { value: undefined, attributes: NOTHING, expiryMs: 0 }
 const UNNAMED = new Uint8Array(NAME_BYTES)
@@ -98,15 +111,32 @@ function chosenIdOf(operation: AtomicOperation, id: Uint8Array | undefined): Uin
 
 export function decide(register: Register, candidates: readonly Candidate[], moment: Moment): Decision {
   const stored = stateOf(register, moment)
-  let state = withoutExpired(stored, moment)
+  const found = stored.hold === undefined ? stored : released(stored, candidates, moment)
+  const unexpired = withoutExpired(found, moment)
+  let state = found.hold === undefined ? unexpired : found
+  // The holder may have committed, or may rely on a value that has expired since.
+  const getsWait = found.hold !== undefined && (found.hold.writes || unexpired !== found)
   const writers: number[] = []
   const counters: number[] = []
   const steppers: number[] = []
   const verdicts = candidates.map((candidate, index): Verdict => {
     const { operation } = candidate
     const known = earlierOutcome(candidate, state)
-    if (known !== undefined) return known
+    // A refusal shows the value, as a get does.
+    if (known !== undefined && !(getsWait && typeof known === 'object' && known.result === 'refused'))
+      return known
+    if (operation.kind === 'release') return RELEASED
+    const { hold } = state
+    if (operation.kind === 'hold' && hold && isSameHolder(hold, operation)) return held(operation, state)
+    if (hold && (getsWait || operation.kind !== 'get')) return { result: 'blocked', hold }
     if (operation.kind === 'get') return { result: 'read', current: valueIn(state), asOf: state.version }
+    if (operation.kind === 'hold') {
+      if (operation.expects !== ANY && !holds(operation, state)) return CHECK_FAILED
+      if (writers.length + counters.length + steppers.length > 0) return 'later'
+      const { transaction, attempt, writes } = operation
+      state = { ...state, hold: { transaction, attempt, stamp: moment.ballot, writes } }
+      return held(operation, state)
+    }
     if (operation.kind === 'increment') {
       if (writers.length + steppers.length === 0) counters.push(index)
       return 'later'
@@ -115,11 +145,15 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
       if (writers.length + counters.length === 0) steppers.push(index)
       return 'later'
     }
-    if (!holds(operation, state)) return refusal(operation, state)
+    if (!holds(operation, state)) {
+      if (operation.kind === 'put' && operation.retry !== undefined)
+        state = withVoid(state, candidate.id!, operation.retry, moment.wallMs)
+      return refusal(operation, state)
+    }
     if (writers.length + counters.length + steppers.length > 0) return 'later'
     writers.push(index)
     const removed = operation.kind === 'delete' && operation.takes ? valueIn(state) : undefined
-    state = withLastingName(written(state, operation, candidate.id, moment), operation, candidate.id)
+    state = withLastingName(written(state, operation, candidate.id, moment), operation, candidate.id, moment)
     if (removed !== undefined) return { result: 'taken', version: state.version, removed }
     return { result: 'written', version: state.version, expiryMs: state.expiryMs }
   })
@@ -139,6 +173,19 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
     for (const index of steppers) verdicts[index] = result
   }
   return { state, verdicts, writers, isChanged: state !== stored }
+}
+
+/** The state after the release of its hold, if that is among the candidates. */
+function released(state: RegisterState, candidates: readonly Candidate[], moment: Moment): RegisterState {
+  const hold = state.hold!
+  const releases = candidates.flatMap(({ operation }) => (isReleaseOf(hold, operation) ? operation : []))
+  if (releases.length === 0) return state
+  const [free, { write }] = [{ ...state, hold: undefined }, releases[0]!]
+  return write === undefined ? free : successor(free, write, undefined, { ...moment, ballot: hold.stamp })
+}
+
+function held({ reads }: Holding, state: RegisterState): AtomicResult {
+  return { result: 'held', stamp: state.hold!.stamp, current: reads ? valueIn(state) : undefined }
 }
 
 /**
@@ -185,10 +232,20 @@ function earlierOutcome({ operation, id, proposals }: Candidate, state: Register
   if (named !== undefined)
     return { result: 'written', version: named, expiryMs: named === state.version ? state.expiryMs : 0 }
   if (proposals.length > 0 && state.horizon >= proposals[0]!.ballot) return 'unknown'
-  return chosenId && hasOtherWrite(chosen, chosenId) ? 'reused' : undefined
+  if (chosenId && hasOtherWrite(chosen, chosenId)) return 'reused'
+  const isCreate = operation.kind === 'put' && operation.expects === ABSENT
+  return id && isCreate ? barredCreate(operation.retry, id, state) : undefined
 }
 
-function holds({ kind, expects }: Conditional, { value, version }: RegisterState): boolean {
+/** The refusal of a create that may not be tried, even if the key is missing. A void shows that no attempt has counted. */
+function barredCreate(retry: Retry | undefined, id: Uint8Array, state: RegisterState): Verdict | undefined {
+  const voidAgeMs = voidAgeOf(state, id)
+  const forgotten = voidAgeMs === undefined && retry !== undefined && mayHaveForgotten(state, retry)
+  const isVoid = voidAgeMs !== undefined && (retry?.ageMs ?? 0) <= voidAgeMs
+  return forgotten || isVoid ? { result: 'refused', current: valueIn(state), forgotten } : undefined
+}
+
+function holds({ kind, expects }: Conditional | Holding, { value, version }: RegisterState): boolean {
   if (expects === ANY) return kind === 'put' || value !== undefined
   return expects === (value === undefined ? ABSENT : version)
 }
@@ -213,12 +270,12 @@ function withLastingName(
   state: RegisterState,
   operation: Conditional,
   id: Uint8Array | undefined,
+  { wallMs }: Moment,
 ): RegisterState {
-  const { chosen = NO_NAMES, creates = NO_NAMES, version } = state
+  const { chosen = NO_NAMES, version } = state
   const chosenId = chosenIdOf(operation, id)
-  if (chosenId !== undefined) return { ...state, chosen: withName(chosen, chosenId, version).names }
-  if (id === undefined || operation.expects !== ABSENT) return state
-  return { ...state, creates: withName(creates, id, version).names }
+  const next = chosenId ? { ...state, chosen: withName(chosen, chosenId, version).names } : state
+  return id && operation.expects === ABSENT ? withCreate(next, id, version, wallMs) : next
 }
 
 function successor(

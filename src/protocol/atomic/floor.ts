@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.js'
 import { liveCount } from '../../kernel/index.js'
 import { floorEntry, floorIn } from '../buckets/reserved-entries.js'
 import { type ClusterState, withBucket } from '../membership/state.js'
-import { promiseIn } from './register.js'
+import { decodeRegister, promiseIn } from './register.js'
 
 /** A member was asked for the first atomic write. */
 export const ANNOUNCED = 1
@@ -35,9 +35,11 @@ export function withFloor(state: ClusterState, author: string, floor: number): C
   return withBucket(state, floorEntry(floor, author))
 }
 
-/** True if tombstone GC may drop this object of an atomic key. One with a value is never pruned. */
+/** True if tombstone GC may drop this object of an atomic key. One with a value is never pruned, and a hold must end first. */
 export function mayForget(state: ClusterState, object: Uint8Array): boolean {
-  return liveCount(object) === 0 && promiseIn(object) <= floorOf(state)
+  const promised = promiseIn(object)
+  if (liveCount(object) > 0 || promised > floorOf(state)) return false
+  return promised === 0 || decodeRegister(object).state?.hold === undefined
 }
 
 /** The clock in microseconds. Safety needs no clock: it keeps versions growing after data was lost. */

@@ -22,6 +22,14 @@ export function versionNamed(names: Names, id: Uint8Array): number | undefined {
   return undefined
 }
 
+/** As `versionNamed`, for an id that may have several entries. */
+export function lastVersionNamed(names: Names, id: Uint8Array): number | undefined {
+  let version: number | undefined
+  for (let at = 0; at < names.length; at = after(names, at))
+    if (id.every((byte, place) => names[at + place] === byte)) version = versionAt(names, at)
+  return version
+}
+
 /** Of the id of a chosen name, these bytes stand for the name, and the rest for its write. */
 export const CHOSEN_BYTES = 5
 
@@ -40,17 +48,22 @@ export function hasVersion(names: Names, version: number): boolean {
   return false
 }
 
+/** True if a further write displaces the oldest. */
+export function isFull(names: Names): boolean {
+  let count = 0
+  for (let at = 0; at < names.length; at = after(names, at)) count++
+  return count >= limits.atomicNames
+}
+
 /** Adds a write. `dropped` is the version of the one that had to go for it, or 0. */
 export function withName(before: Names, id: Uint8Array, version: number): { names: Names; dropped: number } {
-  let count = 0
-  for (let at = 0; at < before.length; at = after(before, at)) count++
-  const isFull = count >= limits.atomicNames
-  const kept = isFull ? before.subarray(after(before, 0)) : before
+  const drops = isFull(before)
+  const kept = drops ? before.subarray(after(before, 0)) : before
   const names = Buffer.allocUnsafe(kept.length + NAME_BYTES + varintLength(version))
   names.set(kept)
   names.set(id, kept.length)
   writeVarint(names, kept.length + NAME_BYTES, version)
-  return { names, dropped: isFull ? versionAt(before, 0) : 0 }
+  return { names, dropped: drops ? versionAt(before, 0) : 0 }
 }
 
 /** Takes the rest of the reader. Throws KernelError unless that is whole entries. */

@@ -7,8 +7,10 @@
  * The kernel's merge keeps the highest promise and the newest state. So transfers, anti-entropy, refills and backups
  * carry both without knowing of them.
  */
+
 import { varintLength, writeVarint } from '../../common/encoding/varint.js'
-import type { AtomicValue } from '../../common/values/atomic-operation.js'
+import { limits } from '../../common/limits.js'
+import type { AtomicValue, Hold } from '../../common/values/atomic-operation.js'
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
 import { type Names, NO_NAMES, readNames } from './names.js'
 
@@ -25,10 +27,14 @@ export interface RegisterState {
   readonly names: Names
   /** The latest writes whose names a caller has chosen. Other writes do not displace them. */
   readonly chosen?: Names | undefined
-  /** The latest creates. Unlike a version, their condition can hold again, so they are remembered for longer. */
+  /** The latest creates and voids (creates.ts). Other writes do not displace them. */
   readonly creates?: Names | undefined
+  /** When the latest of those were decided, oldest first: wall milliseconds in six bytes each. */
+  readonly createTimes?: Uint8Array | undefined
   /** Writes up to this version may be missing from `names`. */
   readonly horizon: number
+  /** See holds.ts. */
+  readonly hold?: Hold | undefined
 }
 
 export interface Register {
@@ -58,6 +64,8 @@ const REGISTER_EXTENSION = 3
 const RECEIPTS_EXTENSION = 4
 const CHOSEN_EXTENSION = 5
 const CREATES_EXTENSION = 6
+const CREATE_TIMES_EXTENSION = 7
+const HOLD_EXTENSION = 10
 const NOTHING = new Uint8Array(0)
 
 /** The value in a register's object, whether or not it has expired. */
@@ -190,8 +198,20 @@ function readSibling(reader: Reader, promised: number, accepted: number): Regist
     if (type === RECEIPTS_EXTENSION) receipts = bytes.take(bytes.left)
     else if (type === CHOSEN_EXTENSION) state.chosen = readNames(bytes)
     else if (type === CREATES_EXTENSION) state.creates = readNames(bytes)
+    else if (type === CREATE_TIMES_EXTENSION) state.createTimes = bytes.take(bytes.left)
+    else if (type === HOLD_EXTENSION) state.hold = readHold(bytes)
   }
   return receipts === undefined ? { promised, accepted, state } : { promised, accepted, state, receipts }
+}
+
+function readHold(reader: Reader): Hold {
+  const transaction = reader.take(limits.transactionIdBytes)
+  return { transaction, attempt: reader.varint(), stamp: reader.varint(), writes: reader.byte() !== 0 }
+}
+
+function encodeHold({ transaction, attempt, stamp, writes }: Hold): Uint8Array {
+  const out = new Writer(transaction.length + varintLength(attempt) + varintLength(stamp) + 1)
+  return out.raw(transaction).varint(attempt).varint(stamp).varint(Number(writes)).bytes
 }
 
 function notARegister(): never {
@@ -212,10 +232,17 @@ export function encodeRemoved(ballot: number): Uint8Array {
 
 /** The object that accepts `state` at `ballot` when it is merged into a row. */
 export function encodeAccepted(ballot: number, state: RegisterState, receipts?: Uint8Array): Uint8Array {
-  const { value = NOTHING, attributes, expiryMs, names, chosen, creates } = state
+  const { value = NOTHING, attributes, expiryMs, names, chosen, creates, createTimes } = state
+  const hold = state.hold && encodeHold(state.hold)
   const fields = varintLength(state.version) + varintLength(state.horizon) + names.length
   const extensions =
-    1 + sizedBytes(fields) + extensionBytes(receipts) + extensionBytes(chosen) + extensionBytes(creates)
+    1 +
+    sizedBytes(fields) +
+    extensionBytes(receipts) +
+    extensionBytes(chosen) +
+    extensionBytes(creates) +
+    extensionBytes(createTimes) +
+    extensionBytes(hold)
   const head = 1 + ACTOR_BYTES + varintLength(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
   const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
   const flags = HAS_EXTENSIONS | (state.value === undefined ? TOMBSTONE : 0) | (expiryMs > 0 ? HAS_EXPIRY : 0)
@@ -226,11 +253,9 @@ export function encodeAccepted(ballot: number, state: RegisterState, receipts?: 
   if (expiryMs > 0) out.u48(expiryMs)
   out.varint(attributes.length).raw(attributes)
   out.varint(extensions).varint(REGISTER_EXTENSION).varint(fields).varint(state.version).varint(state.horizon)
-  out.raw(names)
-  if (receipts !== undefined) out.varint(RECEIPTS_EXTENSION).varint(receipts.length).raw(receipts)
-  if (chosen !== undefined) out.varint(CHOSEN_EXTENSION).varint(chosen.length).raw(chosen)
-  if (creates !== undefined) out.varint(CREATES_EXTENSION).varint(creates.length).raw(creates)
-  return out.raw(value).bytes
+  out.raw(names).extension(RECEIPTS_EXTENSION, receipts).extension(CHOSEN_EXTENSION, chosen)
+  out.extension(CREATES_EXTENSION, creates).extension(CREATE_TIMES_EXTENSION, createTimes)
+  return out.extension(HOLD_EXTENSION, hold).raw(value).bytes
 }
 
 const sizedBytes = (length: number) => varintLength(length) + length
@@ -253,6 +278,10 @@ class Writer {
 
   entry(actor: Uint8Array, ballot: number): this {
     return this.raw(actor).varint(ballot).varint(0)
+  }
+
+  extension(type: number, bytes: Uint8Array | undefined): this {
+    return bytes === undefined ? this : this.varint(type).varint(bytes.length).raw(bytes)
   }
 
   varint(number: number): this {

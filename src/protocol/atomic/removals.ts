@@ -66,7 +66,7 @@ export class AgreedRemovals {
   }
 }
 
-/** Why these members cannot go without `--force`, if that is so. `command`: the arguments of `rotunda` that make the change. */
+/** Why these members cannot go without `--force`, if that is so. `command`: the arguments of `rotunda` that force the change. */
 export function majorityLossText(
   view: View,
   ids: readonly string[],
@@ -78,13 +78,13 @@ export function majorityLossText(
   if (areJoining(view, ids))
     return (
       `Without ${name}, some atomic keys would lose the majority of their future owners; nothing was changed. ` +
-      `If the machine of ${name} is gone for good, this loses no data: rotunda ${command} --force`
+      `If the machine of ${name} is gone for good, this loses no data: rotunda ${command}`
     )
   return (
     `Without ${name}, the atomic keys of ${partitions} of ${view.ring.partitions} partitions would lose the majority of their owners; nothing was changed. ` +
     'They could lose their latest writes, and a lock could be granted twice. ' +
     'Bring missing members back, or wait until rebalancing and refills have ended. ' +
-    `Only if you have seen that the machine of ${name} is gone for good: rotunda ${command} --force`
+    `Only if you have seen that the machine of ${name} is gone for good: rotunda ${command}`
   )
 }
 

@@ -18,9 +18,11 @@ import type { Failure } from '../../common/errors.js'
 import type { AtomicAsk, AtomicVote } from '../../wire/atomic.js'
 import { ReplicaStatus } from '../../wire/fields.js'
 import { quorum } from '../coordinator/quorum.js'
-import type { Effect, Input, StateMachine } from '../effects.js'
+import { type Effect, type Input, NO_NODES, type StateMachine } from '../effects.js'
+import type { PauseMark } from '../liveness/pause-mark.js'
 import type { LeaseClock, Proposal } from './decide.js'
 import { type Electorate, shortList } from './electorate.js'
+import { endsTransaction } from './holds.js'
 import {
   decideWithReceipts,
   encodeReceipts,
@@ -34,6 +36,8 @@ import { mayGoOn, preparedBallot, type Streak } from './streak.js'
 
 export interface RoundRequest extends TicketedCandidate {
   readonly deadlineMs: number
+  /** Of a write: from its arrival at this node. */
+  readonly pauseMark?: PauseMark | undefined
   /** The round adds to them. While there are none, the write cannot take effect. */
   proposals: readonly Proposal[]
 }
@@ -80,7 +84,7 @@ export interface RoundTask {
 export type RoundOutcome =
   | {
       readonly status: 'decided'
-      /** Those that were within their deadline. */
+      /** Those that were not late. */
       readonly requests: readonly RoundRequest[]
       readonly verdicts: readonly TicketedVerdict[]
     }
@@ -105,7 +109,15 @@ const PATIENCE_MS = 1_000
 const START_PAUSE_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
-const NO_NODES: readonly string[] = []
+
+/** True for a write that a pause has caught before its first proposal. A later one must find out what became of the first. */
+export function hasWaited({ pauseMark, proposals }: RoundRequest): boolean {
+  return proposals.length === 0 && pauseMark?.hasWaited === true
+}
+
+function isLate(request: RoundRequest, nowMs: number): boolean {
+  return nowMs >= request.deadlineMs || hasWaited(request)
+}
 
 export class AtomicRound implements StateMachine<RoundOutcome> {
   readonly id: number
@@ -119,7 +131,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   /** What the key's next round may go on from: the given streak while it is unused, or the state last accepted. */
   streak: Streak | undefined
   /** The owners that the present accept, or the chosen one, has left out. */
-  leftOut = NO_NODES
+  leftOut: readonly string[] = NO_NODES
   readonly #spare: readonly string[]
   readonly #context: RoundContext
   readonly #mayPropose: boolean
@@ -263,7 +275,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     if (streak === undefined || !this.#mayPropose) return false
     const ballot = streak.ballot + this.#requests.length
     if (!mayGoOn(streak, ballot, electorate.digest, this.#floor)) return false
-    if (this.#requests.some(({ deadlineMs }) => nowMs >= deadlineMs)) return false
+    if (this.#requests.some((request) => isLate(request, nowMs))) return false
     const decision = this.#decideAt(ballot, decodeRegister(streak.object))
     if (!decision.isChanged) return false
     this.preparesSkipped++
@@ -292,7 +304,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   }
 
   #accept(register: Register, nowMs: number, out: Effects): void {
-    this.#requests = this.#requests.filter(({ deadlineMs }) => nowMs < deadlineMs)
+    this.#requests = this.#requests.filter((request) => !isLate(request, nowMs))
     if (this.#requests.length === 0) return this.expire(nowMs, out)
     this.#propose(this.#decideAt(this.#ballot, register), nowMs, out)
   }
@@ -329,7 +341,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
       phase,
       ballot: phase === 'read' ? 0 : this.#ballot,
       known: this.#own.state === undefined ? 0 : this.#own.accepted,
-      addsValue: phase === 'accept' && this.#decision!.writers.length > 0,
+      addsValue: phase === 'accept' && this.#addsValue(this.#decision!),
       rowKey: this.rowKey,
       object,
     }
@@ -337,6 +349,12 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
       this.#awaited.add(to)
       out.push({ kind: 'send', conversation: this.id, to, message })
     }
+  }
+
+  /** A full disk refuses a transaction's write at its hold. After the commit it would be too late. */
+  #addsValue({ writers, state: { hold } }: TicketedDecision): boolean {
+    if (hold?.stamp === this.#ballot) return hold.writes
+    return writers.some((index) => !endsTransaction(this.#requests[index]!.operation))
   }
 
   #voted(from: string, vote: AtomicVote, nowMs: number, out: Effects): void {

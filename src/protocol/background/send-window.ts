@@ -25,8 +25,11 @@ export class SendWindow {
 
   /** Calls the piece's `leave` when it fits: now, or from `release`. */
   send(to: string, piece: Piece): void {
-    const window: PeerWindow = this.#windows.get(to) ?? { inFlight: new Map(), bytes: 0, waiting: [] }
-    this.#windows.set(to, window)
+    const window = this.#windows.getOrInsertComputed(to, () => ({
+      inFlight: new Map(),
+      bytes: 0,
+      waiting: [],
+    }))
     window.waiting.push(piece)
     this.#sendWaiting(window)
   }

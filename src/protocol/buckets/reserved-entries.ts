@@ -5,6 +5,7 @@
  *
  *     name             stamp                            author                  properties
  *     floor            the floor of atomic keys         the member              dropped
+ *     transactions     1                                zeros                   dropped
  *     ballots          blocks below the ceiling         zeros                   dropped
  *     ballot era       a counter                        zeros                   dropped
  *     groups           the stage, plus the kept marks   zeros                   dropped
@@ -29,6 +30,7 @@ type Registers = readonly BucketRegister[]
 /** No client can name a bucket that has this prefix and is longer. */
 const RESERVED = latin1(ATOMIC_PREFIX)
 const FLOOR = `${RESERVED}floor`
+const TRANSACTIONS = `${RESERVED}transactions`
 const BALLOTS = `${RESERVED}ballots`
 const BALLOT_ERA = `${RESERVED}ballot era`
 const GROUPS = `${RESERVED}groups`
@@ -74,6 +76,16 @@ export function floorIn(registers: Registers): number {
 
 export function floorEntry(floor: number, author: string): BucketRegister {
   return entry(FLOOR, floor, author)
+}
+
+// The first use of transactions (transactions/first-use.ts)
+
+export function transactionsIn(registers: Registers): boolean {
+  return stampOf(registers, TRANSACTIONS) > 0
+}
+
+export function transactionsEntry(): BucketRegister {
+  return entry(TRANSACTIONS, 1, NO_AUTHOR)
 }
 
 // The ballots of exact updates (updates/ballots.ts)

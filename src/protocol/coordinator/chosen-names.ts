@@ -23,8 +23,11 @@ export interface Named {
 export const OPERATION_REUSED: Failure = { status: 'error', code: 'OPERATION_REUSED' }
 
 /** A new entry takes one of the `spare` oldest slots, so that concurrent writes seldom take the same. */
-const OF_VALUES = { firstType: 80, kept: 16, spare: 8 }
-const OF_CHANGES = { firstType: 128, kept: limits.documentOperations, spare: 32 }
+export const OF_VALUES = { firstType: 80, kept: 16, spare: 8 }
+export const OF_CHANGES = { firstType: 128, kept: limits.documentOperations, spare: 32 }
+export const OF_UPDATES = { ...OF_CHANGES, firstType: 416 }
+/** Added to the remembered digest of an exact update, which no other kind of write repeats. */
+const BY_UPDATE = 2 ** 32
 const [NAME_AT, CONTENT_AT, ENTRY_BYTES] = [6, 12, 16]
 /** The lowest bit of a digest. One that a client has given cannot be compared with one of the node's. */
 const BY_CLIENT = 1
@@ -36,6 +39,12 @@ const [DASH, TILDE] = [0x2d, 0x7e]
 export function isChosen(name: Uint8Array): boolean {
   if (!name[0] || name.at(-1) === TILDE) return false
   return name[21] !== DASH || !MADE_UP.test(Buffer.from(name.buffer, name.byteOffset, name.length).toString())
+}
+
+/** What the runs of one update have in common: the part of a name that the JavaScript client gives all its writes, or the whole. */
+export function senderOf(name: Uint8Array): string {
+  const text = Buffer.from(name.buffer, name.byteOffset, name.length).toString('latin1')
+  return MADE_UP.test(text) ? text.slice(0, 21) : text
 }
 
 interface Given {
@@ -74,9 +83,19 @@ export function isByClient(content: number | undefined): boolean {
   return content !== undefined && content % 2 === BY_CLIENT
 }
 
-/** True if two digests prove that their writes differ. */
+/** True if the remembered digest is that of this run of an update. */
+export function isSameRun(remembered: number, content: number | undefined): boolean {
+  return remembered % BY_UPDATE === content
+}
+
+/** True if two digests prove that their writes differ. `one` is the remembered one. */
 export function differ(one: number | undefined, other: number | undefined): boolean {
-  return one !== undefined && other !== undefined && one !== other && isByClient(one) === isByClient(other)
+  return (
+    one !== undefined &&
+    other !== undefined &&
+    one !== other &&
+    (one >= BY_UPDATE || isByClient(one) === isByClient(other))
+  )
 }
 
 function nameOf(operation: Uint8Array): Uint8Array {
@@ -95,18 +114,18 @@ function entriesOf(object: Uint8Array): Map<number, Buffer> {
 export function rememberedContent(object: Uint8Array, { operation, content }: Named): number | undefined {
   if (content === undefined || object.length === 0) return undefined
   const name = nameOf(operation)
-  for (const entry of entriesOf(object).values())
+  for (const [type, entry] of entriesOf(object))
     if (entry[NAME_AT] === name[0] && entry.compare(name, 0, name.length, NAME_AT, CONTENT_AT) === 0)
-      return entry.readUInt32BE(CONTENT_AT)
+      return entry.readUInt32BE(CONTENT_AT) + (type >= OF_UPDATES.firstType ? BY_UPDATE : 0)
   return undefined
 }
 
 /** Call it only for an object to which the operation was applied. */
-export function withChosenName(object: Uint8Array, named: Named, isChange: boolean): Uint8Array {
+export function withChosenName(object: Uint8Array, named: Named, table: typeof OF_VALUES): Uint8Array {
   const { operation, wallMs, content } = named
   if (content === undefined || !isChosen(operation) || rememberedContent(object, named) !== undefined)
     return object
-  const { firstType, kept, spare } = isChange ? OF_CHANGES : OF_VALUES
+  const { firstType, kept, spare } = table
   const [entries, name] = [entriesOf(object), nameOf(operation)]
   const slots = Array.from({ length: kept + spare }, (_, at) => {
     const type = firstType + ((name[0]! + at) % (kept + spare))

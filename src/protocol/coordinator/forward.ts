@@ -9,6 +9,9 @@
  * A peer that was not heard from just now gets an offer first, and the write only after accepting. Otherwise a paused
  * process could apply the write long after a client has read and deleted its result elsewhere.
  *
+ * A write that has waited through a pause, of this node or of an owner that then refuses it, goes to no further owner.
+ * Its client may have moved on (liveness/pause-mark.ts).
+ *
  * An unusually slow owner is hedged before it is suspected. A read also goes to the next owner, and the first answer
  * wins. An offer moves on to the next owner.
  *
@@ -30,7 +33,8 @@ import type {
   Message,
   RemoteFailure,
 } from '../../wire/messages.js'
-import type { Effect, Input, StateMachine } from '../effects.js'
+import { type Effect, type Input, NO_NODES, type StateMachine } from '../effects.js'
+import { PAUSE_MS, type PauseMark, WAS_PAUSED } from '../liveness/pause-mark.js'
 import { markedIf, type QuorumChoice } from './quorum.js'
 import type { Found } from './read.js'
 import type { Written } from './write-plan.js'
@@ -65,7 +69,6 @@ export interface ForwardTarget {
 
 /** A write cannot be hedged, and includes a sync. So its owner has this much longer before later ones avoid it. */
 const WRITE_MS = 200
-const NO_NODES: readonly string[] = []
 
 type Effects<Body> = Effect<ForwardAnswer<Body> | Unreached>[]
 
@@ -77,6 +80,7 @@ export class ForwardMachine<Body extends ForwardBody>
   readonly rowKey: Uint8Array
   readonly #body: Body
   readonly #n: number
+  readonly #pauseMark: PauseMark | undefined
   #targets: readonly ForwardTarget[]
   /** Owners whose answer is accepted: one for a write; for a read, all that were asked and have not failed. */
   readonly #asked = new Set<string>()
@@ -84,17 +88,26 @@ export class ForwardMachine<Body extends ForwardBody>
   #overdueMs = Number.POSITIVE_INFINITY
   /** The request itself was sent, not just an offer. */
   #sent = false
+  #sentMs = 0
   #closed = false
   /** The outcome, unless another owner gives a better one. */
   #sloppyMiss: ForwardAnswer<Body> | undefined
 
-  constructor(id: number, body: Body, targets: readonly ForwardTarget[], n: number, deadlineMs: number) {
+  constructor(
+    id: number,
+    body: Body,
+    targets: readonly ForwardTarget[],
+    n: number,
+    deadlineMs: number,
+    pauseMark?: PauseMark,
+  ) {
     this.id = id
     this.deadlineMs = deadlineMs
     this.rowKey = body.rowKey
     this.#body = body
     this.#targets = targets
     this.#n = n
+    this.#pauseMark = pauseMark
   }
 
   get onlyReads(): boolean {
@@ -180,6 +193,7 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #next(nowMs: number, out: Effects<Body>): void {
+    if (this.#pauseMark?.hasWaited) return this.#finish(out, WAS_PAUSED)
     const [target, ...others] = this.#targets
     this.#targets = others
     if (target === undefined) {
@@ -203,6 +217,7 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #request(nowMs: number): Message {
+    this.#sentMs = nowMs
     return { ...this.#body, id: this.id, leftMs: Math.max(0, Math.ceil(this.deadlineMs - nowMs)) }
   }
 
@@ -212,6 +227,7 @@ export class ForwardMachine<Body extends ForwardBody>
 
   #answer(from: string, message: Message, nowMs: number, out: Effects<Body>): void {
     if (message.type === 'forwardAccept' && !this.#sent) {
+      if (this.#pauseMark?.hasWaited) return this.#finish(out, WAS_PAUSED)
       this.#sent = true
       this.#send(from, this.#request(nowMs), out)
     } else if (isAnswer(message)) {
@@ -225,6 +241,8 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effects<Body>): void {
+    if (this.#isWriteSent && failure.code === 'NOT_READY' && nowMs - this.#sentMs > PAUSE_MS)
+      return this.#finish(out, localFailure(failure))
     if (isOrdered(this.#body)) {
       const isBusy = failure.code === 'OVERLOADED' || failure.code === 'TIMEOUT'
       return failure.begun || isBusy

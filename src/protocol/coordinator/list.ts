@@ -14,21 +14,27 @@
  *
  * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
  *
+ * An asker that owns all keys of the range reads its own page first. If that was in memory, its digest goes with the
+ * question. A member reads its page as ever, and if that has the same digest, answers only so. The asker's page then
+ * stands for the member's in the merge. A member whose page differs sends it, so a difference costs no further trip.
+ *
  * In a query the members send positions in an index instead of keys. These only name candidates: each key is decided
  * once, and its value says whether it is listed, and where. An owner that does not send the position disagrees.
  */
 
 import { compareShort, latin1 } from '../../common/encoding/bytes.js'
 import type { Failure } from '../../common/errors.js'
+import { splitFields } from '../../common/index-fields.js'
 import { limits } from '../../common/limits.js'
 import { checkObject, liveCount } from '../../kernel/index.js'
 import { type KeyPage, type KeyState, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { atomicBucketName, isAtomicBucket } from '../atomic/key-space.js'
 import { showsConflict } from '../documents/versions.js'
 import type { Effect, Input } from '../effects.js'
-import type { IndexQuery, Placer } from '../indexes/query.js'
+import type { IndexQuery } from '../indexes/query.js'
 import { keyAt } from '../indexes/terms.js'
 import { type Shortfall, shortfallOf } from '../membership/majorities.js'
+import { pageDigest } from './page-digest.js'
 import { isHalf, type QuorumChoice, quorumOf } from './quorum.js'
 import { TOO_FEW_TO_READ } from './read.js'
 
@@ -51,11 +57,22 @@ export type ListEffect =
   | Effect<ListedPart | Failure>
   | { readonly kind: 'read-key'; readonly conversation: number; readonly key: Uint8Array }
 
+export interface ListQuery {
+  /** A `Placer`. `sent` is the state with which the value came, unless it was read by key. */
+  place(key: Uint8Array, visible: Uint8Array, sent?: KeyState): Uint8Array | undefined
+  /** Where the page before has ended. */
+  readonly after: Uint8Array | undefined
+  /** With one term, no key comes twice. */
+  readonly isOneTerm?: boolean
+}
+
 export interface ListTask {
   readonly id: number
   /** The members to ask, and what. */
   readonly members: readonly string[]
   readonly question: Message
+  /** The asker, if the others are to compare their pages with its own. Call `askOthers` once it has been asked. */
+  readonly first?: string | undefined
   readonly reverse: boolean
   /** The most keys to list. */
   readonly limit: number
@@ -72,10 +89,8 @@ export interface ListTask {
   readonly conflicts?: boolean | undefined
   /** Given if values are wanted: what readers see of a stored object. */
   readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
-  /** Given for a query, which needs `visible` too. `after` is where the page before has ended. With one term, no key comes twice. */
-  readonly query?:
-    | { readonly place: Placer; readonly after: Uint8Array | undefined; readonly isOneTerm?: boolean }
-    | undefined
+  /** Given for a query, which needs `visible` too. */
+  readonly query?: ListQuery | undefined
   readonly deadlineMs: number
   partitionOf(key: Uint8Array): number
 }
@@ -123,16 +138,18 @@ export function agreedState(held: Held, needed: number): KeyState | undefined {
   return held.every(agrees) ? first : undefined
 }
 
+const NOTHING = new Uint8Array(0)
 const NO_INDEX: Failure = { status: 'error', code: 'BAD_PARAM', reason: 'no-index' }
 
 /** The failure of a query without its index, with the names that a round does not know. */
 export function noIndex(bucket: Uint8Array, { field, group }: IndexQuery): Failure {
   const isAtomic = isAtomicBucket(bucket)
-  const [name, path] = [Buffer.from(isAtomic ? atomicBucketName(bucket) : bucket).toString(), field].map(
-    (text) => JSON.stringify(text),
-  )
+  const name = JSON.stringify(Buffer.from(isAtomic ? atomicBucketName(bucket) : bucket).toString())
+  const fields = splitFields(field).map((one) => JSON.stringify(one))
+  const on =
+    fields.length > 1 ? `just the fields ${fields.join(', ')}, in this order` : `the field ${fields[0]}`
   const kind = group === undefined ? 'index' : 'grouped index'
-  const message = `The ${isAtomic ? 'atomic ' : ''}bucket ${name} has no ${kind} on the field ${path}. Create it first. A grouped index and a plain one are not the same.`
+  const message = `The ${isAtomic ? 'atomic ' : ''}bucket ${name} has no ${kind} on ${on}. Create it first. A grouped index and a plain one are not the same.`
   return { ...NO_INDEX, message }
 }
 
@@ -155,6 +172,8 @@ export class ListMachine {
   readonly #unread: Uint8Array[] = []
   /** The last position that was examined, unless the range has no more. */
   #next: Uint8Array | undefined
+  /** The page whose digest went with the question. */
+  #offered: KeyPage | undefined
   #closed = false
   #isStale = false
 
@@ -176,7 +195,23 @@ export class ListMachine {
   }
 
   start(out: ListEffect[]): void {
-    const { members, question: message } = this.#task
+    const { members, first } = this.#task
+    if (first === undefined) this.#ask(members, undefined, out)
+    else this.#ask([first], NOTHING, out)
+  }
+
+  /** It does not wait for the first page: one that needs the disk is read beside the others. */
+  askOthers(out: ListEffect[]): void {
+    const { members, first } = this.#task
+    if (first === undefined) return
+    this.#offered = this.#pages.get(first)
+    const others = members.filter((member) => member !== first)
+    this.#ask(others, this.#offered && pageDigest(this.#offered), out)
+  }
+
+  #ask(members: readonly string[], digest: Uint8Array | undefined, out: ListEffect[]): void {
+    const { question } = this.#task
+    const message = digest === undefined ? question : ({ digest, ...question } as Message)
     for (const to of members) out.push({ kind: 'send', conversation: this.id, to, message })
   }
 
@@ -224,7 +259,8 @@ export class ListMachine {
     this.#finish(out, { status: 'error', code: 'TIMEOUT' })
   }
 
-  #page(from: string, page: KeyPage, out: ListEffect[]): void {
+  #page(from: string, answer: KeyPage, out: ListEffect[]): void {
+    const page = answer.isSame ? filledIn(answer, this.#offered) : answer
     if (page.status === ReplicaStatus.stale) {
       this.#isStale = true
       out.push({ kind: 'learn', conversation: 0, from, state: page.state })
@@ -335,17 +371,18 @@ export class ListMachine {
     const agreed = agreedState(held, quorumOf(r, owners.length))
     if (agreed === undefined) return
     const isListed = conflicts ? agreed.conflict === true : agreed.live
-    const sent = held.find((state) => state?.object !== undefined)?.object
+    const sent = held.find((state) => state?.object !== undefined)
     if (visible === undefined || !isListed) candidate.isListed = isListed
-    else if (sent !== undefined && checkObject(sent) === 0) this.#decideBy(candidate, visible(sent))
+    else if (sent !== undefined && (sent.note !== undefined || checkObject(sent.object!) === 0))
+      this.#decideBy(candidate, visible(sent.object!), sent)
   }
 
-  #decideBy(candidate: Candidate, object: Uint8Array | undefined): void {
+  #decideBy(candidate: Candidate, object: Uint8Array | undefined, sent?: KeyState): void {
     const { conflicts, visible, query } = this.#task
     candidate.isListed = object !== undefined && (conflicts ? showsConflict(object) : liveCount(object) > 0)
     if (visible !== undefined) candidate.object = object
     if (query === undefined || !candidate.isListed) return
-    const place = query.place(candidate.key, object!)
+    const place = query.place(candidate.key, object!, sent)
     candidate.isListed =
       place !== undefined && (query.after === undefined || this.#order(place, query.after) > 0)
     candidate.position = place ?? candidate.position
@@ -375,16 +412,30 @@ export class ListMachine {
   }
 }
 
+/** A page that is the same as one that was never offered does not count. */
+function filledIn(
+  { type, id, status, incomplete, state, done }: KeyPage,
+  offered: KeyPage | undefined,
+): KeyPage {
+  return {
+    type,
+    id,
+    status,
+    incomplete: incomplete || offered === undefined,
+    state,
+    keys: offered?.keys ?? [],
+    done,
+  }
+}
+
 const COMMON_VOTERS = new WeakMap<ListTask['voters'], readonly string[] | undefined>()
 
 /** The voters of every partition, if they are the same, as with no more nodes than copies. No key is hashed then. */
-function commonVoters(voters: ListTask['voters']): readonly string[] | undefined {
-  if (!COMMON_VOTERS.has(voters)) {
-    const [first = []] = voters
+export function commonVoters(voters: ListTask['voters']): readonly string[] | undefined {
+  return COMMON_VOTERS.getOrInsertComputed(voters, ([first = []]) => {
     const sorted = first.toSorted().join()
-    COMMON_VOTERS.set(voters, voters.every((other) => other.toSorted().join() === sorted) ? first : undefined)
-  }
-  return COMMON_VOTERS.get(voters)
+    return voters.every((other) => other.toSorted().join() === sorted) ? first : undefined
+  })
 }
 
 /** Moves the cursors past a position. Only the complete pages of its owners count for the result. */

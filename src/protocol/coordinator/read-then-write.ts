@@ -14,15 +14,18 @@ import {
   readContext,
   type Sibling,
   touchObject,
-  withoutExpired,
+  withExpiries,
 } from '../../kernel/index.js'
 import { TombstoneWrite } from '../documents/deletes/tombstone.js'
 import { hasLife, hasLivedSince, withNextLife } from '../documents/lives.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
-import { withSharedExpiry } from '../documents/shared-expiry.js'
+import { withoutEnded, withSharedExpiry } from '../documents/shared-expiry.js'
 import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/updates/stale-reads.js'
 import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
+import { withTouch } from '../replica/lineage.js'
+import { isSameDot } from '../updates/ballots.js'
+import { type EndedRoot, rootsEndedBy } from '../updates/blind-deletes.js'
 import { rememberedContent } from './chosen-names.js'
 import { markedIf, type QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
@@ -180,7 +183,7 @@ export function noOwnerRead(n: number): Failure {
 
 /**
  * A delete writes a tombstone over the versions that its context covers or, without a context, those that the read
- * finds.
+ * finds. Without a context it also removes what exact updates make of them meanwhile (updates/blind-deletes.ts).
  *
  * If none of them is live, it mints no dot but still replicates the deleted state to W nodes. A single tombstone could
  * be lost with its node, which would undo an acknowledged delete. The retry of a blind delete does mint one: its mark
@@ -217,14 +220,23 @@ export class DeleteMachine extends ReadThenWriteMachine {
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     const seen = context ?? readContext(object)
     const endsLife = removed.some(hasLife)
+    const ended = context === undefined ? rootsEndedBy(write, object) : []
     return onTopOf(
       object,
-      this.#tombstone(endsLife ? withNextLife(seen, clock, removed, write.writtenUpToMs) : seen, removed),
+      this.#tombstone(
+        endsLife ? withNextLife(seen, clock, removed, write.writtenUpToMs) : seen,
+        removed,
+        ended,
+      ),
     )
   }
 
-  #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask & { kind: 'write' } {
-    const deriver = new TombstoneWrite({ write: this.write, context }, removed, true)
+  #tombstone(
+    context: Uint8Array,
+    removed: readonly Sibling[],
+    ended?: readonly EndedRoot[],
+  ): WriteTask & { kind: 'write' } {
+    const deriver = new TombstoneWrite({ write: this.write, context }, removed, true, ended)
     return { kind: 'write', write: { ...this.write, deriver }, context }
   }
 
@@ -292,7 +304,7 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
     const { write } = this
     const task = { kind: 'write', write, context: write.context ?? NOTHING } as const
     if (object === undefined) return task
-    return { ...task, base: withoutExpired(object, write.wallMs, this.firstRead.newest === true) }
+    return { ...task, base: withoutEnded(object, write.wallMs, this.firstRead.newest === true) }
   }
 }
 
@@ -301,7 +313,8 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
  *
  * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may
  * lack the version that the client means. An expiry that is late enough already is replicated too, since only one node
- * may have it. Only for a document it also writes a record, which concurrent changes do not replace.
+ * may have it. For the writes that are about to replace those versions it leaves a record: a tombstone beside a document,
+ * or else an extension of the object.
  *
  * A first attempt leaves no trace. So a retry extends no value that was written since, and is refused if one ends too soon.
  */
@@ -322,9 +335,15 @@ export class TouchMachine extends ReadThenWriteMachine {
     const earlierMs = newer.length === 0 ? 0 : wallMs - firstSentMs + limits.repeatClockMarginMs
     const expiryMs = Math.max(1, this.write.expiryMs! - earlierMs)
     if (newer.some((sibling) => (sibling.expiryMs ?? expiryMs) < expiryMs)) return REPEAT_TOO_LATE
-    const touched = touchObject(withSharedExpiry(object), wallMs, expiryMs)
+    const { siblings } = decodeObject(visible)
+    const puts = siblings.filter((sibling) => !sibling.tombstone && !isDocument(sibling))
+    const shared = withTouch(withSharedExpiry(object), puts, expiryMs)
+    // A put whose expiry a sibling has shortened may have expired before the time that it stores.
+    const isIn = (all: readonly Sibling[], { dot }: Sibling) => all.find((other) => isSameDot(other.dot, dot))
+    const hidden = decodeObject(shared).siblings.filter((one) => !isDocument(one) && !isIn(siblings, one))
+    const touched = withExpiries(touchObject(shared, wallMs, expiryMs), (one) => isIn(hidden, one)?.expiryMs)
     const expires = (sibling: Sibling) => sibling.expiryMs !== undefined && isDocument(sibling)
-    if (!decodeObject(visible).siblings.some(expires)) return { kind: 'keep', object: touched }
+    if (!siblings.some(expires)) return { kind: 'keep', object: touched }
     const write = { ...this.write, tombstone: true, expiryMs, firstSentMs: undefined }
     const deriver = new TombstoneWrite({ write, context: NOTHING }, [])
     return { kind: 'write', write: { ...write, deriver }, context: NOTHING, base: touched }

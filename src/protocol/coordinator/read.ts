@@ -32,9 +32,10 @@ import {
   RELATION,
 } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Placement, StateMachine } from '../effects.js'
+import { type Effect, type Input, NO_NODES, type Placement, type StateMachine } from '../effects.js'
 import { sameDigest } from '../membership/ring.js'
 import type { Ballot } from '../updates/ballots.js'
+import { withoutDeletedUpdates } from '../updates/blind-deletes.js'
 import { OUTBID, promisedIn } from './outbid.js'
 import { isHalf, markedIf, type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
 
@@ -80,7 +81,6 @@ const ABSENT = new Uint8Array(16)
 /** No object has this digest, so the replica sends its object, or the metadata of a large one. */
 const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
-const NO_NODES: readonly never[] = []
 
 type Effects = Effect<Found | Failure>[]
 
@@ -381,7 +381,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       return true
     }
     const merged = joinObjects(this.#merged, object)
-    this.#merged = merged ?? this.#merged
+    if (merged !== undefined) this.#merged = withoutDeletedUpdates(merged)
     return merged !== undefined
   }
 

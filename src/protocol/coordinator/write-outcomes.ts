@@ -70,7 +70,7 @@ export function isReused(object: Uint8Array, write: CoordinatedWrite): boolean {
   if (attempt === undefined) return false
   if (attempt.tombstone !== (write.kind === 'delete' || write.kind === 'touch')) return true
   // A schema, or the put of an update, may turn the same content into other bytes.
-  // A member of 0.10.0 forwards no digest.
+  // Wire version 20 carries no digest for a put if unchanged.
   const lacksDigest = write.content === undefined && isChosen(write.operation)
   const isAsGiven = !lacksDigest && !isByClient(write.content) && !isDocument(attempt) && !isDocument(write)
   return isAsGiven && Buffer.compare(attempt.value, write.value) !== 0

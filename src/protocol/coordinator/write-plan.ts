@@ -2,6 +2,7 @@
 import type { WriteKind } from '../../wire/messages.js'
 import type { ChangeOrder } from '../documents/order.js'
 import type { DurableBy, Placement, WriteFields } from '../effects.js'
+import type { PauseMark } from '../liveness/pause-mark.js'
 import type { Ballot } from '../updates/ballots.js'
 import type { QuorumChoice } from './quorum.js'
 
@@ -14,6 +15,8 @@ export interface Written {
   readonly expiryMs?: number
   /** A fallback counted towards W, or towards the read before the write. */
   readonly sloppy?: true
+  /** Its merge with the writes that it has met (indexes/meetings.ts). */
+  readonly merge?: Uint8Array
 }
 
 export type WriteTask =
@@ -46,6 +49,8 @@ export interface CoordinatedWrite extends WriteFields {
   /** The owner to try first when forwarding, or ''. */
   readonly preferred: string
   readonly deadlineMs: number
+  /** From its arrival at this node. */
+  readonly pauseMark?: PauseMark | undefined
   /** Another node forwarded it, so it is not forwarded again, unless it is ordered. */
   readonly forwarded: boolean
   /** Of an ordered write: the node that forwarded it. */
@@ -56,10 +61,14 @@ export interface CoordinatedWrite extends WriteFields {
   readonly isOrdered?: boolean | undefined
   /** Of a put: see updates/unchanged-put.ts. */
   readonly ifUnchanged?: boolean | undefined
+  /** With `ifUnchanged`: its read has found a value. Wire version 20 does not carry it. */
+  readonly mustExist?: boolean | undefined
   /** It is an update that counts only by a majority of the owners (updates/round.ts). */
   readonly isExact?: boolean | undefined
   /** Of an update: its client has given up on an earlier attempt. */
   readonly isRepeat?: boolean | undefined
+  /** Of a repeated put if unchanged: how long before `wallMs` it was first sent. Wire version 20 does not carry it. */
+  readonly ageMs?: number | undefined
   /** Of a delete without a context: it is refused if a value was written after this wall time. */
   readonly writtenUpToMs?: number | undefined
   /** Set when the write begins, since it may wait in a queue first. */

@@ -6,12 +6,10 @@
  * - A node with another ring is *stale*. It is sent the write again once the two rings agree.
  */
 import type { HintedWrite, ReplicaWrite } from '../../wire/messages.js'
-import { type Effect, holdersOf, type Placement } from '../effects.js'
+import { type Effect, holdersOf, NO_NODES, type Placement } from '../effects.js'
 import type { QuorumTally } from './quorum.js'
 import { Relays } from './relays.js'
 import type { CoordinatedWrite, WritePlan } from './write-plan.js'
-
-const NO_NODES: readonly string[] = []
 
 type Effects = Effect<unknown>[]
 
@@ -24,7 +22,7 @@ export class WriteSender {
   readonly #plan: WritePlan
   #hasSent = false
   #relays: Relays | undefined
-  #stale = NO_NODES
+  #stale: readonly string[] = NO_NODES
 
   constructor(write: CoordinatedWrite, plan: WritePlan) {
     this.#write = write

@@ -19,11 +19,19 @@
  * retried put, must not acknowledge a state that only one node holds.
  */
 import type { Failure } from '../../common/errors.js'
-import { CODES, isExtended } from '../../kernel/index.js'
+import { CODES, isExtended, joinObjects } from '../../kernel/index.js'
 import { ReplicaStatus, type ReplicaWritten } from '../../wire/messages.js'
-import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
+import {
+  type Effect,
+  holdersOf,
+  type Input,
+  NO_NODES,
+  type Placement,
+  type StateMachine,
+} from '../effects.js'
+import { WAS_PAUSED } from '../liveness/pause-mark.js'
 import { sameDigest } from '../membership/ring.js'
-import { OPERATION_REUSED, withChosenName } from './chosen-names.js'
+import { OF_VALUES, OPERATION_REUSED, withChosenName } from './chosen-names.js'
 import { DurableCopy } from './durable-copy.js'
 import { LocalCopy } from './local-copy.js'
 import { OUTBID, promisedIn } from './outbid.js'
@@ -42,7 +50,6 @@ import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-pl
 import { WriteSender } from './write-sender.js'
 
 const NOTHING = new Uint8Array(0)
-const NO_NODES: readonly string[] = []
 
 type Effects = Effect<Written | Failure>[]
 
@@ -60,6 +67,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   readonly #sender: WriteSender
   /** The actor that has minted the dot. Undefined for a retry. */
   #actor: Uint8Array | undefined
+  /** The object with all that it has met at the owners; undefined if it has met nothing. */
+  #merge: Uint8Array | undefined
   #hasMetFullDisk = false
   #phase: 'writing' | 'answered' | 'closed' = 'writing'
 
@@ -162,6 +171,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#refuse({ ...timedOut(this.#tally, this.#tally.voters.length), begun: false }, out)
       return
     }
+    if (this.#write.pauseMark?.hasWaited) return this.#refuse(WAS_PAUSED, out)
     this.#durable.begin(nowMs)
     const { id: conversation, rowKey } = this
     const hintFor = this.#hintFor
@@ -180,15 +190,15 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     return this.#local.isOwner ? undefined : this.#owners
   }
 
-  #marked(object: Uint8Array): Uint8Array {
+  #marked(object: Uint8Array, hasCounted: boolean): Uint8Array {
     const write = this.#write
     const deriver = this.#task.kind === 'write' ? this.#task.write.deriver : undefined
-    if (deriver?.withNames !== undefined) return deriver.withNames(object)
+    if (deriver?.withNames !== undefined) return deriver.withNames(object, hasCounted)
     if (write.kind === 'change') return object
     return withChosenName(
       write.firstSentMs !== undefined ? withRetryMark(object, write) : object,
       write,
-      false,
+      OF_VALUES,
     )
   }
 
@@ -202,7 +212,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       this.#refuse(refusal, out)
       return
     }
-    const marked = code === CODES.ALREADY ? object : this.#marked(object)
+    const marked = code === CODES.ALREADY ? object : this.#marked(object, false)
     if (marked !== object)
       out.push({
         kind: 'merge',
@@ -234,7 +244,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   // 3. Count the copies
 
-  #committed({ fault, buffered }: Input & { kind: 'committed' }, nowMs: number, out: Effects): void {
+  #committed({ fault, buffered, met }: Input & { kind: 'committed' }, nowMs: number, out: Effects): void {
     const isStored = this.#local.committed(fault === undefined)
     if (this.#object === undefined) this.#refuse(notBegun(fault ?? 'unavailable'), out)
     else if (fault !== undefined) {
@@ -244,6 +254,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       if (buffered !== true && (this.#local.isInOwnRow || this.#write.sloppy)) this.#durable.found()
       this.#countOwn(out)
     }
+    if (met !== undefined) this.#meet(met)
+  }
+
+  #meet(object: Uint8Array): void {
+    if (object.length > 0 && this.#phase === 'writing')
+      this.#merge = joinObjects(this.#merge ?? this.#object!, object) ?? this.#merge
   }
 
   #countOwn(out: Effects): void {
@@ -263,10 +279,10 @@ export class WriteMachine implements StateMachine<Written | Failure> {
         // In a strict quorum the durable copy must be an owner's.
         if (this.#write.sloppy || !this.#isFallback(from)) this.#durable.found()
         this.#count(from)
-        return
+        return this.#meet(written.state)
       case ReplicaStatus.buffered:
         this.#count(from)
-        return
+        return this.#meet(written.state)
       case ReplicaStatus.stale:
         this.#sender.noteStale(from)
         out.push({ kind: 'learn', conversation: this.id, from, state: written.state })
@@ -336,13 +352,17 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     }
   }
 
-  /** A retry that has found an earlier attempt marks the key only now, so that it waits for no further commit. */
+  /**
+   * A retry that has found an earlier attempt marks the key only now, so that it waits for no further commit. So does an exact
+   * update with a chosen name, which a higher ballot could drop until now.
+   */
   #succeed(object: Uint8Array, out: Effects): void {
-    const marked = this.#marked(object)
+    const marked = this.#marked(object, true)
     if (marked !== object)
       for (const owner of this.#owners)
         out.push(repairOf(owner, this.#self, this.#sender.placement, this.rowKey, marked))
-    this.#reply(this.#written(object), out)
+    const written = this.#written(object)
+    this.#reply(this.#merge === undefined ? written : { ...written, merge: this.#merge }, out)
   }
 
   /** Asks the next owner for the durable copy, even if it has the write in memory already. */

@@ -3,11 +3,9 @@
  * nothing, and a repeat would not be recognised. What it has read is merged into the local row. The key queue then derives
  * the new version from its newest row, which may have moved on since the read.
  */
-import type { Failure } from '../../common/errors.js'
 import { quorum } from '../coordinator/quorum.js'
 import { type FirstRead, noOwnerRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
-import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write-plan.js'
-import type { Effect, Input } from '../effects.js'
+import type { CoordinatedWrite, WritePlan, WriteTask } from '../coordinator/write-plan.js'
 import type { DocumentWrite } from './document-write.js'
 
 const NOTHING = new Uint8Array(0)
@@ -24,12 +22,6 @@ export class ChangeMachine extends ReadThenWriteMachine {
     super(write, plan, firstRead)
     this.#document = document
     this.#owners = plan.placement.owners.length
-  }
-
-  override step(input: Input, nowMs: number, out: Effect<Written | Failure>[]): void {
-    // Thrown here, a bug ends this conversation and is logged. In the key queue it would end the process.
-    if (this.#document.bug !== undefined) throw this.#document.bug
-    super.step(input, nowMs, out)
   }
 
   protected override task(object: Uint8Array | undefined): WriteTask {

@@ -17,7 +17,7 @@ export interface Mirror<Leaf> {
 }
 
 /** What a client has read, and what it has made of that. Fields that are equal in both may be left out. See update.ts. */
-interface Update {
+export interface Update {
   readonly from: JsonObject
   readonly to: JsonObject
   readonly seen?: string | undefined
@@ -57,9 +57,9 @@ export function hasReadDocument({ update }: Change): boolean {
   return Boolean(update.seen) || Object.keys(update.from).length > 0 || update.expiresAt !== undefined
 }
 
-/** True for the write of a client's `update` that runs again. Other operators beside a digest stay as writable as without. */
-export function isRerunUpdate({ update, replace, set, increment, remove, add }: Change): boolean {
-  return update?.digest !== undefined && (replace ?? set ?? increment ?? remove ?? add) === undefined
+/** True for a change that asks to be exact, whichever operators it has. */
+export function isRerunUpdate({ update }: Change): boolean {
+  return update?.digest !== undefined
 }
 
 /** True if the change names a field or an element to remove, whatever else it does. */

@@ -16,21 +16,23 @@ import {
   type Prunable,
   type Sibling,
 } from '../../kernel/index.js'
-import { withChosenName } from '../coordinator/chosen-names.js'
+import { OF_CHANGES, OF_UPDATES, withChosenName } from '../coordinator/chosen-names.js'
 import { withRetryMark } from '../coordinator/retry-marks.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { isSameDot } from '../updates/ballots.js'
+import { isRewrite } from '../updates/fate.js'
 import { applyChange } from './apply.js'
 import { type Change, hasReadDocument, parseExpiry, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes/deletes.js'
 import { purged } from './deletes/hidden-values.js'
 import { withExpiredAsRemains } from './deletes/missed-deletes.js'
-import { bareTombstone, withSkips } from './deletes/tombstone.js'
-import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
+import { bareTombstone, isTouch, withSkips } from './deletes/tombstone.js'
+import { type Document, EMPTY_DOCUMENT, hashOf, type MarkedDot, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './encoding/format.js'
 import { fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { hasEndedSilently, withNextLife } from './lives.js'
-import { nameOf, withoutOldNames } from './names.js'
+import { keptExpiry, withNamedExpiry } from './named-expiry.js'
+import { knowsName, nameOf, withoutOldNames } from './names.js'
 import type { ChangeOrder } from './order.js'
 import {
   documentsAmong,
@@ -38,15 +40,17 @@ import {
   hasRemains,
   isDocument,
   mayBeJsonObject,
+  newestOf,
   putOf,
 } from './origins.js'
-import { withSharedExpiry } from './shared-expiry.js'
+import { withTrueExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
 import { beginConditional, beginWrite } from './terms.js'
 import { withTotals } from './totals.js'
+import { raisedTo } from './updates/failed-updates.js'
 import { Seen, seenText } from './updates/update.js'
-import { type Draft, type Grounds, verdictOf } from './verdict.js'
-import { documentAttributes, lastExpiryMs, newestOf, shownBytes } from './versions.js'
+import { attemptName, type Draft, type Grounds, runName, verdictOf } from './verdict.js'
+import { documentAttributes, lastExpiryMs, shownBytes } from './versions.js'
 
 export interface DocumentRules {
   /** The hash of this node's id. As a fallback it has another. */
@@ -87,6 +91,8 @@ interface Base {
 export class DocumentWrite implements Deriver {
   /** The orders that were refused. The others share the outcome of the write. */
   readonly refusals = new Map<ChangeOrder, Failure>()
+  /** As in `Update`. */
+  readonly refusalsAfterWrite = new Map<ChangeOrder, Failure>()
   /** The orders that this write applies, or writes again under its ballot. */
   written: readonly ChangeOrder[] = []
   /** The document's expiry after the write; 0: never. */
@@ -101,11 +107,11 @@ export class DocumentWrite implements Deriver {
   hasOwnWrites = false
   /** Set it if no owner was read. It is then the refusal of changes that remove something, or need a document and find none. */
   unread: Failure | undefined
-  /** What `derive` has caught and did not expect. */
-  bug: unknown
   readonly #orders: () => readonly ChangeOrder[]
   readonly #rules: DocumentRules
   #judged: readonly ChangeOrder[] = []
+  /** The kernel's dot of this write. */
+  #dot!: MarkedDot
 
   /** `orders` gives those that are still wanted when the row is at hand. */
   constructor(orders: () => readonly ChangeOrder[], rules: DocumentRules) {
@@ -119,41 +125,55 @@ export class DocumentWrite implements Deriver {
     try {
       return this.#derive(orders, object, actor)
     } catch (error) {
-      if (error instanceof KernelError || error instanceof RotundaError) {
-        const failure = error instanceof KernelError ? NO_JSON_OBJECT : failureOf(error)
-        for (const order of orders) this.refusals.set(order, failure)
-      } else this.bug = error
+      if (!(error instanceof KernelError || error instanceof RotundaError)) throw error
+      const failure = error instanceof KernelError ? NO_JSON_OBJECT : failureOf(error)
+      for (const order of orders) this.refusals.set(order, failure)
       return CODES.BAD_WRITE
     }
   }
 
-  withNames(object: Uint8Array): Uint8Array {
+  withNames(object: Uint8Array, hasCounted: boolean): Uint8Array {
+    const isExact = this.#rules.ballot !== undefined
     return this.#judged.reduce((named, order) => {
       if (this.refusals.has(order)) return named
-      return withChosenName(order.ageMs === undefined ? named : withRetryMark(named, order), order, true)
+      const marked =
+        order.ageMs === undefined || order.operation.length === 0
+          ? named
+          : withRetryMark(named, { ...order, operation: attemptName(order, isExact) })
+      const isLasting = !isExact || (hasCounted && !this.refusalsAfterWrite.has(order))
+      return isLasting ? withChosenName(marked, order, isExact ? OF_UPDATES : OF_CHANGES) : marked
     }, object)
   }
 
-  #derive(orders: readonly ChangeOrder[], object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
+  /** The queue lets `replaceAll` share a write only with others of its kind. */
+  #derive(
+    orders: readonly ChangeOrder[],
+    object: Uint8Array,
+    actor: Uint8Array,
+    isWhole = orders.some(({ change }) => change.replaceAll !== undefined),
+  ): DerivedWrite | number {
     const { node, nowMs, newest, prunable, earlier } = this.#rules
     // A touch that this node has just written is not yet applied to the version of a change that overtook it.
     const { clock, siblings } =
       object.length === 0
         ? { clock: NOTHING, siblings: [] }
-        : decodeObject(withExpiredAsRemains(withSharedExpiry(object), nowMs))
+        : decodeObject(withExpiredAsRemains(withTrueExpiry(object), nowMs))
     const live = liveIn(siblings, nowMs, newest)
     const tombstones = siblings.filter(({ tombstone }) => tombstone)
-    // The queue lets `replaceAll` share a write only with others of its kind.
-    const isWhole = orders.some(({ change }) => change.replaceAll !== undefined)
     const base = isWhole
       ? { document: documentToRemove(siblings), versions: live, isNew: true }
       : baseOf(live, tombstones, newest)
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
+    this.#dot = { mark, counter: counter + 1 }
     const hasReadMajority = this.isInformed || this.hasOwnWrites
     const writer = { node, lastMark, mark, isInformed: hasReadMajority }
-    const begun = beginWrite(withSkips(base.document, tombstones), writer)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
+    // With the time of an earlier life, a late step of a clear would take the next one for old.
+    const stored = exists
+      ? withKeptExpiry(base, siblings)
+      : { ...base.document, begunMs: NEVER_MS, expiry: undefined }
+    const begun = beginWrite(withSkips(stored, tombstones), writer)
     const grounds: Grounds = {
       object,
       siblings,
@@ -176,19 +196,15 @@ export class DocumentWrite implements Deriver {
     this.written = [...applied, ...repeated]
     const keepsExpiry = !base.isNew || applied.length === 0 || (exists && !applied.some(resetsExpiry))
     this.expiryMs = this.#expiryAfter(applied, keepsExpiry ? base.versions : [])
-    if (this.written.length === 0) {
-      // A retry that has nothing to do still needs a row for its mark.
-      const isRetry = (order: ChangeOrder) => order.ageMs !== undefined && !this.refusals.has(order)
-      if (object.length === 0 && (this.unread ?? this.#rules.ballot) === undefined && orders.some(isRetry))
-        return { context: NOTHING, write: bareTombstone(nowMs) }
-      this.staysUnknown = object.length === 0 && orders.length > 0
-      return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
-    }
-    if (applied.length > 0 && knowsResult(applied, base)) this.fullyKnownTo = applied.at(-1)
+    if (applied.length === 0) this.fullyKnownTo = creatorAmong(orders, base)
+    else if (knowsResult(applied, base)) this.fullyKnownTo = applied.at(-1)
+    if (this.written.length + this.refusalsAfterWrite.size === 0) return this.#unwritten(orders, object)
+    // A rewrite must keep the fields of a put, which the base of a `replaceAll` lacks.
+    if (isWhole && applied.length === 0) return this.#derive(orders, object, actor, false)
     const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
     // Another document beside this one still needs the remains.
     if (beside.some(isDocument)) beside.push(...tombstones.filter(hasRemains))
-    if (!this.isInformed && !isWhole) beside.push(...firstExpired(siblings, nowMs))
+    if (!this.isInformed && !isWhole) beside.push(...firstExpired(object, siblings, nowMs))
     const replaced = siblings.filter((sibling) => !beside.includes(sibling))
     const context = beside.length === 0 ? clock : clockOf(replaced.map(({ dot }) => dot))
     const beginsLife = !exists && object.length > 0 && hasEndedSilently(siblings, nowMs, newest)
@@ -209,6 +225,15 @@ export class DocumentWrite implements Deriver {
     }
   }
 
+  #unwritten(orders: readonly ChangeOrder[], object: Uint8Array): DerivedWrite | number {
+    // A retry that has nothing to do still needs a row for its mark.
+    const isRetry = (order: ChangeOrder) => order.ageMs !== undefined && !this.refusals.has(order)
+    if (object.length === 0 && (this.unread ?? this.#rules.ballot) === undefined && orders.some(isRetry))
+      return { context: NOTHING, write: bareTombstone(this.#rules.nowMs) }
+    this.staysUnknown = object.length === 0 && orders.length > 0
+    return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
+  }
+
   /** With `isNearLimit` the document is encoded after each change, to find those that make it too large. */
   #apply(
     orders: readonly ChangeOrder[],
@@ -223,10 +248,14 @@ export class DocumentWrite implements Deriver {
     let encoded: Encoded | undefined
     let conditionalTerm: number | undefined
     this.refusals.clear()
+    this.refusalsAfterWrite.clear()
     for (const order of orders) {
       const verdict = verdictOf(order, grounds, draft)
-      if (typeof verdict !== 'string') this.refusals.set(order, verdict)
-      if (verdict === 'rewrite') repeated.push(order)
+      if (typeof verdict !== 'string') {
+        if (!isRewrite(verdict)) this.refusals.set(order, verdict)
+        else if (verdict.refusal === undefined) repeated.push(order)
+        else this.refusalsAfterWrite.set(order, verdict.refusal)
+      }
       if (verdict !== 'apply') continue
       try {
         const { document } = draft
@@ -245,13 +274,19 @@ export class DocumentWrite implements Deriver {
   }
 
   /** Throws RotundaError if the change does not fit the document, or its result breaks a rule. */
-  #changed({ change, operation, wallMs, purges }: ChangeOrder, before: Document, begun: Begun): Document {
+  #changed(order: ChangeOrder, before: Document, begun: Begun): Document {
+    const { change, operation, wallMs, purges } = order
     const name = operation.length === 0 ? undefined : nameOf(operation)
-    const attempt = { change: asReadNow(change, before), name, wallMs, ballot: this.#rules.ballot }
+    const { ballot } = this.#rules
+    const run = ballot === undefined ? undefined : runName(order)
+    const attempt = { change: asReadNow(change, before), name, alsoNamed: run && nameOf(run), wallMs, ballot }
     const changed = applyChange(purges ? purged(begun.document) : begun.document, begun.term, attempt)
     const refusal = this.#rules.refusalOf?.(changed, before)
     if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
-    return changed
+    if (!namesExpiry(order)) return changed
+    const { ttlMs, nowMs } = this.#rules
+    const endMs = (order.expiryMs ?? (ttlMs && nowMs + ttlMs)) || NEVER_MS
+    return withNamedExpiry(changed, begun.term, endMs, this.#dot)
   }
 
   #draft(grounds: Grounds, document: Document, isChanged: boolean): Draft {
@@ -298,7 +333,7 @@ export class DocumentWrite implements Deriver {
 
   #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {
     const { ttlMs, nowMs } = this.#rules
-    const named = applied.findLast((order) => order.expiryMs !== undefined || resetsExpiry(order))?.expiryMs
+    const named = applied.findLast(namesExpiry)?.expiryMs
     if (named !== undefined) return named
     if (versions.length > 0) return lastExpiryMs(versions) ?? 0
     const defaultMs = ttlMs === undefined ? NEVER_MS : nowMs + ttlMs
@@ -314,12 +349,9 @@ function isAlone({ siblings, versions, isNew }: Grounds): boolean {
   return !isNew && siblings.length === 1 && isDocument(versions[0]!)
 }
 
-/** The document with this ballot for its latest exact update. */
+/** The document with this ballot for its latest exact updates. */
 function underBallot(document: Document, ballot: number | undefined): Document {
-  const latest = document.updates.at(-1)
-  return latest === undefined || ballot === undefined
-    ? document
-    : { ...document, updates: [{ ...latest, ballot }] }
+  return ballot === undefined ? document : { ...document, updates: raisedTo(ballot, document.updates) }
 }
 
 /** The document and the term for a change, if it is conditional. `term` is that of an earlier one in this write. */
@@ -341,6 +373,16 @@ function asReadNow(change: Change, document: Document): Change {
   return { ...change, update: { ...change.update, seen: seenText(document) } }
 }
 
+/** A single version has its own record, which a join lacks. */
+function withKeptExpiry({ document, versions }: Base, siblings: readonly Sibling[]): Document {
+  if (siblings.length === 1) return document
+  return { ...document, expiry: keptExpiry(versions, siblings.filter(isTouch)) }
+}
+
+function namesExpiry(order: ChangeOrder): boolean {
+  return order.expiryMs !== undefined || resetsExpiry(order)
+}
+
 /** With a digest, `replaceAll` is the write of an update, which keeps the expiry. */
 function resetsExpiry({ change }: ChangeOrder): boolean {
   return change.replaceAll !== undefined && change.update?.digest === undefined
@@ -352,13 +394,20 @@ function showsDocument(live: readonly Sibling[], tombstones: readonly Sibling[])
   return documentsAmong([...live, ...tombstones]).some(({ isDeleted }) => !isDeleted)
 }
 
-/** True if the last change has replaced everything, or is an update that had read everything. */
+/** The order that repeats the only change of a document. */
+function creatorAmong(orders: readonly ChangeOrder[], { document }: Base): ChangeOrder | undefined {
+  const { terms, origin } = document
+  if (origin !== 0 || terms.length !== 1 || terms[0]!.seen !== 1) return undefined
+  return orders.find(({ operation }) => operation.length > 0 && knowsName(document, nameOf(operation)))
+}
+
+/** True if the last change has replaced everything, has created the document, or is an update that had read everything. */
 function knowsResult(applied: readonly ChangeOrder[], { document, isNew }: Base): boolean {
   const { replaceAll, update } = applied.at(-1)!.change
   if (replaceAll !== undefined) return true
-  if (update === undefined || applied.length > 1) return false
+  if (applied.length > 1) return false
   if (isNew) return true
-  return update.seen !== undefined && document.terms.length > 0 && new Seen(document, update.seen).hasAll
+  return update?.seen !== undefined && document.terms.length > 0 && new Seen(document, update.seen).hasAll
 }
 
 /** The values that have not expired. With `newest`, one that was written last and has expired takes the others along. */
@@ -371,10 +420,16 @@ function liveIn(siblings: readonly Sibling[], nowMs: number, newest: boolean): r
 /**
  * The oldest expired version. A coordinator that has read no majority may have missed a touch of it, and must not replace it.
  * Later versions are its own, which no other node can have touched. So it keeps only one, and they cannot pile up.
+ * One whose expiry a sibling has shortened would live again without that sibling, so the stored expiry counts.
  */
-function firstExpired(siblings: readonly Sibling[], nowMs: number): Sibling[] {
-  const expired = siblings.filter(({ tombstone, expiryMs = NEVER_MS }) => !tombstone && expiryMs <= nowMs)
-  return expired.sort((a, b) => a.wallMs - b.wallMs).slice(0, 1)
+function firstExpired(object: Uint8Array, siblings: readonly Sibling[], nowMs: number): Sibling[] {
+  const hasExpired = ({ tombstone, expiryMs = NEVER_MS }: Sibling) => !tombstone && expiryMs <= nowMs
+  const expired = siblings.filter(hasExpired)
+  const stored = expired.length < 2 ? expired : decodeObject(object).siblings.filter(hasExpired)
+  const [first] = expired
+    .filter(({ dot }) => stored.some((one) => isSameDot(one.dot, dot)))
+    .sort((a, b) => a.wallMs - b.wallMs)
+  return first === undefined ? [] : [first]
 }
 
 /**

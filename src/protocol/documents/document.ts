@@ -96,6 +96,29 @@ export interface Creator {
 /** An exact update (updates/failed-updates.ts). */
 export interface ExactUpdate extends ChangeDot {
   readonly ballot: number
+  /** See updates/traces.ts. Undefined if it was too large, or 0.11.0 has written the document. */
+  readonly trace?: Field | undefined
+}
+
+/** One of the kernel's dots, by `markOf` and its counter. That is enough to find it in a version vector. */
+export interface MarkedDot {
+  readonly mark: number
+  readonly counter: number
+}
+
+/** A change that has named an expiry (named-expiry.ts). */
+export interface Naming extends ChangeDot {
+  /** NEVER_MS for none. */
+  readonly endMs: number
+  readonly write: MarkedDot
+}
+
+export interface NamedExpiry {
+  readonly named: readonly Naming[]
+  /** The wall time of the latest touch that the document has seen, or 0. */
+  readonly touchMs: number
+  /** The expiry that touches have asked for since the namings, or 0. */
+  readonly touchedUntilMs: number
 }
 
 /** Later than every time, and the greatest that 48 bits hold. */
@@ -119,8 +142,10 @@ export interface Document {
   readonly names: readonly NameBlock[]
   /** Oldest first. */
   readonly cuts: readonly Cut[]
-  /** The latest one, and those that were joined with it. By rising ballot. */
+  /** The latest ones, and those that were joined with them. By rising ballot. */
   readonly updates: readonly ExactUpdate[]
+  /** Only a stored version has it, and only once a change has named an expiry or has replaced a touch. */
+  readonly expiry?: NamedExpiry | undefined
   readonly root: Field
 }
 
@@ -196,6 +221,12 @@ export function hasSeen(document: Document, { term, number }: ChangeDot, writer:
   return (
     number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.seenUpTo ?? 0)
   )
+}
+
+/** True if `other` has not seen this cell of `own`. */
+export function isUnseen(cell: Cell, own: Document, other: Document): boolean {
+  if (cell.term === ORIGIN) return own.origin !== other.origin
+  return !hasSeen(other, cell, termOf(own, cell.term)!.writer)
 }
 
 /** The list with one entry changed. */

@@ -387,6 +387,7 @@ export class Fields {
   differences(other: Fields): Set<string> {
     const [a, b] = [this.#stored, other.#stored]
     const names = new Set([...this.#edits.keys(), ...other.#edits.keys()])
+    if (a === b) return names
     const isComparable = agree(a.source.terms, b.source.terms)
     let [left, right] = [0, 0]
     while (left < a.length && right < b.length) {

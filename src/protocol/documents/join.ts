@@ -6,25 +6,22 @@
  *
  * So it is commutative, associative and idempotent. An increment that went into a total is still held (totals.ts).
  */
-import { limits } from '../../common/limits.js'
 import { joinCreators } from './deletes/deletes.js'
 import {
   type Cut,
   type Document,
-  type ExactUpdate,
-  hasSeen,
+  isUnseen,
   latestOf,
   type Put,
   pathTo,
   ROOT_PATH,
   type Term,
-  termOf,
   type Writer,
 } from './document.js'
-import { byDot, type Cell, type Field, type Fields, ORIGIN } from './fields.js'
+import { byDot, type Cell, type Field, type Fields } from './fields.js'
 import { joinCopies, joinNames } from './names.js'
-import { isMadeBy } from './replaces.js'
 import { Count, countsByWriter, isCount } from './totals.js'
+import { joinUpdates } from './updates/failed-updates.js'
 
 /** They must have the same origin, or one of them none. The result may hold several attempts of a change; see `withoutRepeats`. */
 export function joinDocuments(a: Document, b: Document): Document {
@@ -40,7 +37,8 @@ export function joinDocuments(a: Document, b: Document): Document {
     terms: union(a.terms, b.terms, joinTerms),
     names: joinNames(a, b),
     cuts,
-    updates: joinUpdates(a.updates, b.updates),
+    updates: joinUpdates(a, b),
+    expiry: undefined,
     root: new FieldJoin(a, b).field(a.root, b.root, ROOT_PATH),
   }
 }
@@ -78,12 +76,6 @@ function conditionalChanges(document: Document, ordinary: Writer): number {
     (sum, { id, node }) => (node === ordinary.id ? sum + latestOf(document, id) : sum),
     0,
   )
-}
-
-/** A repeat has raised the ballot of its update. */
-function joinUpdates(a: readonly ExactUpdate[], b: readonly ExactUpdate[]): ExactUpdate[] {
-  const all = [...a, ...b].sort((x, y) => x.ballot - y.ballot || x.term - y.term || x.number - y.number)
-  return all.filter((update, at) => !isMadeBy(update, all.slice(at + 1))).slice(-limits.documentUpdates)
 }
 
 function joinPuts(x: Put, y: Put): Put {
@@ -143,9 +135,4 @@ class FieldJoin {
       return count.join(new Count(this.#b, writer, path, theirs.get(writer)))
     })
   }
-}
-
-function isUnseen(cell: Cell, own: Document, other: Document): boolean {
-  if (cell.term === ORIGIN) return own.origin !== other.origin
-  return !hasSeen(other, cell, termOf(own, cell.term)!.writer)
 }

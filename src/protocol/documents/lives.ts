@@ -30,8 +30,7 @@ import {
 } from '../../kernel/index.js'
 import { isBallotActor } from '../updates/ballots.js'
 import { NEVER_MS } from './document.js'
-import { beginsLikeJsonObject, documentIn, hasRemains, isDocument } from './origins.js'
-import { newestOf } from './versions.js'
+import { beginsLikeJsonObject, documentIn, hasRemains, isDocument, newestOf } from './origins.js'
 
 /** Like those of atomic keys, it ends in a count that no node reaches. Pruning keeps it (crates/kernel/src/object/prune.rs). */
 const LIVES_ACTOR = Buffer.from('lifetime\xff\xff\xff\xff\xff\xff', 'latin1')
@@ -95,10 +94,23 @@ export function withNextLife(
 /** True if this version is of a document that existed at a clear's bound, and that no step with that bound has deleted. */
 export function hasLivedSince(boundMs: number, version: Sibling, clock: Uint8Array): boolean {
   const document = documentIn(version)
-  if (document === undefined || lifeIn(clockIn(clock)) > boundMs) return false
-  return [document.begunMs, ...document.puts.map(({ wallMs }) => wallMs)].some(
-    (ms) => ms > 0 && ms <= boundMs,
-  )
+  const life = lifeIn(clockIn(clock))
+  if (document === undefined || life > boundMs) return false
+  // A document also lists the puts of the lives before it.
+  const putsMs = document.puts.map(({ wallMs }) => wallMs).filter((ms) => ms > life)
+  return [document.begunMs, ...putsMs].some((ms) => ms > 0 && ms <= boundMs)
+}
+
+/** True if a version that was written at `sinceMs` or later has expired, or its life has ended in another way. */
+export function hasEndedSince(
+  sinceMs: number,
+  clock: Uint8Array,
+  siblings: readonly Sibling[],
+  nowMs: number,
+): boolean {
+  const hasExpired = ({ tombstone, wallMs, expiryMs = NEVER_MS }: Sibling) =>
+    !tombstone && expiryMs <= nowMs && wallMs >= sinceMs
+  return lifeIn(clockIn(clock)) >= sinceMs || siblings.some(hasExpired)
 }
 
 /** Other values have no lives, so their keys do not pay for the entry. */

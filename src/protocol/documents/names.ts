@@ -147,6 +147,22 @@ export function namesWhere({ names }: Document, isKept: (dot: ChangeDot) => bool
   }))
 }
 
+function nameIn({ term, from, names }: NameBlock, dot: ChangeDot): Uint8Array | undefined {
+  const at = (dot.number - from) * NAME_BYTES
+  return term === dot.term && at >= 0 && at < names.length ? names.subarray(at, at + NAME_BYTES) : undefined
+}
+
+/** The document with the name that `other` remembers for this change, or with its zeros. */
+export function withNameLike(document: Document, dot: ChangeDot, other: Document): Document {
+  const [own, theirs] = [document, other].map(({ names }) => names.find((block) => nameIn(block, dot)))
+  const name = theirs && nameIn(theirs, dot)
+  if (own === undefined || name === undefined || Buffer.compare(name, nameIn(own, dot)!) === 0)
+    return document
+  const block = { ...own, names: Uint8Array.from(own.names) }
+  nameIn(block, dot)!.set(name)
+  return { ...document, names: document.names.with(document.names.indexOf(own), block) }
+}
+
 /** For each dot of a change with several attempts: the dots of all, in order. Every node keeps the first. */
 function repeatedChanges(document: Document): Map<string, ChangeDot[]> {
   const firsts = new Map<number, ChangeDot>()

@@ -16,7 +16,7 @@ import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './doc
 import { decodeCarried, decodeDocument, originOf } from './encoding/format.js'
 import { joinDocuments } from './join.js'
 import { withoutRepeats } from './names.js'
-import { afterFailedUpdates } from './updates/failed-updates.js'
+import { afterFailedUpdates, keeperOfPuts } from './updates/failed-updates.js'
 
 /** The content type under which versions are stored. */
 export const DOCUMENT_TYPE = 'application/vnd.rotunda.document'
@@ -112,17 +112,24 @@ export function documentsAmong<Version extends Sibling>(siblings: readonly Versi
   const only = siblings.length === 1 && !siblings[0]!.tombstone ? documentIn(siblings[0]!) : undefined
   if (only !== undefined && (only.origin === 0 || !only.puts.some(({ isRemoved }) => isRemoved)))
     return [new Versions(siblings, [only])]
-  const all = siblings.flatMap((sibling) => {
+  const stored = siblings.flatMap((sibling) => {
     const document = documentIn(sibling)
     return document === undefined ? [] : [{ sibling, document }]
   })
+  const documents = stored.map(({ document }) => document)
+  const all = stored.map(({ sibling, document }) => {
+    const keeper = keeperOfPuts(document, documents)
+    // The document keeps the origin 0, so it has seen no field of the put, and removes none.
+    if (keeper === undefined) return { sibling, document, origin: document.origin }
+    return { sibling, document: { ...document, puts: keeper.puts }, origin: keeper.origin }
+  })
   const removed = new Set(all.flatMap(({ document }) => document.puts.flatMap(idIfRemoved)))
   const remains = all.flatMap(({ sibling, document }) => (sibling.tombstone ? [document] : []))
-  const versions = all.flatMap(({ sibling, document }) => {
+  const versions = all.flatMap(({ sibling, document, origin }) => {
     if (sibling.tombstone) return []
-    const isGone = document.origin !== 0 && document.puts.every(({ id }) => removed.has(id))
+    const isGone = origin !== 0 && document.puts.every(({ id }) => removed.has(id))
     const hasLost = all.some((other) => losesPutTo(document, other.document))
-    return [{ sibling, document, origin: isGone || hasLost ? 0 : document.origin }]
+    return [{ sibling, document, origin: isGone || hasLost ? 0 : origin }]
   })
   const begunFromPut = versions.filter(({ origin }) => origin !== 0)
   const putMs = Math.max(...begunFromPut.flatMap(({ document }) => document.puts.map(({ wallMs }) => wallMs)))
@@ -165,7 +172,12 @@ function withoutOrigin(document: Document): Document {
   if (document.origin === 0) return document
   const puts = document.puts.map(removedPut)
   try {
-    return { ...joinDocuments(document, { ...EMPTY_DOCUMENT, origin: document.origin }), origin: 0, puts }
+    return {
+      ...joinDocuments(document, { ...EMPTY_DOCUMENT, origin: document.origin }),
+      origin: 0,
+      puts,
+      expiry: document.expiry,
+    }
   } catch (error) {
     if (error instanceof KernelError) return document
     throw error
@@ -184,4 +196,10 @@ export function documentToRemove(siblings: readonly Sibling[]): Document {
   const joined = joinAll(siblings.flatMap((sibling) => documentIn(sibling) ?? []).map(withoutOrigin))
   const puts = siblings.filter((sibling) => !isDocument(sibling) && mayBeJsonObject(sibling)).map(putOf)
   return { ...joined, puts: [...joined.puts, ...puts.map(removedPut)].slice(-limits.documentPuts) }
+}
+
+/** The one written last, as `resolve: newest` chooses it. Siblings come sorted by dot. */
+export function newestOf<Version extends Sibling>(siblings: readonly Version[]): Version | undefined {
+  if (siblings.length === 0) return undefined
+  return siblings.reduce((newest, sibling) => (sibling.wallMs >= newest.wallMs ? sibling : newest))
 }

@@ -1,6 +1,10 @@
 /**
- * Gives the concurrent versions of a document one expiry, the latest. Each version expires by itself, so one that ended
- * early would take its changes out of a document that lives on. All of this is done by touches, so it merges like them.
+ * Gives the concurrent versions of a document one expiry, the latest that still holds (named-expiry.ts). Each version expires
+ * by itself, so one that ended early would take its changes out of a document that lives on. A put that has only kept its
+ * expiry follows touches and other puts likewise (replica/lineage.ts).
+ *
+ * A later expiry is stored, and merges like a touch. An earlier one cannot be, since a merge keeps the later of two. So
+ * readers, changes and the removal of expired values each work it out from the siblings.
  *
  * A version that has missed a delete is of an earlier life, and extends nothing. If the delete leaves nothing of it, it is
  * dropped: it would show again when the others have expired.
@@ -16,11 +20,15 @@ import {
   type Sibling,
   siblingCount,
   touchObject,
+  withExpiries,
+  withoutExpired,
   withSiblings,
 } from '../../kernel/index.js'
+import { extendedEnds, mayLackTouch, shortenedEnds } from '../replica/lineage.js'
 import { missedDeletes } from './deletes/missed-deletes.js'
 import { isTouch } from './deletes/tombstone.js'
-import { markOf } from './document.js'
+import { markOf, NEVER_MS } from './document.js'
+import { replacedEnds } from './named-expiry.js'
 import { documentIn, documentsAmong, isDocument } from './origins.js'
 
 /** Changes the row in the first `length` bytes in place, and returns its new length. */
@@ -33,7 +41,56 @@ export function shareExpiry(buffer: Uint8Array, length: number): number {
 
 /** The same bytes if there is nothing to share; else a copy that is no longer. */
 export function withSharedExpiry(stored: Uint8Array): Uint8Array {
-  if (siblingCount(stored) < 2 || earliestExpiryMs(stored) === 0) return stored
+  const isShared = hasSiblingsThatExpire(stored)
+  if (!isShared && !mayLackTouch(stored)) return stored
+  const object = withEnds(stored, extendedEnds(stored))
+  return isShared ? sharedByDocument(object) : object
+}
+
+/** The object as readers and changes take it, with the expiry that each version has by now. It must never be merged. */
+export function withTrueExpiry(stored: Uint8Array): Uint8Array {
+  const shared = withSharedExpiry(stored)
+  const shortened = withEarlierEnds(shared)
+  return shortened === shared ? shared : sharedByDocument(shortened)
+}
+
+/** The kernel's `withoutExpired`, which also takes the versions whose expiry a sibling has shortened. */
+export function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  const shortened = withEarlierEnds(object)
+  const left = withoutExpired(shortened, nowMs, newest)
+  if (shortened === object) return left
+  const kept = new Set(decodeObject(left).siblings.map(({ dot }) => markOf(dot)))
+  return withSiblings(object, ({ dot }) => kept.has(markOf(dot)))
+}
+
+function hasSiblingsThatExpire(object: Uint8Array): boolean {
+  return siblingCount(object) > 1 && earliestExpiryMs(object) > 0
+}
+
+function withEarlierEnds(object: Uint8Array): Uint8Array {
+  return hasSiblingsThatExpire(object)
+    ? withEnds(object, earlierEnds(object, decodeObject(object).siblings))
+    : object
+}
+
+/** By `markOf` the dots. */
+function earlierEnds(object: Uint8Array, siblings: readonly Sibling[]): Map<number, number> {
+  const [first, ...others] = siblings.filter(({ tombstone }) => !tombstone)
+  if (others.every(({ expiryMs }) => expiryMs === first!.expiryMs)) return new Map()
+  const ends = shortenedEnds(object)
+  for (const [mark, endMs] of replacedEnds(siblings, siblings.filter(isTouch))) ends.set(mark, endMs)
+  return ends
+}
+
+function withEnds(object: Uint8Array, ends: ReadonlyMap<number, number>): Uint8Array {
+  if (ends.size === 0) return object
+  return withExpiries(object, ({ dot }) => {
+    const endMs = ends.get(markOf(dot))
+    return endMs && (endMs === NEVER_MS ? LAST_TIME_MS : endMs)
+  })
+}
+
+function sharedByDocument(stored: Uint8Array): Uint8Array {
   const { siblings } = decodeObject(stored)
   if (!siblings.some(isDocument)) return stored
   const missed = missedDeletes(siblings)
@@ -52,7 +109,10 @@ export function withSharedExpiry(stored: Uint8Array): Uint8Array {
     stored,
   )
   const informed = values.filter((value) => !missed.some(({ old }) => old === value))
-  const ends = (informed.length > 0 ? informed : values).map(({ expiryMs }) => expiryMs ?? LAST_TIME_MS)
+  const earlier = earlierEnds(stored, siblings)
+  const ends = (informed.length > 0 ? informed : values).map(
+    ({ dot, expiryMs }) => earlier.get(markOf(dot)) ?? expiryMs ?? LAST_TIME_MS,
+  )
   // A version that had expired before the newest was written stays expired, since the document has started anew.
   // A touch cannot remove an expiry. Readers are shown none, as long as one version has none.
   return touchObject(object, newestMs, Math.max(...ends))
@@ -63,8 +123,8 @@ function livingAt(nowMs: number, values: readonly Sibling[]): Sibling[] {
 }
 
 /**
- * What a replica merges into its row in place of `incoming`. A touch of a JSON object that was put leaves no record, as plain values must
- * not pay for one. So where the touched put meets the first change that has replaced it, the document gets its expiry.
+ * What a replica merges into its row in place of `incoming`. A touch of a JSON object that was put leaves no tombstone, which would
+ * be a sibling. So where the touched put meets the first change that has replaced it, the document gets its expiry.
  */
 export function withTouchOfPut(row: Uint8Array, incoming: Uint8Array): Uint8Array {
   if (row.length === 0 || incoming.length === 0 || rowExpiryMs(row) === 0) return incoming

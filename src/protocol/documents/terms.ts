@@ -13,7 +13,7 @@
  * A node makes its conditional changes (deletes.ts) as a second writer, so that no total mixes them with ordinary ones.
  */
 import { type Document, hashOf, latestOf, type Term, termOf, updated, writerOf } from './document.js'
-import { mapCells } from './fields.js'
+import { type Cell, mapCells } from './fields.js'
 
 /** The latest terms of a writer are listed even without cells. A write that an older one left behind is dropped. */
 const KEPT_TERMS = 6
@@ -86,14 +86,16 @@ function termsOf({ terms }: Document, writer: number): Term[] {
   return terms.filter((term) => term.writer === writer).sort((a, b) => b.seen - a.seen || a.id - b.id)
 }
 
-/** Drops those of a writer's `old` terms that have no cells and no names. */
+/** Drops those of a writer's `old` terms that have no cells, ghosts, names or namings of the expiry. */
 function withoutUnused(document: Document, old: readonly Term[]): Document {
   if (old.length === 0) return document
-  const used = new Set(document.names.map(({ term }) => term))
-  const root = mapCells(document.root, (cells) => {
+  const used = new Set([...document.names, ...(document.expiry?.named ?? [])].map(({ term }) => term))
+  const noteTerms = (cells: readonly Cell[]) => {
     for (const { term } of cells) used.add(term)
     return cells
-  })
+  }
+  const root = mapCells(document.root, noteTerms)
+  for (const { trace } of document.updates) if (trace !== undefined) mapCells(trace, noteTerms)
   const gone = old.filter(({ id }) => !used.has(id))
   const writers = document.writers.map((writer) =>
     writer.id === gone[0]?.writer ? { ...writer, seenUpTo: Math.max(writer.seenUpTo, gone[0].seen) } : writer,

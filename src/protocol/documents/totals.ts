@@ -76,9 +76,7 @@ export function withTotals(document: Document, kept: number): Document {
     for (const counts of hasOld ? countsByWriter(document, cells).values() : []) {
       const old = counts.filter((cell) => cell.kind === CELL.TOTAL || isOld(cell))
       if (old.every(({ kind }) => kind === CELL.TOTAL)) continue
-      const total = { ...newCell(CELL.TOTAL, lastOf(old), sumOf(old)), first: firstOf(old) }
-      const gone = new Set(old)
-      cells = [...cells.filter((cell) => !gone.has(cell)), total].sort(byDot)
+      cells = withTotalOf(old, cells)
     }
     const edits: [string, Field][] = []
     for (const [name, inner] of field.fields.isEmpty ? [] : field.fields.counting()) {
@@ -89,6 +87,25 @@ export function withTotals(document: Document, kept: number): Document {
     return { cells, members: field.members, fields: field.fields.with(edits) }
   }
   return { ...document, unswept: 0, root: sweep(document.root) }
+}
+
+/** The cells with one total in place of these counts of one writer. */
+function withTotalOf(counts: readonly Cell[], cells: readonly Cell[]): Cell[] {
+  const total = { ...newCell(CELL.TOTAL, lastOf(counts), sumOf(counts)), first: firstOf(counts) }
+  const gone = new Set(counts)
+  return [...cells.filter((cell) => !gone.has(cell)), total].sort(byDot)
+}
+
+/** The cells with counts that a failed update had dropped. A total of later increments takes them in, as a sweep would have. */
+export function withCountsBack(document: Document, own: readonly Cell[], back: readonly Cell[]): Cell[] {
+  let cells = [...own, ...back].sort(byDot)
+  for (const counts of back.length > 0 ? countsByWriter(document, cells).values() : []) {
+    const end = Math.max(0, ...counts.map(({ kind, number }) => (kind === CELL.TOTAL ? number : 0)))
+    const isOld = (cell: Cell) => cell.number < end && mayBeInTotal(document, cell)
+    const old = counts.filter((cell) => cell.kind === CELL.TOTAL || isOld(cell))
+    if (old.length > 1) cells = withTotalOf(old, cells)
+  }
+  return cells
 }
 
 /**

@@ -3,13 +3,21 @@
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { isRemoval } from '../../common/values/removals.js'
-import type { Sibling } from '../../kernel/index.js'
-import { differ, OPERATION_REUSED, rememberedContent } from '../coordinator/chosen-names.js'
+import { objectClock, type Sibling } from '../../kernel/index.js'
+import {
+  differ,
+  isByClient,
+  isSameRun,
+  OPERATION_REUSED,
+  rememberedContent,
+} from '../coordinator/chosen-names.js'
 import { hasRetryMark, REPEAT_TOO_LATE } from '../coordinator/retry-marks.js'
+import { NONE_COUNTED, type Rewrite } from '../updates/fate.js'
 import { removesAnything } from './change.js'
 import { versionsToPurge } from './deletes/hidden-values.js'
 import { isTouch } from './deletes/tombstone.js'
 import type { Document } from './document.js'
+import { hasEndedSince } from './lives.js'
 import { hasNameBefore, knowsName, mayHaveForgotten, nameOf } from './names.js'
 import type { ChangeOrder } from './order.js'
 import { hasRemains, isDocument } from './origins.js'
@@ -21,8 +29,8 @@ export type Verdict =
   | Failure
   /** It is part of the document already. */
   | 'repeat'
-  /** The same for an exact update. A ballot may have passed over it since, so the document is written under this one. */
-  | 'rewrite'
+  /** Of an exact update that is not applied now: what it is told once the document is written under this ballot. */
+  | Rewrite
   /** It succeeds unwritten. */
   | 'no-effect'
   | 'apply'
@@ -53,16 +61,21 @@ export interface Draft {
 
 export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): Verdict {
   const { change, operation, readContext } = order
-  if (grounds.applied.includes(order)) return ofRepeat(grounds)
-  const content = rememberedContent(grounds.object, order)
-  if (content !== undefined) return differ(content, order.content) ? OPERATION_REUSED : ofRepeat(grounds)
-  if (isTooLate(order, grounds)) return REPEAT_TOO_LATE
-  if (operation.length > 0 && knowsName(draft.document, nameOf(operation))) return ofRepeat(grounds)
+  if (grounds.applied.includes(order)) return ofRepeat(order, grounds, draft)
+  const remembered = rememberedContent(grounds.object, order)
+  if (remembered !== undefined) return isOtherWrite(order, remembered, grounds) ? OPERATION_REUSED : 'repeat'
+  if (operation.length > 0 && knowsName(draft.document, nameOf(operation)))
+    return ofRepeat(order, grounds, draft)
+  if (mayHaveLostName(order, grounds)) return REPEAT_TOO_LATE
+  // A retry has been answered, so this attempt is late, or that one was dropped. Either way its client may have gone on.
+  if (grounds.object.length > 0 && hasRetryMark(grounds.object, attemptName(order, grounds.isExact)))
+    return (grounds.isExact && asUncounted(order, grounds, draft)) || REPEAT_TOO_LATE
   if (order.mustExist && !grounds.exists && !draft.isChanged)
     return grounds.unread ?? (grounds.isInformed ? NO_DOCUMENT : MAYBE_ELSEWHERE)
   if (order.purges && versionsToPurge([...grounds.versions, ...grounds.tombstones]).length === 0)
     return 'no-effect'
   const unmet = unmetCondition(order, grounds, draft)
+  if (unmet === STALE_READ && grounds.isExact) return asUncounted(order, grounds, draft) ?? unmet
   if (unmet !== undefined) return unmet
   if (readContext === undefined && isGoneSinceRead(change, grounds))
     return losesNothing(order, grounds.nowMs) ? 'no-effect' : GONE_SINCE_READ
@@ -72,13 +85,43 @@ export function verdictOf(order: ChangeOrder, grounds: Grounds, draft: Draft): V
   return isMissing && isRemoval(change) && !mayExtend ? 'no-effect' : 'apply'
 }
 
+/** An update may have run again, so only its client's digest tells its runs apart. */
+function isOtherWrite({ change, content }: ChangeOrder, remembered: number, { isExact }: Grounds): boolean {
+  if (change.update !== undefined && isByClient(content)) return !isSameRun(remembered, content)
+  return !isExact && differ(remembered, content)
+}
+
+/** For an order whose name the document has. */
+function ofRepeat(order: ChangeOrder, grounds: Grounds, draft: Draft): Verdict {
+  if (!grounds.isExact) return 'repeat'
+  const run = runName(order)
+  const isOwn = run === undefined || knowsName(draft.document, nameOf(run))
+  return mayRewrite(grounds, draft) ? { refusal: isOwn ? undefined : OPERATION_REUSED } : STALE_READ
+}
+
+/** For an exact update whose name the document would have, and has not. Only a repeat needs to know that for sure. */
+function asUncounted({ ageMs, operation }: ChangeOrder, grounds: Grounds, draft: Draft): Rewrite | undefined {
+  return ageMs !== undefined && operation.length > 0 && mayRewrite(grounds, draft)
+    ? { refusal: NONE_COUNTED }
+    : undefined
+}
+
 /** A rewrite must hold all values of the key. A failed update that it drops may have replaced any of them. */
-function ofRepeat({ isExact, exists, isNew, siblings, versions }: Grounds): Verdict {
-  if (!isExact) return 'repeat'
+function mayRewrite({ exists, isNew, siblings, versions }: Grounds, { isChanged }: Draft): boolean {
   const holdsAll = isNew
     ? siblings.length === 1
     : siblings.every((one) => one.tombstone || versions.includes(one))
-  return exists && holdsAll ? 'rewrite' : STALE_READ
+  return isChanged || (exists && holdsAll && versions.every(isDocument))
+}
+
+/** The second name of an exact update that comes with its client's digest: that of this run. */
+export function runName({ operation, content }: ChangeOrder): Uint8Array | undefined {
+  return isByClient(content) ? Buffer.concat([operation, Buffer.from(` ${content}`)]) : undefined
+}
+
+/** What the mark of a retry names. The next run of an exact update may have the same operation, and must not meet it. */
+export function attemptName({ operation, content, change }: ChangeOrder, isExact: boolean): Uint8Array {
+  return isExact ? Buffer.concat([operation, Buffer.from(` ${content} ${change.update?.digest}`)]) : operation
 }
 
 function unmetCondition(
@@ -92,15 +135,21 @@ function unmetCondition(
   return refusal ?? (digest === undefined || draft.isAsRead({ digest, seen }) ? undefined : STALE_READ)
 }
 
-/** True for an attempt of a change that may be part of the document, or deleted, although its name is not there. */
-function isTooLate(
-  { ageMs, wallMs, operation }: ChangeOrder,
-  { object, document, versions, siblings, keptNames }: Grounds,
-): boolean {
-  const isOvertaken = object.length > 0 && hasRetryMark(object, operation)
-  if ((ageMs === undefined && !isOvertaken) || knowsName(document, nameOf(operation))) return false
-  if (isOvertaken || ageMs === undefined) return true
+/** True for the retry of a change that may be part of the document, or deleted, although its name is not there. */
+function mayHaveLostName({ ageMs, wallMs, change, readContext }: ChangeOrder, grounds: Grounds): boolean {
+  if (ageMs === undefined) return false
+  const { object, document, versions, siblings, keptNames } = grounds
   const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
+  // It has read no document, and the one that it created may have been deleted and collected by now.
+  if (grounds.isExact && ageMs >= limits.gcAfterMs && (readContext ?? change.update?.seen) === undefined)
+    return true
+  // An update must not take an expired document, or its successor, for proof that it has not counted.
+  if (
+    grounds.isExact &&
+    object.length > 0 &&
+    hasEndedSince(sinceMs, objectClock(object), siblings, grounds.nowMs)
+  )
+    return true
   if (mayHaveForgotten(document, sinceMs, keptNames)) return true
   // A delete may drop names too. The repeat would bring back what it removed.
   const isDelete = (sibling: Sibling) => sibling.tombstone && (!isTouch(sibling) || hasRemains(sibling))

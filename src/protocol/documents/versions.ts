@@ -18,6 +18,7 @@ import {
   visibleObject,
   withSiblings,
 } from '../../kernel/index.js'
+import { withoutDeletedUpdates } from '../updates/blind-deletes.js'
 import { withExpiredAsRemains } from './deletes/missed-deletes.js'
 import { markOf } from './document.js'
 import {
@@ -27,9 +28,10 @@ import {
   documentsAmong,
   hasRemains,
   isDocument,
+  newestOf,
   type Versions,
 } from './origins.js'
-import { withSharedExpiry } from './shared-expiry.js'
+import { withTrueExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
 import { seenText } from './updates/update.js'
 
@@ -51,12 +53,6 @@ export function documentAttributes(replaced: Content | undefined): Uint8Array {
   return isDocument(replaced)
     ? replaced.attributes
     : typed(DOCUMENT_TYPE, decodeAttributes(replaced.attributes).meta)
-}
-
-/** The one written last, as `resolve: newest` chooses it. Siblings come sorted by dot. */
-export function newestOf<Version extends Sibling>(siblings: readonly Version[]): Version | undefined {
-  if (siblings.length === 0) return undefined
-  return siblings.reduce((newest, sibling) => (sibling.wallMs >= newest.wallMs ? sibling : newest))
 }
 
 /** A document lives as long as any of its versions. Undefined: for ever. */
@@ -126,11 +122,11 @@ export function showsConflict(object: Uint8Array): boolean {
 
 /**
  * The kernel's `visibleObject`, except for documents: their versions expire together, `newest` keeps them all, and a
- * document of which a delete has left nothing is hidden.
+ * document of which a delete has left nothing is hidden. So is an update that a blind delete has ended.
  */
 export function visibleVersions(stored: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
-  if (siblingCount(stored) < 2) return visibleObject(stored, nowMs, false)
-  const object = withExpiredAsRemains(withSharedExpiry(stored), nowMs)
+  if (siblingCount(stored) < 2) return visibleObject(withTrueExpiry(stored), nowMs, false)
+  const object = withExpiredAsRemains(withTrueExpiry(withoutDeletedUpdates(stored)), nowMs)
   const visible = visibleObject(object, nowMs, newest)
   const chosen = decodeObject(visible).siblings.find(isDocument)
   if (chosen === undefined) return visible

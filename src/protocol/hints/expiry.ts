@@ -18,15 +18,16 @@ import {
   liveCount,
   objectClock,
   siblingCount,
-  withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry, GcKey, Removal } from '../../wire/tombstone-gc.js'
+import { withoutEnded } from '../documents/shared-expiry.js'
+import { hasLaterTouch } from '../replica/lineage.js'
 
 const NOTHING = new Uint8Array(0)
 
 /** What members need to know of an owner's object to judge their hints. */
 export function removalOf(object: Uint8Array, { expiryMs, newest }: Expiry): Removal {
-  const left = withoutExpired(object, expiryMs, newest)
+  const left = withoutEnded(object, expiryMs, newest)
   if (left.length > limits.inlineObjectBytes && liveCount(left) > 0) return { left: NOTHING, versions: [] }
   const kept =
     siblingCount(left) === 0 ? undefined : new Set(decodeObject(left).siblings.map(({ dot }) => nameOf(dot)))
@@ -43,7 +44,8 @@ export function removalOf(object: Uint8Array, { expiryMs, newest }: Expiry): Rem
 export function hintAgrees(hinted: Uint8Array, { digest, removal }: GcKey): boolean {
   if (removal === undefined) return false
   if (removal.left.length === 0) return Buffer.compare(digestOf(hinted), digest) === 0
-  if (coversContext(removal.left, objectClock(hinted)) !== 1) return false
+  if (coversContext(removal.left, objectClock(hinted)) !== 1 || hasLaterTouch(hinted, removal.left))
+    return false
   const ends = new Map(removal.versions.map(({ dot, expiryMs }) => [nameOf(dot), expiryMs]))
   const isTouched = (dot: Dot, expiryMs: number) => expiryMs > (ends.get(nameOf(dot)) ?? expiryMs)
   return !decodeObject(hinted).siblings.some(({ dot, expiryMs = 0 }) => isTouched(dot, expiryMs))

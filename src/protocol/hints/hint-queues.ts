@@ -23,9 +23,9 @@ import {
   mergeRow,
   rowActor,
   rowObject,
-  withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
+import { withoutEnded } from '../documents/shared-expiry.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 import type { ActorSource } from '../replica/actor-source.js'
 import { writeFor } from '../replica/derived-write.js'
@@ -39,6 +39,8 @@ export interface HintWrite {
   readonly write: WriteFields
   readonly context: Uint8Array
   readonly targets: readonly string[]
+  /** See `KeyWrite.basis`. */
+  readonly basis?: HintKeep | undefined
 }
 
 export interface HintKeep {
@@ -266,7 +268,7 @@ export class HintQueues extends QueuesByKey<HintQueue, HintOperation, HintEffect
       return this.changed(queue, operation)
     }
     if (row.length === 0) return this.unchanged(queue, operation, out)
-    const object = left.length > 0 ? left : withoutExpired(rowObject(row), expiry.expiryMs, expiry.newest)
+    const object = left.length > 0 ? left : withoutEnded(rowObject(row), expiry.expiryMs, expiry.newest)
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
     if (length <= 0) return this.unchanged(queue, operation, out)

@@ -3,6 +3,7 @@
  * Each is an entry of a gossiped register of their own, so concurrent creations all hold. The last create or drop of one wins.
  */
 import { latin1 } from '../../common/encoding/bytes.js'
+import { MAX_INDEX_FIELDS, splitFields } from '../../common/index-fields.js'
 import { limits } from '../../common/limits.js'
 import type { IndexDefinitionJson } from '../../common/status/cluster-json.js'
 import { bucketNameJson } from '../atomic/key-space.js'
@@ -11,6 +12,7 @@ import { type Entry, RegisterFormat } from '../membership/register.js'
 export interface IndexDefinition {
   /** The stored name. */
   readonly bucket: Uint8Array
+  /** One field or several, as common/index-fields.ts spells them. */
   readonly field: string
   /** It sorts by the keys' groups first. */
   readonly grouped?: boolean | undefined
@@ -19,10 +21,12 @@ export interface IndexDefinition {
 export const CREATED = Uint8Array.of(1)
 /** 0.5.0 takes this for a drop, so it keeps and gossips the entry, and builds nothing. */
 export const CREATED_GROUPED = Uint8Array.of(2)
+/** Of several fields, grouped or not. 0.11.0 takes it for a drop. */
+export const CREATED_TUPLES = Uint8Array.of(3)
 export const DROPPED = Uint8Array.of(0)
 
 export function isCreated({ value }: Entry): boolean {
-  return value[0] === CREATED[0] || value[0] === CREATED_GROUPED[0]
+  return value[0] === CREATED[0] || value[0] === CREATED_GROUPED[0] || value[0] === CREATED_TUPLES[0]
 }
 
 export const INDEX_REGISTER = new RegisterFormat({
@@ -55,10 +59,18 @@ export function definitionJson({ bucket, field, grouped }: IndexDefinition): Ind
   return { ...bucketNameJson(bucket), field, ...(grouped && { grouped }) }
 }
 
-export const FIELD_RULE = `names joined by dots, such as address.city, with at most ${limits.indexFieldBytes} bytes and no control characters`
+export const FIELD_RULE = `names joined by dots, such as address.city, or 2 to ${MAX_INDEX_FIELDS} different such fields as .city,.status, with at most ${limits.indexFieldBytes} bytes and no control characters`
+
+export function hasSeveralFields({ field }: Pick<IndexDefinition, 'field'>): boolean {
+  return field[0] === '.'
+}
 
 /** Commands and the doctor print fields, so they have no control characters. */
 export function isValidField(field: string): boolean {
   const isText = field.isWellFormed() && !/\p{Cc}/u.test(field)
-  return isText && Buffer.byteLength(field) <= limits.indexFieldBytes && !field.split('.').includes('')
+  const fields = splitFields(field)
+  const isListed =
+    fields.length > 1 && fields.length <= MAX_INDEX_FIELDS && new Set(fields).size === fields.length
+  if (!isText || Buffer.byteLength(field) > limits.indexFieldBytes) return false
+  return (isListed || !hasSeveralFields({ field })) && fields.every((one) => !one.split('.').includes(''))
 }

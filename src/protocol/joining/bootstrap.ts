@@ -37,6 +37,7 @@
  */
 
 import { limits } from '../../common/limits.js'
+import { normalizeAddress } from '../../common/network/core-address.js'
 import type { BootstrapMessage } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from '../membership/state.js'
 
@@ -376,10 +377,6 @@ interface Candidate {
 
 function isBefore(a: Candidate, b: Candidate): boolean {
   return a.place === b.place ? a.id < b.id : a.place < b.place
-}
-
-function normalizeAddress(address: string): string {
-  return address.toLowerCase().replace(/^localhost:/, '127.0.0.1:')
 }
 
 function titleOf({ name, peerAddress }: Newcomer): string {

@@ -118,7 +118,7 @@ function groupedBy(
   const groups = new Map<string, Hello[]>()
   for (const hello of all) {
     const title = titleOf(hello)
-    if (title !== undefined) groups.set(title, [...(groups.get(title) ?? []), hello])
+    if (title !== undefined) groups.getOrInsert(title, []).push(hello)
   }
   return groups
 }

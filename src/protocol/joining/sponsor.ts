@@ -13,7 +13,8 @@
  *
  * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
- * other owners. A node that replaces a dead member gets a new identity (replacement.ts).
+ * other owners. It must be on the member's host, or have asked for the place (`mayTakePlace`). A node that replaces
+ * a dead member under another name gets a new identity (replacement.ts).
  */
 
 import { isCoreName } from '../../common/core-names.js'
@@ -31,6 +32,7 @@ import {
   findReplaceable,
   isInPlace,
   MOVING,
+  mayTakePlace,
   memberWithSameName,
   withReplacement,
 } from '../membership/replacement.js'
@@ -149,17 +151,19 @@ export class Sponsor {
     } else {
       const attempt = { from, request, present, view, nowMs }
       const old = memberWithSameName(request, present, (id) => id === this.#membership.self || view.isUp(id))
+      const other = request.place?.of === request.name ? undefined : request.place
       if (old?.incarnation === request.incarnation) {
-        // A retry: the first answer was lost.
+        // A retry: the first answer was lost. A node that has started again since then is past the admitted boot.
+        const bootBase = Math.max(0, old.boot - request.boot)
         out.push({
           kind: 'tell',
           to: from,
-          message: acceptance(request, old.id, old.boot - request.boot, this.#membership.encoded),
+          message: acceptance(request, old.id, bootBase, this.#membership.encoded),
         })
-      } else if (old === undefined && request.place !== undefined) this.#replace(attempt, request.place, out)
+      } else if (old === undefined && other !== undefined) this.#replace(attempt, other, out)
       else if (old === undefined && isCoreName(request.name)) this.#declineUnknownCore(from, request, out)
       else if (old === undefined) this.#admit(attempt, out)
-      else if (request.place !== undefined && !isInPlace(state, old, request.place))
+      else if (other !== undefined && !isInPlace(state, old, other))
         decline(out, from, request, 'refused', sameNameText(request.name))
       else this.#readmit(attempt, old, out)
     }
@@ -295,6 +299,11 @@ export class Sponsor {
     // Another sponsor has admitted this very process. A second admission would raise its boot count again, and it
     // would be mistaken for an old copy.
     if (latest.incarnation === request.incarnation) return decline(out, from, request, 'later', IN_ALREADY)
+    if (!mayTakePlace(this.#membership.latest, latest, request)) {
+      // A worker's member may have moved, which gossip will tell.
+      const verdict = isCoreName(request.name) ? 'later' : 'refused'
+      return decline(out, from, request, verdict, elsewhereText(latest))
+    }
     this.#begin('return', attempt, latest, others, out)
   }
 
@@ -308,12 +317,12 @@ export class Sponsor {
     const turnout = turnoutOf(state, [self, ...others.map(({ id }) => id)])
     const command = `replace ${place.of} ${request.name}`
     if (turnout.got < turnout.needed)
-      return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
+      return decline(out, from, request, 'later', noMajorityText(turnout, old.name, `${command} --force`))
     const { lost } = forecastLoss(state, [old.id], view.isUp)
     const loss = { partitions: lost, of: this.#membership.ring.partitions, atRisk: 0, atRiskOn: [] }
     if (lost > 0) return decline(out, from, request, 'later', lastCopyText(old.name, loss, command))
     if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
-      const reason = majorityLossText(this.#membership, [old.id], old.name, command)
+      const reason = majorityLossText(this.#membership, [old.id], old.name, `${command} --force`)
       return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
     }
     this.#begin('place', attempt, old, others, out)
@@ -428,8 +437,12 @@ function nameTakenText(name: string): string {
   return `A member named ${name} is alive; names are unique in a cluster.`
 }
 
+function elsewhereText({ name, peerAddress }: MemberFacts): string {
+  return `The member ${name} is at ${peerAddress}, and no other host takes its place unasked. If that one is gone for good, add --replace ${name} to "rotunda join" or, once, to "rotunda start". Otherwise choose another --name.`
+}
+
 function sameNameText(name: string): string {
-  return `A member named ${name} is there already: a replacement has a name of its own. A machine that lost its disk comes back under its old name, without --replace.`
+  return `A member named ${name} is there already: a replacement has a name of its own, or that of the member that it replaces.`
 }
 
 /** `before`: its earlier facts, if it returns or takes a reserved place. */

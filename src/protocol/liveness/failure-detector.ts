@@ -7,9 +7,9 @@
  *
  *     phi = −log10 P(an answer takes longer than this)        phi ≥ 8: suspected
  *
- *     asked            still silent: probes             phi ≥ 8              an answer
+ *     asked            no answer yet: probes            phi ≥ 8              an answer
  *     ──┬───────────────┬───┬───┬───────────────────────┬──────────────────────┬──────
- *       up                                              suspected              up
+ *       up                  silent                      suspected              up
  *
  * There are three corrections. A normal pause (garbage collection, a sync) is subtracted first. Time in which this
  * node itself was paused does not count. And samples are capped, so that one long outage does not delay the detection
@@ -17,6 +17,9 @@
  *
  * New requests do not wait for a suspected peer. Suspicion is local, and the first answer ends it. A peer without a
  * connection is `down`, which is not decided here.
+ *
+ * A peer is *silent* much sooner, once a probe is late too. A pause may be the cause, so it still gets every message
+ * and fails no request. But what can safely be done without it no longer waits for it.
  */
 
 /** A probability of 1e-8: at one silence a second, one false alarm in three years. */
@@ -31,6 +34,9 @@ const DOUBT_MS = 100
 /** The probe interval for a silent or suspected peer, before jitter. */
 const PROBE_MS = 200
 
+/** A peer is silent once its probe is late by this much. */
+const SILENT_MS = 100
+
 /** No request counts as late sooner than this. */
 const MIN_LATE_MS = 50
 
@@ -43,6 +49,8 @@ export class FailureDetector {
   /** When the wait for the next answer was first noticed. */
   #waitingSinceMs = NEVER
   #probeSentMs = NEVER
+  /** For how long this node has run since the last answer, while a probe was open. */
+  #probedForMs = 0
   #roundTripMs = 0
   #roundTripBeforeMs = Number.POSITIVE_INFINITY
   #nextIdleProbeMs: number
@@ -58,6 +66,11 @@ export class FailureDetector {
 
   get suspected(): boolean {
     return this.#suspected
+  }
+
+  /** As of the last check. */
+  get isSilent(): boolean {
+    return this.#probedForMs > 0 && this.#probedForMs >= this.baseRoundTripMs + this.lateAfterMs + SILENT_MS
   }
 
   /** How long the answer to the last probe took, in ms; 0 before the first. */
@@ -80,6 +93,7 @@ export class FailureDetector {
     if (this.#waitingSinceMs !== NEVER) this.#latency.took(nowMs - this.#waitingSinceMs)
     this.#waitingSinceMs = NEVER
     this.#asked = false
+    this.#probedForMs = 0
     const returns = this.#suspected
     this.#suspected = false
     return returns
@@ -95,8 +109,10 @@ export class FailureDetector {
     this.#probeSentMs = NEVER
   }
 
-  /** Call often. True when the peer has become suspected just now. */
-  check(nowMs: number): boolean {
+  /** Call often. `lateMs`: by how much this call is late. True when the peer has become suspected just now. */
+  check(nowMs: number, lateMs = 0): boolean {
+    if (this.#probeSentMs !== NEVER && this.#waitingSinceMs !== NEVER)
+      this.#probedForMs += Math.max(0, nowMs - this.#checkedMs - lateMs)
     this.#discountOwnPause(nowMs)
     if (!this.#asked) return false
     if (this.#waitingSinceMs === NEVER) this.#waitingSinceMs = nowMs

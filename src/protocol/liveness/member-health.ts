@@ -93,6 +93,11 @@ export class MemberHealth {
     return this.isSick(member) && this.#areOthersCalm(this.of(member))
   }
 
+  /** True if it is avoided, and no other member is avoided or slow. Where all are slow, each is avoided now and then. */
+  isLateAlone(member: string): boolean {
+    return this.#avoided.length === 1 && this.isAvoided(member) && this.#areOthersCalm(this.of(member))
+  }
+
   #areOthersCalm({ delayMs }: MemberStanding): boolean {
     return this.#peak.delayMs < Math.max(CALM_MS, CALM_PART * delayMs)
   }

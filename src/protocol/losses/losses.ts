@@ -47,8 +47,7 @@ export function partitionsWithoutCopy(state: ClusterState): ReadonlyMap<string, 
     if (!copies.every((id) => gone.has(id))) continue
     const last = latestFirst.find((member) => copies.some((id) => hostOf(state, id) === member))
     if (last === undefined) continue
-    if (!found.has(last)) found.set(last, [])
-    found.get(last)!.push(partition)
+    found.getOrInsert(last, []).push(partition)
   }
   return found
 }

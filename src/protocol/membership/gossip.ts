@@ -229,11 +229,7 @@ const SUMMARIES = new WeakMap<ClusterState, StateSummary>()
 
 /** Computed once per state, and only when gossip finds a difference. */
 export function summaryOf(state: ClusterState): StateSummary {
-  const known = SUMMARIES.get(state)
-  if (known !== undefined) return known
-  const sums = new StateSummary(state)
-  SUMMARIES.set(state, sums)
-  return sums
+  return SUMMARIES.getOrInsertComputed(state, () => new StateSummary(state))
 }
 
 export function encodeSummary({ words, moves }: Summary): Uint8Array {

@@ -38,11 +38,7 @@ class StringTable {
   }
 
   of(text: string): number {
-    const known = this.#numbers.get(text)
-    if (known !== undefined) return known
-    this.#numbers.set(text, this.all.length)
-    this.all.push(text)
-    return this.all.length - 1
+    return this.#numbers.getOrInsertComputed(text, () => this.all.push(text) - 1)
   }
 
   known(text: string): number | undefined {
@@ -112,9 +108,7 @@ const encodings = new WeakMap<Moves, Uint8Array>()
 
 /** `Moves` is immutable, so one encoding serves the disk, gossip and comparisons. */
 export function encodeMoves(writer: ByteWriter, moves: Moves): void {
-  const known = encodings.get(moves) ?? encoded(moves)
-  encodings.set(moves, known)
-  writer.raw(known)
+  writer.raw(encodings.getOrInsertComputed(moves, encoded))
 }
 
 function encoded(moves: Moves): Uint8Array {
@@ -137,21 +131,21 @@ const transferredLists = new WeakMap<TransferRecord['transferred'], Lists>()
 type Lists = ReadonlyMap<string, readonly string[]>
 
 function listsOfCurrent(current: readonly CurrentOwners[]): Lists {
-  const known = currentLists.get(current) ?? new Map(current.map(({ list }) => [listText(list), list]))
-  currentLists.set(current, known)
-  return known
+  return currentLists.getOrInsertComputed(
+    current,
+    () => new Map(current.map(({ list }) => [listText(list), list])),
+  )
 }
 
 function listsOfTransferred(transferred: TransferRecord['transferred']): Lists {
-  const known = transferredLists.get(transferred)
-  if (known !== undefined) return known
-  const lists = new Map<string, readonly string[]>()
-  for (const partition of ascending(transferred.keys(), transferred.size)) {
-    const list = transferred.get(partition)!
-    lists.set(listText(list), list)
-  }
-  transferredLists.set(transferred, lists)
-  return lists
+  return transferredLists.getOrInsertComputed(transferred, () => {
+    const lists = new Map<string, readonly string[]>()
+    for (const partition of ascending(transferred.keys(), transferred.size)) {
+      const list = transferred.get(partition)!
+      lists.set(listText(list), list)
+    }
+    return lists
+  })
 }
 
 function dictionaryOf(moves: Moves): Dictionary {

@@ -77,11 +77,7 @@ const texts = new WeakMap<readonly string[], string>()
 
 /** A list as a string, for map keys and comparisons. */
 export function listText(list: readonly string[]): string {
-  const known = texts.get(list)
-  if (known !== undefined) return known
-  const text = list.join()
-  texts.set(list, text)
-  return text
+  return texts.getOrInsertComputed(list, () => list.join())
 }
 
 export function sameList(a: readonly string[], b: readonly string[]): boolean {
@@ -340,13 +336,9 @@ const pendingByRecord = new WeakMap<TransferRecord, Map<string, PendingOwners>>(
 
 /** Most partitions share their lists, so each object is made only once. */
 function internPending(record: TransferRecord, list: readonly string[]): PendingOwners {
-  const known = pendingByRecord.get(record) ?? new Map<string, PendingOwners>()
-  pendingByRecord.set(record, known)
-  const text = listText(list)
+  const known = pendingByRecord.getOrInsertComputed(record, () => new Map())
   const { level, table, gone } = record
-  const candidate = known.get(text) ?? { level, table, gone, list }
-  known.set(text, candidate)
-  return candidate
+  return known.getOrInsert(listText(list), { level, table, gone, list })
 }
 
 /** The partition's pending lists that have a record and a level higher than `above`. */

@@ -30,12 +30,12 @@ export function turnoutOf(state: ClusterState, voters: readonly string[]): Turno
   return { got: voting.size, needed: Math.floor(members.size / 2) + 1, members: members.size }
 }
 
-/** `command`: the arguments of `rotunda` that make the change. */
+/** `command`: the arguments of `rotunda` that force the change. */
 export function noMajorityText({ got, needed, members }: Turnout, member: string, command: string): string {
   return (
     `It takes a majority, ${needed} of ${members} members, to remove or replace one, and only ${got} took part; nothing was changed. ` +
     'The others may be serving clients behind a network fault, and writes that only they hold would be lost. ' +
-    `Check the network first. Only if you have seen that the machine of ${member} is gone for good: rotunda ${command} --force`
+    `Check the network first. Only if you have seen that the machine of ${member} is gone for good: rotunda ${command}`
   )
 }
 

@@ -7,6 +7,7 @@
  * Names are normally unique. But both sides of a network partition may admit the same name: two hosts, or one that
  * lost its disk in between. Two members then share the name until one leaves or is dropped (`staleReservation`).
  */
+import { normalizeAddress, primaryAddress } from '../../common/network/core-address.js'
 import type { JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import type { Membership } from './membership.js'
 import type { Ring } from './ring.js'
@@ -76,6 +77,22 @@ export function isInPlace(state: ClusterState, member: MemberFacts, { of }: Repl
   })
 }
 
+/**
+ * True if an empty directory may take the place of the member with its name: on that member's host, or if an operator
+ * has asked for it. Any other may be a machine that was replaced, or a clone that retries until the member reboots.
+ */
+export function mayTakePlace(state: ClusterState, member: MemberFacts, request: JoinRequest): boolean {
+  if (isAwaited(member) || request.place?.of === member.name) return true
+  // A worker also follows its member's first process.
+  const known = [member, factsOf(state, hostOf(state, member.id)) ?? member]
+  return known.some(({ peerAddress }) => machineOf(peerAddress) === machineOf(request.peerAddress))
+}
+
+/** The port does not count, since a node may get another one with each start. */
+function machineOf(peerAddress: string): string {
+  return normalizeAddress(primaryAddress(peerAddress)).replace(/:\d+$/, '')
+}
+
 /** The state after `newcomer` has replaced `old`. */
 export function withReplacement(
   state: ClusterState,
@@ -141,7 +158,7 @@ export function removalMessage(state: ClusterState, id: string): string {
   const by = successorOf(state, id)
   const name = by === undefined ? undefined : (factsOf(state, by)?.name ?? by)
   const what = name === undefined ? 'was removed from the cluster' : `was replaced by ${name}`
-  return `This node ${what}, permanently. It serves nothing, and its data directory is left as it is; to use the machine again, start it with an empty one. Keep this one: it may hold writes that the cluster lacks. "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them into the cluster.`
+  return `This node ${what}, permanently. It serves nothing, and its data directory is left as it is; to use the machine again, run "rotunda join" on it, or start it with an empty one. Keep this one: it may hold writes that the cluster lacks. "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them into the cluster.`
 }
 
 export const MOVING = 'Partitions are still moving because of an earlier change.'

@@ -271,8 +271,7 @@ function movingOf(
   for (const partition of before === undefined ? lists.keys() : mayMove(moves.current, recorded, before)) {
     const list = lists[partition]!
     if (!recorded.has(partition) && sameNodes(moves.current[partition]!.list, list)) continue
-    const target = targets.get(list) ?? { level, table: name, gone, list }
-    targets.set(list, target)
+    const target = targets.getOrInsert(list, { level, table: name, gone, list })
     const found = listsOf(partition, moves, target)
     if (found.pending.length === 0) continue
     const known = before?.moving.get(partition)
@@ -312,9 +311,7 @@ class ListsCache {
     const { current, pending, complete } = lists
     const texts = [current, ...pending.map((candidate) => candidate.list)].map(listText)
     const name = `${complete} ${texts.join(' ')}`
-    const known = this.#known.get(name) ?? activeLists(lists)
-    this.#known.set(name, known)
-    return known
+    return this.#known.getOrInsertComputed(name, () => activeLists(lists))
   }
 
   /** The digest that requests carry. */
@@ -369,8 +366,7 @@ function digestOfHolders({ name }: Table, moving: Iterable<number>, lists: reado
   writer.text(name)
   for (const partition of moving) {
     const one = lists[partition]!
-    const text = texts.get(one) ?? [...one.holders].sort().join()
-    texts.set(one, text)
+    const text = texts.getOrInsertComputed(one, () => [...one.holders].sort().join())
     writer.u32(partition)
     writer.text(text)
   }

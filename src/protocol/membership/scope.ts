@@ -27,15 +27,14 @@ export function scopeOf(
   const { ring } = membership
   const group = placesByGroup(membership, range.bucket) ? groupOfRange(range) : undefined
   const partition = group && ring.partitionOf(makeRowKey(range.bucket, group))
-  const known = scopes.get(ring) ?? new Map<number | undefined, Scope>()
-  if (!known.has(partition)) {
+  const known = scopes.getOrInsertComputed(ring, () => new Map())
+  return known.getOrInsertComputed(partition, () => {
     const { members, owners } =
       partition === undefined
         ? ring
         : { members: ring.holders[partition]!, owners: [ring.owners[partition]!] }
-    scopes.set(ring, known.set(partition, { ring, partition, members, owners }))
-  }
-  return known.get(partition)!
+    return { ring, partition, members, owners }
+  })
 }
 
 export function isMoving({ ring, partition }: Scope): boolean {

@@ -7,6 +7,7 @@ import { digestOf } from '../../kernel/index.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
 import { usesGroups } from '../groups/layout.js'
+import { usesTransactions } from '../transactions/first-use.js'
 import { decodeChange, encodeChange, isPartitionCount, readId } from './change-codec.js'
 import type { Change } from './history.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
@@ -18,13 +19,15 @@ import { changeOrder, partitionsIn } from './state.js'
  * in the lowest format from 2 on that can hold it, so that equal states have equal bytes.
  *
  * Format 5 has the fields of 4, and marks a cluster that uses atomic keys. Earlier builds would prune their promises,
- * and cannot start on a directory that has it. Format 6 does the same for groups, whose rows they would not find.
+ * and cannot start on a directory that has it. Format 6 does the same for groups, whose rows they would not find,
+ * and format 7 for transactions, whose holds they would pass.
  */
-const VERSION = 6
+const VERSION = 7
 const WITH_MOVES = 3
 const WITH_SPEAKS = 4
 const WITH_ATOMIC_KEYS = 5
 const WITH_GROUPS = 6
+const WITH_TRANSACTIONS = 7
 const TEXT_BYTES = 1024
 const INCARNATION = /^[0-9a-f]{16}$/
 
@@ -32,11 +35,7 @@ const encodings = new WeakMap<ClusterState, Uint8Array>()
 
 /** The result is cached and shared. Do not modify it. */
 export function encodeState(state: ClusterState): Uint8Array {
-  const known = encodings.get(state)
-  if (known !== undefined) return known
-  const bytes = encoded(state)
-  encodings.set(state, bytes)
-  return bytes
+  return encodings.getOrInsertComputed(state, encoded)
 }
 
 function encoded(state: ClusterState): Uint8Array {
@@ -61,6 +60,7 @@ function encoded(state: ClusterState): Uint8Array {
 
 function versionOf(state: ClusterState): number {
   const { facts, moves, changes } = state
+  if (usesTransactions(state)) return WITH_TRANSACTIONS
   if (usesGroups(state)) return WITH_GROUPS
   if (usesAtomicKeys(state)) return WITH_ATOMIC_KEYS
   if (facts.some(({ speaks }) => speaks !== undefined)) return WITH_SPEAKS

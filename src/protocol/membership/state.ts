@@ -140,12 +140,11 @@ const idleMoves = new WeakMap<Table, Moves>()
 export function movesOf(state: ClusterState): Moves {
   if (state.moves !== undefined) return splitMoves(state.moves, partitionsIn(state.birth, state.changes))
   const table = tableOf(state.birth, state.changes)
-  const known = idleMoves.get(table)
-  if (known !== undefined) return known
-  const { level, lists } = table
-  const moves = { current: lists.map((list) => ({ level, list })), transfers: [], left: [] }
-  idleMoves.set(table, moves)
-  return moves
+  return idleMoves.getOrInsertComputed(table, ({ level, lists }) => ({
+    current: lists.map((list) => ({ level, list })),
+    transfers: [],
+    left: [],
+  }))
 }
 
 /** Omits moves that follow from the table, so that equivalent states have equal bytes. */
@@ -251,10 +250,7 @@ export function removedBy(act: Act): string | undefined {
 /** Caches a function of a state. States are immutable, and each tick of a node asks the same questions. */
 function cached<T extends object>(compute: (state: ClusterState) => T): (state: ClusterState) => T {
   const results = new WeakMap<ClusterState, T>()
-  return (state) => {
-    if (!results.has(state)) results.set(state, compute(state))
-    return results.get(state)!
-  }
+  return (state) => results.getOrInsertComputed(state, compute)
 }
 
 /** Ids that were removed or replaced, sorted. Nothing waits for them. */

@@ -157,9 +157,7 @@ function listsOf(
       ? undefined
       : Array.from(numbers, (number) => cores.owner(members[number]!, p, partitions))
     const name = (owners ?? numbers).join()
-    const list = known.get(name) ?? owners ?? Array.from(numbers, (number) => members[number]!)
-    known.set(name, list)
-    return list
+    return known.getOrInsertComputed(name, () => owners ?? Array.from(numbers, (number) => members[number]!))
   })
 }
 

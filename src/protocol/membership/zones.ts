@@ -8,9 +8,7 @@ export class Zones {
   readonly #zones = new Map<string, string>()
 
   static of(changes: readonly Change[]): Zones {
-    const zones = KNOWN.get(changes) ?? new Zones(changes)
-    KNOWN.set(changes, zones)
-    return zones
+    return KNOWN.getOrInsertComputed(changes, () => new Zones(changes))
   }
 
   private constructor(changes: readonly Change[]) {

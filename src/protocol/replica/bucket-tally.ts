@@ -10,12 +10,13 @@
  * - Buckets beyond the limit share slots, by the hash of their name. A slot goes by the name that has most of its
  *   bytes (Boyer and Moore's majority vote), so a large bucket still shows among a million small ones.
  */
-import { asBuffer } from '../../common/encoding/bytes.js'
+import { asBuffer, latin1 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { ByteReader, ByteWriter } from '../../formats/bytes.js'
 import { crc32c, rowObject, rowValues, type ValueSummary } from '../../kernel/index.js'
 import type { BucketAmount } from '../../wire/space.js'
 import { isDeleted } from '../documents/versions.js'
+import { STORED_RECORDS } from '../transactions/record.js'
 
 const BUCKET_AT = 3
 const FEW_ROWS = 256
@@ -191,8 +192,11 @@ export class BucketTally {
   }
 }
 
-/** At most `most` buckets, the largest first. A quarter of the places go to those with the most keys. */
-export function largestBuckets(all: readonly BucketAmount[], most: number): BucketAmount[] {
+const RECORDS_NAME = latin1(STORED_RECORDS)
+
+/** At most `most` buckets of clients, the largest first. A quarter of the places go to those with the most keys. */
+export function largestBuckets(stored: readonly BucketAmount[], most: number): BucketAmount[] {
+  const all = stored.filter(({ name }) => name !== RECORDS_NAME)
   const byBytes = all.toSorted((one, other) => other.bytes - one.bytes || (one.name < other.name ? -1 : 1))
   if (all.length <= most) return byBytes
   const kept = new Set(all.toSorted((one, other) => other.keys - one.keys).slice(0, most / 4))

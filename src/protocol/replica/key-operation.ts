@@ -8,6 +8,8 @@ export interface KeyWrite {
   readonly conversation: number
   readonly write: WriteFields
   readonly context: Uint8Array
+  /** If this merge throws, the write is refused too. */
+  readonly basis?: KeyMerge | undefined
 }
 
 export interface KeyMerge {
@@ -30,6 +32,8 @@ export interface KeyMerge {
   readonly bid?: { readonly rowKey: Uint8Array; readonly ballot: number } | undefined
   /** For an atomic key. It takes the result in place of a conversation or peer. */
   readonly vote?: PendingVote
+  /** The queue sets it when it applies the merge: the row's object, if that has met this one (indexes/meetings.ts). */
+  met?: Uint8Array
 }
 
 /** A row as a merge found it. `known` is false if it was unreadable. */

@@ -9,6 +9,7 @@ import {
   applyWriteBound,
   CODES,
   type Dot,
+  type Extension,
   mergeBound,
   mergeRow,
   objectDigest,
@@ -20,15 +21,18 @@ import {
   rowObject,
   setIncomplete,
   withDotOf,
-  withoutExpired,
+  withExtensionsOf,
 } from '../../kernel/index.js'
 import { rowForPut } from '../documents/lives.js'
-import { shareExpiry, withTouchOfPut } from '../documents/shared-expiry.js'
+import { shareExpiry, withoutEnded, withTouchOfPut } from '../documents/shared-expiry.js'
 import { isDeleted } from '../documents/versions.js'
 import type { LocalFault } from '../effects.js'
+import { hasMet } from '../indexes/meetings.js'
+import { dropDeletedUpdates } from '../updates/blind-deletes.js'
 import type { ActorSource } from './actor-source.js'
 import { writeFor } from './derived-write.js'
 import type { KeyDrop, KeyMerge, KeyOperation, KeyWrite, RowBefore } from './key-operation.js'
+import { withLineage } from './lineage.js'
 import { type Committed, QueueOfKey, QueuesByKey } from './queues-by-key.js'
 import { ReplacedWrites } from './replaced-writes.js'
 import type { RowMemory } from './row-memory.js'
@@ -90,6 +94,8 @@ export class KeyQueue extends QueueOfKey<KeyOperation> {
 }
 
 export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
+  /** True if the key is in an index of several fields. */
+  hasTuples: (rowKey: Uint8Array) => boolean = () => false
   readonly #digest = new Uint8Array(16)
   readonly #memory: RowMemory
   readonly #isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean
@@ -139,9 +145,9 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   ): void {
     let queue = this.queues.get(rowKey)
     if (queue === undefined) {
+      const row = cached(rowKey)
       queue = new KeyQueue(rowKey)
       this.queues.add(queue)
-      const row = cached(rowKey)
       if (row === undefined) out.push({ kind: 'read-row', rowKey, queue })
       else this.#open(queue, row === 'absent' ? undefined : row)
     }
@@ -248,9 +254,10 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     const repeat = this.#replaced.check(queue.rowKey, queue.row ?? NOTHING, operation.write)
     const planned = repeat || writeFor(operation, queue.row ?? NOTHING, this.#actors.next)
     if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
-    const { write, context, dot } = planned
+    const { write, context, dot, extensions } = withLineage(planned, rowObject(queue.row ?? NOTHING))
     const row = rowForPut(queue.row ?? NOTHING, write)
-    const memory = dot === undefined ? this.#memory : SCRATCH
+    const isFinal = dot === undefined && extensions === undefined
+    const memory = isFinal ? this.#memory : SCRATCH
     const buffer = memory.take(queue.rowKey, applyWriteBound(row, context, write))
     const fields = queue.unreadable ? { ...write, incomplete: true } : write
     const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, buffer)
@@ -258,7 +265,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     if (code > 0) {
       const actor = rowActor(minted)
       this.#actors.used(actor)
-      const made = dot === undefined ? minted : this.#withDot(queue.rowKey, minted, dot)
+      const made = isFinal ? minted : this.#rewritten(queue.rowKey, minted, dot, extensions)
       this.#replaceRow(queue, made, operation, out)
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor: dot?.actor ?? actor })
       return
@@ -267,10 +274,33 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   }
 
   /** The clock keeps the dot that this node has minted, by which a document tells its unbroken terms. */
-  #withDot(rowKey: Uint8Array, minted: Uint8Array, dot: Dot): Uint8Array {
-    const renamed = withDotOf(rowObject(minted), rowActor(minted)!, dot)
+  #rewritten(
+    rowKey: Uint8Array,
+    minted: Uint8Array,
+    dot?: Dot,
+    extensions: readonly Extension[] = [],
+  ): Uint8Array {
+    const [object, actor] = [rowObject(minted), rowActor(minted)!]
+    if (dot === undefined) {
+      const envelope = minted.subarray(0, minted.length - object.length)
+      return this.#joined(rowKey, [envelope, ...withExtensionsOf(object, actor, extensions)])
+    }
+    const renamed = withDotOf(object, actor, dot, extensions)
     const buffer = this.#memory.take(rowKey, mergeBound(minted, renamed))
     return this.#memory.fit(rowKey, buffer, mergeRow(minted, renamed, false, buffer))
+  }
+
+  #joined(rowKey: Uint8Array, parts: readonly Uint8Array[]): Uint8Array {
+    const buffer = this.#memory.take(
+      rowKey,
+      parts.reduce((sum, { length }) => sum + length, 0),
+    )
+    let length = 0
+    for (const part of parts) {
+      buffer.set(part, length)
+      length += part.length
+    }
+    return this.#memory.fit(rowKey, buffer, dropDeletedUpdates(buffer, length))
   }
 
   #notWritten(queue: KeyQueue, operation: KeyWrite, code: number, out: KeyEffect[]): void {
@@ -293,12 +323,20 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     const incoming = withTouchOfPut(row, object ?? operation.object)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, incoming))
     const length = mergeRow(row, incoming, queue.unreadable, buffer)
-    const made = this.#memory.fit(queue.rowKey, buffer, length > 0 ? shareExpiry(buffer, length) : 0)
+    const kept = length > 0 ? shareExpiry(buffer, dropDeletedUpdates(buffer, length)) : 0
+    const made = this.#memory.fit(queue.rowKey, buffer, kept)
+    if (length >= 0) this.#noteMeeting(queue.rowKey, length > 0 ? made : row, operation)
     if (length < 0) this.finish(operation, 'refused', out)
     else if (length > 0) this.#replaceRow(queue, completed(made, operation), operation, out)
     else if (operation.completes === true && (rowFlags(row) & INCOMPLETE) !== 0) {
       this.#replaceRow(queue, completed(Buffer.from(row), operation), operation, out)
     } else this.unchanged(queue, operation, out)
+  }
+
+  #noteMeeting(rowKey: Uint8Array, row: Uint8Array, operation: KeyMerge): void {
+    const isAwaited = operation.conversation !== 0 || operation.messageId !== 0
+    if (!isAwaited || row.length === 0 || !this.hasTuples(rowKey)) return
+    if (hasMet(rowObject(row), operation.object)) operation.met = rowObject(row)
   }
 
   /** Strips an incoming object of what GC has collected. A tombstone becomes undefined, and a live object is pruned. */
@@ -321,7 +359,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     if (Buffer.compare(this.#digest, operation.digest) === 0) {
       const { expiry } = operation
       if (expiry !== undefined)
-        return this.#expire(queue, operation, withoutExpired(object, expiry.expiryMs, expiry.newest), out)
+        return this.#expire(queue, operation, withoutEnded(object, expiry.expiryMs, expiry.newest), out)
       if (operation.isElsewhere !== true && !isDeleted(object))
         return this.#prune(queue, queue.row, operation, out)
       queue.dropsRow = true
@@ -355,10 +393,10 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   }
 
   #replaceRow(queue: KeyQueue, row: Uint8Array | undefined, operation: KeyOperation, out: KeyEffect[]): void {
-    if (queue.unreadable) out.push({ kind: 'suspect', rowKey: queue.rowKey })
-    queue.unreadable = false
     if (operation.kind !== 'merge' || operation.vote === undefined)
       this.#replaced.note(queue.rowKey, queue.row, row)
+    if (queue.unreadable) out.push({ kind: 'suspect', rowKey: queue.rowKey })
+    queue.unreadable = false
     queue.row = row
     this.changed(queue, operation)
   }

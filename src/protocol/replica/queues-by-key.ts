@@ -7,7 +7,8 @@
  *                                              └── writes that arrive meanwhile go into the next flush
  *
  * No operation is acknowledged before its commit. A failed commit discards the queue, which is safe because nothing in
- * it was acknowledged. A queue with nothing left to do is removed.
+ * it was acknowledged. A queue with nothing left to do is removed. An operation that throws is refused, and the queue
+ * goes on.
  */
 
 import { limits } from '../../common/limits.js'
@@ -42,18 +43,34 @@ export interface Committed<Operation> {
   readonly kind: 'committed'
   readonly operation: Operation
   readonly fault: LocalFault | 'refused' | undefined
+  /** Set if it was refused because it threw. */
+  readonly bug?: { readonly error: unknown }
+}
+
+interface QueuedOperation {
+  readonly kind: string
+  /** Of a write: the merge just before it, of what its request has read. Without that it would judge an older state. */
+  readonly basis?: object | undefined
 }
 
 type Effects<Operation, Effect> = (Effect | Committed<Operation>)[]
 
-export abstract class QueuesByKey<Queue extends QueueOfKey<Operation>, Operation, Effect> {
+export abstract class QueuesByKey<
+  Queue extends QueueOfKey<Operation>,
+  Operation extends QueuedOperation,
+  Effect,
+> {
   /** The number of unfinished operations. */
   operations = 0
   protected readonly queues = new KeyQueueTable<Queue>()
   /** The queues that the next flush commits. */
   protected readonly dirty: Queue[] = []
+  readonly #thrown = new WeakSet<object>()
 
-  /** Must pass the operation to `changed`, `unchanged` or `finish`, or else take it off `operations`. */
+  /**
+   * Must pass the operation to `changed`, `unchanged` or `finish`, or else take it off `operations`. It may throw only
+   * before it has changed the queue.
+   */
   protected abstract apply(queue: Queue, operation: Operation, out: Effects<Operation, Effect>): void
 
   /** The number of keys with work in progress. */
@@ -85,7 +102,7 @@ export abstract class QueuesByKey<Queue extends QueueOfKey<Operation>, Operation
     this.operations++
     if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations)
       this.finish(operation, 'overloaded', out)
-    else if (queue.ready) this.apply(queue, operation, out)
+    else if (queue.ready) this.#tryApply(queue, operation, out)
     else queue.waiting.push(operation)
     this.#removeIfIdle(queue)
   }
@@ -94,8 +111,20 @@ export abstract class QueuesByKey<Queue extends QueueOfKey<Operation>, Operation
   protected applyWaiting(queue: Queue, out: Effects<Operation, Effect>): void {
     const { waiting } = queue
     queue.waiting = []
-    for (const operation of waiting) this.apply(queue, operation, out)
+    for (const operation of waiting) this.#tryApply(queue, operation, out)
     this.#removeIfIdle(queue)
+  }
+
+  #tryApply(queue: Queue, operation: Operation, out: Effects<Operation, Effect>): void {
+    try {
+      if (operation.basis !== undefined && this.#thrown.has(operation.basis))
+        throw new Error('what the write has read could not be merged')
+      this.apply(queue, operation, out)
+    } catch (error) {
+      this.#thrown.add(operation)
+      this.operations--
+      out.push({ kind: 'committed', operation, fault: 'refused', bug: { error } })
+    }
   }
 
   protected changed(queue: Queue, operation: Operation): void {

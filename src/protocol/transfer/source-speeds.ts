@@ -17,10 +17,9 @@ export class SourceSpeeds {
   readonly #speeds = new Map<string, { readonly perMs: number; readonly atMs: number }>()
 
   waited(peer: string, waitedMs: number, bytes: number, nowMs: number): void {
-    const window = this.#windows.get(peer) ?? { bytes: 0, waitedMs: 0 }
+    const window = this.#windows.getOrInsert(peer, { bytes: 0, waitedMs: 0 })
     window.bytes += bytes
     window.waitedMs += waitedMs
-    this.#windows.set(peer, window)
     if (window.waitedMs < WINDOW_MS) return
     this.#speeds.set(peer, { perMs: window.bytes / window.waitedMs, atMs: nowMs })
     this.#windows.delete(peer)

@@ -8,13 +8,22 @@
  *
  * So every merge drops an update that a higher ballot has passed over, and two updates are never siblings.
  */
-import { ACTOR_BYTES, type Dot, digestOf, MAX_COPIES } from '../../kernel/index.js'
+import {
+  ACTOR_BYTES,
+  clockIn,
+  type Dot,
+  decodeObject,
+  digestOf,
+  MAX_COPIES,
+  type Sibling,
+} from '../../kernel/index.js'
 import {
   ballotBlocksEntry,
   ballotBlocksIn,
   ballotEraEntry,
   ballotEraIn,
 } from '../buckets/reserved-entries.js'
+import { documentIn } from '../documents/origins.js'
 import { type ClusterState, withBucket } from '../membership/state.js'
 
 /** One round of an update at its coordinator. */
@@ -28,6 +37,9 @@ export interface Ballot {
 
 /** The ceiling rises in blocks. One lasts for 2^28 updates, and there are 2^21 of them. */
 const BLOCK = 2 ** 32
+
+/** A client may put any bytes under the type of documents, and must not use up the ballots with them. */
+const HIGHEST_FOREIGN = 2 ** 52
 
 /** No node has an actor that begins and ends like this: a real one counts up from 0 in its last six bytes. */
 const ACTOR = Buffer.from('up\0\0\0\0\0\0\xff\xff\xff\xff\xff\xff', 'latin1')
@@ -54,10 +66,36 @@ export function withCeilingAbove(state: ClusterState, ballot: number): ClusterSt
  * that found its key missing would cover the value that a restore brings back.
  */
 export function ballotActorOf({ birth, buckets }: ClusterState): Uint8Array {
+  return actorOfEra(`${birth.clusterId} ${ballotEraIn(buckets)}`)
+}
+
+/** The dot of a version that a restore brings from another history. No ballot covers it, and every restore gives the same. */
+export function restoredDotOf({ dot: { actor, counter }, wallMs }: Sibling): Dot {
+  return { actor: actorOfEra(`${Buffer.from(actor).toString('hex')} ${counter} ${wallMs}`), counter }
+}
+
+function actorOfEra(name: string): Uint8Array {
   const actor = Buffer.from(ACTOR)
-  const era = digestOf(Buffer.from(`${birth.clusterId} ${ballotEraIn(buckets)}`))
-  actor.set(era.subarray(0, ERA_TO - ERA_FROM), ERA_FROM)
+  actor.set(digestOf(Buffer.from(name)).subarray(0, ERA_TO - ERA_FROM), ERA_FROM)
   return actor
+}
+
+/**
+ * The highest ballot that a row names, which the next update must exceed. A restore brings those of other clusters, and
+ * documents compare them whatever their actor (failed-updates.ts).
+ */
+export function highestBallotIn(object: Uint8Array, own: Uint8Array): number {
+  const { clock, siblings } = decodeObject(object)
+  let highest = 0
+  const note = (ballot: number, isOwn = false) => {
+    if (ballot > highest && (isOwn || ballot <= HIGHEST_FOREIGN)) highest = ballot
+  }
+  for (const { actor, contiguous, beyond } of clockIn(clock))
+    if (isBallotActor(actor)) note(beyond.at(-1)?.last ?? contiguous, Buffer.compare(actor, own) === 0)
+  // Pruning takes a ballot out of the clock once a change has replaced its version.
+  for (const sibling of siblings)
+    if (!isBallotActor(sibling.dot.actor)) note(documentIn(sibling)?.updates.at(-1)?.ballot ?? 0)
+  return highest
 }
 
 /** Changes nothing in a cluster that has had no exact update. */

@@ -8,20 +8,23 @@
  *    only if it has promised no higher ballot by then.
  */
 import type { Failure } from '../../common/errors.js'
-import { CODES, coveredBy, decodeObject, highestCounter, objectClock } from '../../kernel/index.js'
+import { CODES, coveredBy, decodeObject, objectClock } from '../../kernel/index.js'
 import { OUTBID } from '../coordinator/outbid.js'
 import { type FirstRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
-import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write-plan.js'
+import type { CoordinatedWrite, WritePlan, WriteTask } from '../coordinator/write-plan.js'
 import { STALE_READ } from '../documents/updates/stale-reads.js'
 import type { DerivedWrite, Deriver, Effect, Input } from '../effects.js'
-import type { Ballot } from './ballots.js'
+import { type Ballot, highestBallotIn } from './ballots.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** An update that judges the row and makes its write. */
-export interface Update extends Deriver {
-  /** What `derive` has caught and did not expect. */
-  readonly bug?: unknown
+/** The updates that share a round. It judges the row, and makes their write. */
+export interface Update<Order = unknown> extends Deriver {
+  /** Those that the write applies, or that it finds applied and writes again. */
+  readonly written: readonly Order[]
+  readonly refusals: ReadonlyMap<Order, Failure>
+  /** These hold only once the write has counted (fate.ts). */
+  readonly refusalsAfterWrite: ReadonlyMap<Order, Failure>
 }
 
 export class UpdateRound extends ReadThenWriteMachine implements Deriver {
@@ -31,6 +34,8 @@ export class UpdateRound extends ReadThenWriteMachine implements Deriver {
   isJudged = false
   /** False as long as the update cannot have been stored. */
   isApplied = false
+  /** Set it with the outcome. Its write may still wait for the disk to read the row, and must then apply nothing. */
+  isOver = false
   /** Takes the place of the outcome. */
   refusal: Failure | undefined
   readonly #ballot: Ballot
@@ -52,15 +57,9 @@ export class UpdateRound extends ReadThenWriteMachine implements Deriver {
     this.#settled = settled
   }
 
-  override step(input: Input, nowMs: number, out: Effect<Written | Failure>[]): void {
-    // Thrown here, a bug ends this conversation and is logged. In the key queue it would end the process.
-    if (this.#update.bug !== undefined) throw this.#update.bug
-    super.step(input, nowMs, out)
-  }
-
   protected override task(object: Uint8Array | undefined): WriteTask | Failure {
-    // Storage reserves room by the value, and a changed document is about as large as the old object.
-    const value = this.write.order === undefined ? this.write.value : (object ?? this.write.value)
+    // Storage reserves room by the value. A changed document, or a rewrite, is about as large as the old object.
+    const value = object !== undefined && object.length > this.write.value.length ? object : this.write.value
     const task = { kind: 'write', write: { ...this.write, value, deriver: this }, context: NOTHING } as const
     if (object === undefined) return task
     this.#read = object
@@ -72,6 +71,7 @@ export class UpdateRound extends ReadThenWriteMachine implements Deriver {
   }
 
   derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
+    if (this.isOver) return CODES.BAD_WRITE
     this.refusal = this.#refusalOf(object)
     if (this.refusal !== undefined) return CODES.BAD_WRITE
     this.isJudged = true
@@ -81,12 +81,16 @@ export class UpdateRound extends ReadThenWriteMachine implements Deriver {
     return { ...derived, dot: this.#ballot.dot }
   }
 
+  withNames(object: Uint8Array, hasCounted: boolean): Uint8Array {
+    return this.#update.withNames?.(object, hasCounted) ?? object
+  }
+
   #refusalOf(object: Uint8Array): Failure | undefined {
     const ballot = this.#ballot
     if (!ballot.isHeld()) return OUTBID
     if (object.length === 0) return undefined
     // A restore can bring a ballot that nobody has promised.
-    const highest = highestCounter(objectClock(object), ballot.dot.actor)
+    const highest = highestBallotIn(object, ballot.dot.actor)
     if (highest >= ballot.dot.counter) {
       ballot.outbidBy(highest)
       return OUTBID

@@ -48,9 +48,8 @@ export class RangeIndex<Item extends { readonly range: KeyRange }> {
 
   add(item: Item): void {
     const name = nameOfRange(item.range)
-    const table = item.range.exact ? this.#exact : (this.#prefixes.get(name.length) ?? new Map())
-    if (!item.range.exact) this.#prefixes.set(name.length, table)
-    table.set(name, (table.get(name) ?? new Set()).add(item))
+    const table = item.range.exact ? this.#exact : this.#prefixes.getOrInsert(name.length, new Map())
+    table.getOrInsert(name, new Set()).add(item)
     this.#counts[slotOfRange(item.range)]!++
   }
 

@@ -25,12 +25,15 @@ export class AcceptQueue {
     this.#server = server
   }
 
-  /** Call it with each new connection, before anything of it is read. */
-  arrived(socket: Socket): void {
-    if (this.#isOpen) return
+  /** Call it with each new connection, before anything of it is read. Calls `reading` now or after the wait. */
+  arrived(socket: Socket, reading: () => void): void {
+    if (this.#isOpen) return reading()
     // Node's HTTP server resumes the socket at the end of this tick, which would undo an earlier pause.
     process.nextTick(() => socket.pause())
-    this.#wait(socket, () => socket.resume())
+    this.#wait(socket, () => {
+      reading()
+      socket.resume()
+    })
   }
 
   /** Like `arrived`, for a socket that has no reader yet. Calls `accept` now or after the wait. */

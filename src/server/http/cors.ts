@@ -7,7 +7,7 @@ import type { ServerState } from '../state.js'
 import { varyBy } from './headers.js'
 import type { HttpRequest } from './request.js'
 import type { HeaderList } from './types.js'
-import type { Target } from './url.js'
+import { isForBuckets, type Target } from './url.js'
 
 /** The part of an `Exchange` that CORS uses. */
 interface CorsExchange {
@@ -33,8 +33,8 @@ const EXPOSED =
 /** Browsers keep the answer to a preflight this long, also after the origin was taken off the list. */
 const MAX_AGE_SECONDS = 600
 
-function isOpenToPages({ bucketAt, path }: Target): boolean {
-  return bucketAt > 0 || OPEN_PATHS.has(path)
+function isOpenToPages(target: Target): boolean {
+  return isForBuckets(target) || OPEN_PATHS.has(target.path)
 }
 
 function isAllowed({ server, request }: CorsExchange, origin: string): boolean {

@@ -16,12 +16,21 @@ import {
 } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
+import { BACKLOG_MS, type PauseMark, WAS_PAUSED } from '../../protocol/liveness/pause-mark.js'
 import type { Caller } from '../access.js'
 import type { Given } from '../activity.js'
 import type { Share } from '../fair-shares.js'
-import { type Arguments, handle, isFirstWrite, isSloppy, isUnordered, type Results } from '../handlers.js'
+import {
+  type Arguments,
+  handle,
+  isFirstWrite,
+  isSloppy,
+  isUnordered,
+  isWrite,
+  type Results,
+} from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
-import { chargedBytes, logBug, type ServerState } from '../state.js'
+import { chargedBytes, logBug, type ServerState, startOnce } from '../state.js'
 import type { AuditEntry } from './audit.js'
 import { addCorsHeaders } from './cors.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
@@ -78,7 +87,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   readonly server: ServerState
   readonly request: HttpRequest
   readonly response: ServerResponse
-  readonly operation: Operation
+  /** A route may choose another once it has read the body. */
+  operation: Operation
   readonly startMs: number
   readonly target: Target
   readonly isRead: boolean
@@ -104,10 +114,14 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   /** What its handler got and returned. Cleared with the answer, since a socket keeps its latest exchange. */
   given: Given | undefined = undefined
   result: object | undefined = undefined
+  /** From the arrival of its head. */
+  readonly #pauseMark: PauseMark | undefined
   #slot: Share | undefined
   /** Set once the request has begun. */
   #pipeline: Pipeline | undefined
   #work: ((exchange: Exchange) => void) | undefined
+  /** It has had to wait for earlier requests of its connection. */
+  #isQueued = false
   #heldBytes = 0
   #isFirstWrite = false
   #isSloppy = false
@@ -122,7 +136,15 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.target = request.target ?? classify(request.url ?? '')
     const { method } = request
     this.isRead = method === 'GET' || method === 'HEAD'
+    this.#pauseMark = this.isRead ? undefined : server.database.pauseMark
     ;(request.socket as ClientSocket).latestExchange = this
+  }
+
+  /** Throws NOT_READY if the node has been paused since the request began to arrive. */
+  refuseIfWaited(): void {
+    const { backlogUntilMs = 0 } = this.request.socket as ClientSocket
+    if (this.startMs < backlogUntilMs || this.#pauseMark?.hasWaited)
+      throw new RotundaError(WAS_PAUSED.code, WAS_PAUSED.message)
   }
 
   get isWatch(): boolean {
@@ -137,10 +159,15 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   enqueue(pipeline: Pipeline, work: (exchange: Exchange) => void): void {
     this.#work = work
     if (!pipeline.take(this)) this.fail('OVERLOADED')
+    this.#isQueued = this.#pipeline === undefined
   }
 
   begin(pipeline: Pipeline): void {
     this.#pipeline = pipeline
+    const { request, server } = this
+    // While its body lay unread, so did the requests behind it.
+    if (this.#isQueued && this.#pauseMark?.hasWaited)
+      (request.socket as ClientSocket).backlogUntilMs = server.clock.monotonicMs() + BACKLOG_MS
     this.#work?.(this)
   }
 
@@ -179,31 +206,36 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     then: (result: Results[Name]) => void,
   ): void {
     this.given = given as Given
-    this.ask(handle(name, this.server, this.caller, given), then)
+    this.ask(handle(name, this.server, this.caller, given), then, isWrite(name, given))
   }
 
   /** Calls the database through `start`, then passes the outcome to `then` or answers with the failure. */
   ask<Outcome extends { readonly status: 'ok' }>(
     start: (done: (outcome: Outcome | Failure) => void) => void,
     then: (outcome: Outcome) => void,
+    isWrite = this.request.method === 'PUT' || this.request.method === 'DELETE',
   ): void {
     const { server } = this
+    if (isWrite) this.refuseIfWaited()
     server.inProgress++
-    start((outcome) => {
-      server.inProgress--
-      this.release()
-      this.result = outcome
-      this.#isFirstWrite = isFirstWrite(outcome)
-      this.#isSloppy = isSloppy(outcome)
-      this.#isUnordered = isUnordered(outcome)
-      try {
-        if (outcome.status === 'error') this.fail(outcome.code, outcome)
-        else then(outcome)
-      } catch (error) {
-        // The request has been carried out, and only its answer has failed.
-        this.failWith(error, 'maybe')
-      }
-    })
+    startOnce<Outcome | Failure>(
+      start,
+      () => server.inProgress--,
+      (outcome) => {
+        this.release()
+        this.result = outcome
+        this.#isFirstWrite = isFirstWrite(outcome)
+        this.#isSloppy = isSloppy(outcome)
+        this.#isUnordered = isUnordered(outcome)
+        try {
+          if (outcome.status === 'error') this.fail(outcome.code, outcome)
+          else then(outcome)
+        } catch (error) {
+          // The request has been carried out, and only its answer has failed.
+          this.failWith(error, 'maybe')
+        }
+      },
+    )
   }
 
   /** Runs `work`; what it throws becomes the answer. */

@@ -16,3 +16,9 @@ export function varyBy(headers: HeaderList, name: string): void {
   if (at === -1) headers.push('Vary', name)
   else if (!headers[at + 1]!.includes(name)) headers[at + 1] += `, ${name}`
 }
+
+/** Empty if the request has none. */
+export function userAgentOf({ rawHeaders }: { readonly rawHeaders: readonly string[] }): string {
+  const at = rawHeaders.findIndex((name, at) => at % 2 === 0 && /^user-agent$/i.test(name))
+  return at < 0 ? '' : rawHeaders[at + 1]!
+}

@@ -10,6 +10,7 @@ import {
   INDEXES_PATH,
   LOCK_PATH,
   PROPERTIES_PATH,
+  TRANSACTIONS_PATH,
   VALUE_PATH,
 } from './url.js'
 
@@ -19,6 +20,7 @@ const IDS: Readonly<Record<string, Partial<Record<RouteAt['method'], string>>>> 
   [ATOMIC_PATH]: { GET: 'getAtomic', PUT: 'putAtomic', POST: 'incrementAtomic', DELETE: 'deleteAtomic' },
   [ATOMIC_BUCKET_PATH]: { GET: 'listAtomicKeys' },
   [LOCK_PATH]: { GET: 'getLockHolder', POST: 'acquireLock', PUT: 'renewLock', DELETE: 'releaseLock' },
+  [TRANSACTIONS_PATH]: { POST: 'runTransaction' },
   [EXPLAIN_PATH]: { GET: 'getExplanation' },
   '/v1/buckets': { GET: 'listBuckets' },
   [PROPERTIES_PATH]: {

@@ -8,7 +8,19 @@ import type { Permission } from '../access.js'
 import { operationId } from './openapi-ids.js'
 import { typed, typedParameter } from './openapi-types.js'
 import type { Route, RouteAt } from './route.js'
-import { BASE64URL, COUNT, FLAG, type Json, NamedSchema, object, type Schema, TEXT, TIME } from './schema.js'
+import {
+  BASE64URL,
+  COUNT,
+  FLAG,
+  type Json,
+  listOf,
+  NamedSchema,
+  object,
+  type Schema,
+  TEXT,
+  TIME,
+  TRANSACTION_KEY,
+} from './schema.js'
 import { isAtomicPath } from './url.js'
 
 const DESCRIPTION = `A key-value store that takes every write and shows conflicts instead of losing them.
@@ -199,6 +211,7 @@ const OF_WRITES = {
     ...FLAG,
     description: 'The key no longer knows whether an earlier attempt of this operation succeeded.',
   },
+  failed: listOf(TRANSACTION_KEY, 'With CONDITION_FAILED of a transaction: keys whose checks have failed.'),
 }
 
 /** No enum: a generated client would throw at a code that is newer than itself. */
@@ -252,7 +265,7 @@ function errorAnswers(
   const byStatus = new Map<number, ErrorCode[]>()
   for (const code of [...codes, ...ALWAYS]) {
     const { status } = ERRORS[code]
-    byStatus.set(status, [...(byStatus.get(status) ?? []), code])
+    byStatus.getOrInsert(status, []).push(code)
   }
   const answers: Record<string, unknown> = {}
   for (const [status, ofStatus] of byStatus) {

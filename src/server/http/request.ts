@@ -13,6 +13,8 @@ import { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import { classify, SOCKET_PATH, type Target } from './url.js'
 
+const FORWARDING = /^(?:forwarded$|via$|x-forwarded-|x-real-ip$)/i
+
 export interface BodySink {
   chunk(bytes: Buffer): void
   end(): void
@@ -46,6 +48,11 @@ export class HttpRequest extends IncomingMessage {
     const { fields } = this
     const length = fields['content-length']
     return (length !== undefined && length !== '0') || fields['transfer-encoding'] !== undefined
+  }
+
+  /** True if it has a header by which proxies mark what they pass on. */
+  get isForwarded(): boolean {
+    return this.rawHeaders.some((text, at) => at % 2 === 0 && FORWARDING.test(text))
   }
 
   /** This request, if some of its body is still to come. */
@@ -190,6 +197,7 @@ export class HeadFields {
   'rotunda-context': string | undefined = undefined
   'rotunda-operation': string | undefined = undefined
   'rotunda-if-unchanged': string | undefined = undefined
+  'rotunda-keep-expiry': string | undefined = undefined
   'rotunda-operation-digest': string | undefined = undefined
   'sec-fetch-site': string | undefined = undefined
   'last-event-id': string | undefined = undefined
@@ -278,6 +286,8 @@ export class Head {
       fields['rotunda-operation'] = joined(fields['rotunda-operation'], value)
     else if (is(name, 'Rotunda-If-Unchanged', 'rotunda-if-unchanged'))
       fields['rotunda-if-unchanged'] = joined(fields['rotunda-if-unchanged'], value)
+    else if (is(name, 'Rotunda-Keep-Expiry', 'rotunda-keep-expiry'))
+      fields['rotunda-keep-expiry'] = joined(fields['rotunda-keep-expiry'], value)
     else if (is(name, 'Rotunda-Operation-Digest', 'rotunda-operation-digest'))
       fields['rotunda-operation-digest'] = joined(fields['rotunda-operation-digest'], value)
     else if (is(name, 'If-None-Match', 'if-none-match'))

@@ -192,6 +192,11 @@ export function optional<Value>({ schema, read }: Field<Value>): Field<Value | u
   }
 }
 
+/** A field that is checked by code that both transports share. */
+export function checkedLater(schema: Json, isOptional: boolean): Field<unknown> {
+  return { schema, read: (value) => value, isOptional }
+}
+
 interface JsonBody<Known extends Fields> {
   /** The schema's name in the OpenAPI document. */
   readonly name: string

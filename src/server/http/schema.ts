@@ -1,8 +1,31 @@
 /** The JSON schemas of routes make the OpenAPI document, select the fields of answers, and validate requests. */
 
-import { type Json, NamedSchema, type ObjectSchema, type Schema } from '../../common/json-schema.js'
+import {
+  BASE64URL,
+  described,
+  type Json,
+  NamedSchema,
+  type ObjectSchema,
+  object,
+  type Schema,
+  TEXT,
+} from '../../common/json-schema.js'
 
 export * from '../../common/json-schema.js'
+
+/** A key in a transaction, or in its error. */
+export const TRANSACTION_KEY = new NamedSchema(
+  'TransactionKey',
+  object(
+    {},
+    {
+      bucket: TEXT,
+      key: TEXT,
+      bucket64: described(BASE64URL, 'Instead of bucket: any bytes, in base64url.'),
+      key64: described(BASE64URL, 'Instead of key: any bytes, in base64url.'),
+    },
+  ),
+)
 
 /** Keeps only the properties that the schema names. Required ones that are undefined become null. */
 export function project<Value>(

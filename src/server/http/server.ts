@@ -16,6 +16,7 @@ import type { OperationEntry } from '../../common/operations.js'
 import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
 import { type Access, Caller, claimsProof, hostRefusal, type Permission } from '../access.js'
 import { isBusy, NO_ROOM } from '../connections.js'
+import { CONDITIONS } from '../indexes.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { asksForEvents, asksForPage } from './accept.js'
@@ -36,6 +37,7 @@ import {
   bucketOf,
   classify,
   isAtomicPath,
+  isForBuckets,
   keyOf,
   VALUE_PATH,
   VALUE64_PATH,
@@ -43,6 +45,7 @@ import {
 
 const OK = 200
 const NO_ROUTE = '/no-such-route'
+const CONDITION = new RegExp(`[?&](${CONDITIONS.join('|')})=[^&]*`, 'g')
 const READY = classify('/health/ready')
 const PAGE = classify(PAGE_PATH)
 
@@ -73,7 +76,7 @@ function begin(exchange: Exchange, served: Served): void {
 
 /** Throws OVERLOADED. Probes and operators' commands name no bucket, and get in on a spare connection. */
 function admitConnection({ server, request, response, target, caller, wantsEvents }: Exchange): void {
-  const needsPlace = target.bucketAt > 0 || wantsEvents
+  const needsPlace = isForBuckets(target) || wantsEvents
   if (!needsPlace || server.connections.admits(request.socket, caller)) return
   response.shouldKeepAlive = false
   throw new RotundaError('OVERLOADED', NO_ROOM)
@@ -259,19 +262,20 @@ function checkHead(exchange: Exchange): boolean {
   return false
 }
 
-/** The cursor of a watch grows with the cluster, so only the limit of the head applies to it. */
+/** The cursor of a watch grows with the cluster, and a condition has its own limit. So only that of the head applies to them. */
 function targetLength({ target: { url }, wantsEvents }: Exchange): number {
-  return (wantsEvents ? url.replace(/[?&]cursor=[^&]*/, '') : url).length
+  if (url.length <= limits.targetBytes) return url.length
+  return (wantsEvents ? url.replace(/[?&]cursor=[^&]*/, '') : url).replace(CONDITION, '').length
 }
 
 /**
  * A member's processes share one port, and any of them serves buckets. Other requests concern one process, so they
  * close the connection and the next request is routed anew.
  */
-function isForOtherProcess({ server: { sharing }, target: { core, bucketAt }, response }: Exchange): boolean {
-  if (bucketAt > 0) return false
+function isForOtherProcess({ server: { sharing }, target, response }: Exchange): boolean {
+  if (isForBuckets(target)) return false
   if (sharing?.hasOthers === true) response.shouldKeepAlive = false
-  return core !== undefined && core !== (sharing?.number ?? 1)
+  return target.core !== undefined && target.core !== (sharing?.number ?? 1)
 }
 
 /**
@@ -322,6 +326,7 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   const { certificate } = request.socket as ClientSocket
   const { audited } = exchange
   if (audited !== undefined) audited.by = access.principalOf(new Caller(certificate))
+  if (needs !== 'operator') access.refuseForwarded(request)
   access.noteOpenCall(needs, certificate)
   if (needs !== 'operator' && access.isOpenTo(certificate)) return
   access.requireCertificate(certificate)
@@ -335,6 +340,7 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   access.reportIfAnonymous(caller, needs, request.socket.remoteAddress)
   // Record the caller now, because the request may revoke its own token.
   if (audited !== undefined) audited.by = access.principalOf(caller)
+  if (keys === 'lists') return access.requireCredentials(caller)
   const isOfBucket = caller.isNamed && target.path.includes('{bucket}')
   const bucket = isOfBucket ? bucketOf(target) : undefined
   if (caller.narrow === undefined || keys === undefined) return access.authorize(caller, needs, bucket)

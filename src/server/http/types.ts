@@ -23,6 +23,10 @@ export type HeaderList = string[]
 /** A socket keeps its latest exchange, which a parser error may have to fail. */
 export interface ClientSocket extends Socket {
   latestExchange?: SocketExchange
+  /** Set by `adoptSocket`: a pause has held it up on its way from the member's first process. */
+  readonly hasWaited?: boolean
+  /** A request that is read before this time has waited through a pause of the node. */
+  backlogUntilMs?: number
   /** The last verdict of `Connections.admits`. */
   isAdmitted?: boolean
   certificate?: ClientCertificate | undefined

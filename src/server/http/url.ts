@@ -28,6 +28,7 @@ export const INDEXES_PATH = '/v1/buckets/{bucket}/indexes'
 export const INDEXES64_PATH = '/v1/buckets64/{bucket}/indexes'
 export const INDEX_PATH = `${INDEXES_PATH}/{field}`
 export const INDEX64_PATH = `${INDEXES64_PATH}/{field}`
+export const TRANSACTIONS_PATH = '/v1/transactions'
 export const SOCKET_PATH = '/v1/ws'
 
 /** A request target, matched to a route. Bucket and key are not decoded yet. */
@@ -175,6 +176,11 @@ export function classify(raw: string): Target {
     core,
     authority,
   }
+}
+
+/** True if the request names a bucket, in its path or its body. */
+export function isForBuckets({ bucketAt, path }: Target): boolean {
+  return bucketAt > 0 || path === TRANSACTIONS_PATH
 }
 
 /** True for the routes of atomic keys and locks. */

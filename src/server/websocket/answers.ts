@@ -1,6 +1,4 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
-import { isUtf8 } from 'node:buffer'
-import { asBuffer } from '../../common/encoding/bytes.js'
 import { type Failure, RotundaError, toldOf } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import { decodeObject, onlyValue, type Sibling } from '../../kernel/index.js'
@@ -75,21 +73,15 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
   }
 }
 
-/** Text where the key is UTF-8. */
-export function textOrBytes(key: Uint8Array): string | Uint8Array {
-  const text = asBuffer(key).toString()
-  // Invalid bytes are decoded as U+FFFD, so other keys need no second native call.
-  return !text.includes('\ufffd') || isUtf8(key) ? text : key
-}
-
 /** The bytes of an answer's values, plus `overhead` for each. */
 export function valueBytesOf(
-  { versions, value, entries }: Readonly<Record<string, unknown>>,
+  { versions, value, entries, values }: Readonly<Record<string, unknown>>,
   overhead = 0,
 ): number {
   let bytes = (value as Uint8Array | undefined)?.length ?? 0
   if (Array.isArray(versions))
     for (const { value } of versions) bytes += (value as Uint8Array).length + overhead
-  if (Array.isArray(entries)) for (const entry of entries) bytes += valueBytesOf(entry, overhead) + overhead
+  const list = entries ?? values
+  if (Array.isArray(list)) for (const entry of list) bytes += valueBytesOf(entry, overhead) + overhead
   return bytes
 }

@@ -1,10 +1,19 @@
 /** What every operation of rotunda.v1 is given, and how it calls its handler. */
 import { RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
+import { type PauseMark, WAS_PAUSED } from '../../protocol/liveness/pause-mark.js'
 import type { Caller } from '../access.js'
 import type { AnsweredRequest, Given } from '../activity.js'
-import { type Arguments, handle, isFirstWrite, isSloppy, isUnordered, type Results } from '../handlers.js'
-import type { ServerState } from '../state.js'
+import {
+  type Arguments,
+  handle,
+  isFirstWrite,
+  isSloppy,
+  isUnordered,
+  isWrite,
+  type Results,
+} from '../handlers.js'
+import { type ServerState, startOnce } from '../state.js'
 import { type Answer, errorAnswer, thrown } from './answers.js'
 import type { Fields } from './fields.js'
 import type { SocketWatches } from './socket-watches.js'
@@ -14,6 +23,8 @@ export interface Link {
   /** The client's address, for the audit log. */
   readonly from: string | null
   readonly watches?: SocketWatches
+  /** Of the frame whose requests begin now, from the arrival of its first bytes. */
+  pauseMark?: PauseMark | undefined
   /** By request id, the functions that end its waits for locks. */
   readonly waits?: Map<number, () => void>
 }
@@ -42,6 +53,8 @@ export function ask<Name extends RequestName>(
 ): void {
   const start = handle(name, server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
   served.given = given as Given
+  if (isWrite(name, given) && link.pauseMark?.hasWaited)
+    throw new RotundaError(WAS_PAUSED.code, WAS_PAUSED.message)
   const slot = server.admit(caller, link.from)
   if (slot === undefined) {
     const retryAfterSeconds = server.database.retryAfterSeconds()
@@ -49,11 +62,12 @@ export function ask<Name extends RequestName>(
   }
   if (waits) server.release(slot)
   else server.inProgress++
-  start((outcome) => {
-    if (!waits) {
-      server.release(slot)
-      server.inProgress--
-    }
+  const ended = (): void => {
+    if (waits) return
+    server.release(slot)
+    server.inProgress--
+  }
+  startOnce(start, ended, (outcome) => {
     served.result = outcome
     let encoded: Answer
     try {

@@ -8,6 +8,7 @@ import {
   valueFields,
   versionFields,
 } from '../atomic.js'
+import { CHECK_FAILED, failedFields, listsOf, transactedFields } from '../transactions.js'
 import { type Answer, errorAnswer } from './answers.js'
 import { ask, type OpContext } from './ask.js'
 import {
@@ -15,6 +16,7 @@ import {
   bucketField,
   type Fields,
   keyField,
+  numberField,
   operationField,
   valueField,
   versionField,
@@ -27,6 +29,7 @@ export const ATOMIC_OPS = {
   'atomic.replace': (call: OpContext) => put(call, 'atomic.replace', conditionOf(call.fields)),
   'atomic.delete': remove,
   'atomic.increment': increment,
+  transaction,
 }
 
 /** What all operations of atomic keys and locks take. */
@@ -45,9 +48,12 @@ function conditionOf(fields: Fields): number {
 }
 
 function get(call: OpContext): void {
-  ask(call, 'atomic.get', keyOf(call), ({ current }) =>
-    current === undefined ? { status: 'missing' } : { status: 'value', ...valueFields(current) },
-  )
+  const waitedMs = numberField(call.fields, 'waited', 0, Number.MAX_SAFE_INTEGER, undefined)
+  ask(call, 'atomic.get', { waitedMs, ...keyOf(call) }, ({ current, outOfTurn }) => {
+    const answer =
+      current === undefined ? { status: 'missing' } : { status: 'value', ...valueFields(current) }
+    return outOfTurn ? { ...answer, outOfTurn } : answer
+  })
 }
 
 function put(call: OpContext, name: 'atomic.create' | 'atomic.replace', expects: number): void {
@@ -58,6 +64,7 @@ function put(call: OpContext, name: 'atomic.create' | 'atomic.replace', expects:
     attributes: attributesField(fields),
     ttlMs: READ[name].ttl(fields),
     expiresAtMs: READ[name].expiresAt(fields),
+    ageMs: READ[name].age(fields),
     operation: operationField(fields),
     ...keyOf(call),
   }
@@ -96,4 +103,20 @@ function increment(call: OpContext): void {
     count: counted.count,
     ...versionFields(counted),
   }))
+}
+
+function transaction(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const given = {
+    ...listsOf(server, fields),
+    operation: operationField(fields),
+    from: call.link.from,
+    ageMs: READ.transaction.age(fields),
+    deadlineMs: startMs + READ.transaction.timeout(fields),
+  }
+  ask(call, 'transaction', given, (outcome) => {
+    if (outcome.result !== 'refused') return transactedFields(outcome)
+    const error = errorAnswer('transaction', { code: 'CONDITION_FAILED', message: CHECK_FAILED })
+    return { ...error, ...failedFields(outcome.failed) }
+  })
 }

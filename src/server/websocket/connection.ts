@@ -7,6 +7,7 @@ import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { afterEvent, setImmediate } from '../../common/real-timers.js'
 import { isBytes } from '../../common/values/realms.js'
+import type { PauseMark } from '../../protocol/liveness/pause-mark.js'
 import type { Caller } from '../access.js'
 import { requestOf } from '../activity.js'
 import { NO_ROOM, type Upgraded } from '../connections.js'
@@ -47,6 +48,23 @@ function sizeOf(message: Message): number {
   return 256 + valueBytesOf(message, 256)
 }
 
+function lengthOf(value: unknown): number {
+  return isBytes(value) || typeof value === 'string' ? value.length : 0
+}
+
+/** The bytes of a request's values. Those beyond the limits do not count, since they get TOO_LARGE. */
+function sentBytesOf({ value, writes }: Fields, valueBytes: number): number {
+  if (!Array.isArray(writes)) return lengthOf(value) <= valueBytes ? lengthOf(value) : 0
+  const bytes = (writes as (Fields | null)[]).reduce((sum, write) => sum + lengthOf(write?.value), 0)
+  return bytes <= limits.transactionValueBytes ? bytes : 0
+}
+
+interface Received {
+  readonly frame: Buffer
+  readonly isBinary: boolean
+  readonly pauseMark: PauseMark | undefined
+}
+
 export class ClientConnection implements Upgraded {
   readonly #server: ServerState
   readonly #socket: WebSocket
@@ -63,7 +81,7 @@ export class ClientConnection implements Upgraded {
   /** Requests that have begun or closed a watch since the connection last waited for a turn. */
   #watchRequests = 0
   /** Set while it waits for a turn: the frames that ws had read before the socket was paused. */
-  #heldFrames: Fifo<{ readonly frame: Buffer; readonly isBinary: boolean }> | undefined
+  #heldFrames: Fifo<Received> | undefined
   /** Bytes of answers that wait for the next frame, and bytes that the socket has not sent yet. */
   #added = 0
   #unsent = 0
@@ -84,6 +102,8 @@ export class ClientConnection implements Upgraded {
   usedMs: number
   /** How much of the chunk that ws is parsing belongs to no unfinished frame. Infinity once a frame has ended in it. */
   #finishedBytes = 0
+  /** From the first bytes of a frame that is still arriving. */
+  #unfinishedMark: PauseMark | undefined
 
   constructor(server: ServerState, socket: WebSocket, format: Format, caller: Caller, raw: ClientSocket) {
     this.#server = server
@@ -157,7 +177,7 @@ export class ClientConnection implements Upgraded {
     this.#closeWhenIdle()
   }
 
-  /** The client of 0.10.0 would not repeat an increment after any other close reason, so the true one goes ahead. */
+  /** The client would not repeat an increment after any other close reason, so the true one goes ahead. */
   evict(reason: string): void {
     this.push({ op: 'closing', reason })
     this.end(GOING_AWAY, STOPPING)
@@ -202,8 +222,10 @@ export class ClientConnection implements Upgraded {
 
   /** Called after each chunk from the network has been parsed. A chunk that completes no frame is a sign of life too. */
   heardBytes(bytes: number): void {
-    if (bytes > this.#finishedBytes && !this.#raw.destroyed)
+    if (bytes > this.#finishedBytes && !this.#raw.destroyed) {
+      this.#unfinishedMark ??= this.#server.database.pauseMark
       this.#server.unfinishedFrames.grew(this, bytes - this.#finishedBytes)
+    }
     this.#finishedBytes = 0
     if (this.#server.clock.monotonicMs() - this.lastHeardMs < limits.socketLifeSignMs) return
     this.#heard()
@@ -221,13 +243,16 @@ export class ClientConnection implements Upgraded {
     this.#heard()
     this.#finishedBytes = Number.POSITIVE_INFINITY
     this.#server.unfinishedFrames.ended(this)
-    if (this.#heldFrames === undefined) this.#beginFrame(frame, isBinary)
-    else this.#heldFrames.push({ frame, isBinary })
+    const received = { frame, isBinary, pauseMark: this.#unfinishedMark ?? this.#server.database.pauseMark }
+    this.#unfinishedMark = undefined
+    if (this.#heldFrames === undefined) this.#beginFrame(received)
+    else this.#heldFrames.push(received)
   }
 
   /** False if some of its requests wait for the next turn. */
-  #beginFrame(frame: Buffer, isBinary: boolean): boolean {
+  #beginFrame({ frame, isBinary, pauseMark }: Received): boolean {
     if (this.#hasEnded) return true
+    this.#link.pauseMark = pauseMark
     let requests: unknown[] = []
     try {
       requests = this.#format.requests(frame, isBinary)
@@ -264,7 +289,7 @@ export class ClientConnection implements Upgraded {
       this.#watchRequests = 0
       if (!this.#beginAll(requests)) return
       for (let next = frames.shift(); next !== undefined; next = frames.shift())
-        if (!this.#beginFrame(next.frame, next.isBinary)) return
+        if (!this.#beginFrame(next)) return
       this.#heldFrames = undefined
       this.#socket.resume()
     })
@@ -301,8 +326,7 @@ export class ClientConnection implements Upgraded {
       return
     }
     const server = this.#server
-    // A larger value gets TOO_LARGE.
-    const bytes = isBytes(fields.value) && fields.value.length <= server.valueBytes ? fields.value.length : 0
+    const bytes = sentBytesOf(fields, server.valueBytes)
     if (server.requestBytes + bytes > server.bounds.requestBytesInFlight)
       return this.#refuse(id, request, { code: 'OVERLOADED', message: NO_BYTES_LEFT })
     server.requestBytes += bytes
@@ -351,7 +375,8 @@ export class ClientConnection implements Upgraded {
 
   #answer(id: number, { op }: Fields, answer: Answer): void {
     const fits =
-      (answer.versions ?? answer.value ?? answer.entries) === undefined || this.#canBuffer(sizeOf(answer))
+      (answer.versions ?? answer.value ?? answer.entries ?? answer.values) === undefined ||
+      this.#canBuffer(sizeOf(answer))
     // A value that was taken is nowhere else any more.
     if (fits || (op === 'atomic.delete' && answer.status === 'value')) this.#add({ id, ...answer })
     // The write has succeeded, so send its context without the versions.

@@ -133,7 +133,9 @@ export class JsonFormat implements Format {
     } catch {
       throw new BadFrame(PROTOCOL_ERROR, 'not JSON')
     }
-    return withExactOperators(bounded(Array.isArray(parsed) ? parsed : [parsed]), text).map(withBytes)
+    return withExactOperators(bounded(Array.isArray(parsed) ? parsed : [parsed]), text).map((request) =>
+      withBytes(request),
+    )
   }
 
   add(message: Message | Answer): void {
@@ -164,7 +166,7 @@ function bounded(requests: unknown[]): unknown[] {
 }
 
 /** Limits the number of JSON values before parsing. Stored values are base64, so few commas are inside strings. */
-function hasManyCommas(frame: Buffer): boolean {
+export function hasManyCommas(frame: Uint8Array): boolean {
   if (frame.length <= limits.socketFrameValues) return false
   let commas = 0
   for (let at = 0; at < frame.length; at++) if (frame[at] === COMMA) commas++
@@ -190,10 +192,27 @@ function base64(text: unknown): Buffer | undefined {
   return isWhole && !NO_BASE64.test(digits) ? Buffer.from(digits, 'base64') : undefined
 }
 
+/** The lists of a transaction, whose entries are spelled like requests. */
+const LIST_FIELDS = ['checks', 'writes', 'reads'] as const
+
+/** A check needs `version: null`, and some generated clients can send that only if they send all their nulls. */
+function withoutNulls(entry: unknown): unknown {
+  if (!isObject(entry)) return entry
+  return Object.fromEntries(
+    Object.entries(entry).filter(([name, field]) => field !== null || name === 'version'),
+  )
+}
+
 /** A request with its base64 decoded. */
-function withBytes(request: unknown): unknown {
+export function withBytes<Request>(request: Request, lists: readonly string[] = LIST_FIELDS): Request {
   if (typeof request !== 'object' || request === null || Array.isArray(request)) return request
   const fields: Record<string, unknown> = { ...(request as Fields) }
+  for (const name of lists) {
+    const list = fields[name]
+    // A longer one gets TOO_LARGE.
+    if (Array.isArray(list) && list.length <= limits.transactionKeys)
+      fields[name] = list.map((entry) => withBytes(withoutNulls(entry), []))
+  }
   if (fields.value !== undefined) fields.value = base64(fields.value) ?? NOT_BASE64
   for (const name of BYTE_FIELDS) {
     const spelled = fields[`${name}64`]
@@ -201,12 +220,14 @@ function withBytes(request: unknown): unknown {
     delete fields[`${name}64`]
     fields[name] = base64(spelled) ?? NOT_BASE64
   }
-  return fields
+  return fields as Request
 }
 
 /** A message as JSON can hold it. */
 export function withBase64(message: Message | Answer): Message {
-  const { versions, keys, entries, key, value } = message as Fields
+  const { versions, keys, entries, key, value, values, failed } = message as Fields
+  if (Array.isArray(values)) return { ...message, values: values.map(withBase64) }
+  if (Array.isArray(failed)) return { ...message, failed: failed.map(namesWithBase64) }
   if (isBytes(key)) return withBase64({ ...message, key: undefined, ...(keyWithBase64(key) as Message) })
   if (isBytes(value)) return versionWithBase64(message)
   if (Array.isArray(versions)) return { ...message, versions: versions.map(versionWithBase64) }
@@ -220,6 +241,11 @@ export function withBase64(message: Message | Answer): Message {
 
 function versionWithBase64(version: Fields): Message {
   return { ...version, value: asBuffer(version.value as Uint8Array).toString('base64') }
+}
+
+function namesWithBase64({ bucket, key }: Fields): Message {
+  const name = isBytes(bucket) ? { bucket64: asBuffer(bucket).toString('base64url') } : { bucket }
+  return withBase64({ ...name, key })
 }
 
 function keyWithBase64(key: unknown): unknown {

@@ -30,9 +30,10 @@ import { narrowRequestOf } from '../narrow-token.js'
 import { LABEL_OF } from '../operation-labels.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
-import { contextOf, expiresAt } from '../values.js'
+import { labelOfTransaction } from '../transactions.js'
+import { contextOf, expiresAt, textOrBytes } from '../values.js'
 import { windowOf } from '../windows.js'
-import { type Answer, briefEntry, textOrBytes, thrown, versionsAnswer } from './answers.js'
+import { type Answer, briefEntry, thrown, versionsAnswer } from './answers.js'
 import { ask, type Link, type OpContext } from './ask.js'
 import { ATOMIC_OPS } from './atomic.js'
 import {
@@ -74,7 +75,16 @@ const OF_VALUE = ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'm
 const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   get: ['bucket', 'key', 'values'],
   // Programs copy a version by spreading it into a put, which ignores its `document`.
-  put: [...OF_VALUE, 'context', 'ifUnchanged', 'operation', 'operationDigest', 'return', 'document'],
+  put: [
+    ...OF_VALUE,
+    'context',
+    'ifUnchanged',
+    'keepExpiry',
+    'operation',
+    'operationDigest',
+    'return',
+    'document',
+  ],
   delete: ['bucket', 'key', 'context', 'operation'],
   touch: ['bucket', 'key', 'operation'],
   change: [
@@ -100,11 +110,12 @@ const FIELDS: Readonly<Record<OperationName, readonly string[]>> = {
   'index.create': ['bucket', 'index'],
   'index.drop': ['bucket', 'index'],
   'index.list': ['bucket'],
-  'atomic.get': ['bucket', 'key'],
+  'atomic.get': ['bucket', 'key', 'waited'],
   'atomic.create': [...OF_VALUE, 'operation'],
   'atomic.replace': [...OF_VALUE, 'operation', 'version'],
   'atomic.delete': ['bucket', 'key', 'version', 'operation'],
   'atomic.increment': ['bucket', 'key'],
+  transaction: ['checks', 'writes', 'reads', 'operation'],
   'lock.acquire': ['bucket', 'key', 'operation'],
   'lock.renew': ['bucket', 'key'],
   'lock.release': ['bucket', 'key'],
@@ -175,6 +186,12 @@ function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
   }
 }
 
+function labelOf({ operation }: Op, fields: Fields): Operation {
+  if (operation === 'transaction') return labelOfTransaction(fields)
+  // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
+  return operation === 'list' && fields.conflicts === true ? 'explain' : operation
+}
+
 /** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. */
 export function perform(
   server: ServerState,
@@ -200,8 +217,7 @@ export function perform(
   }
   try {
     const op = opOf(fields)
-    // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
-    served.operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
+    served.operation = labelOf(op, fields)
     isAudited = op.operation === 'clear' || op.needs === 'admin'
     refuseUnknown(fields, op.fields)
     if (!caller.isOwner) server.access.noteOpenCall(op.needs, caller.certificate)
@@ -217,6 +233,7 @@ export function perform(
 
 /** Throws UNAUTHENTICATED, FORBIDDEN, or BAD_KEY. */
 export function authorizeOp({ access }: ServerState, caller: Caller, op: Op, fields: Fields): void {
+  if (op.keys === 'lists') return access.requireCredentials(caller)
   const bucket = caller.isNamed && op.fields.has('bucket') ? bucketField(fields) : undefined
   if (caller.narrow === undefined || op.keys === undefined) return access.authorize(caller, op.needs, bucket)
   const kind = isAtomicRequest(fields) ? 'atomic' : 'plain'
@@ -274,6 +291,7 @@ function put(call: OpContext): void {
     replaces,
     seen: READ.put.seen(fields),
     ifUnchanged: flagField(fields, 'ifUnchanged', false),
+    keepsExpiry: flagField(fields, 'keepExpiry', false),
     w: READ.put.w(fields),
     context: contextOf(server, bucket, key, textField(fields, 'context')),
     ttlMs: READ.put.ttl(fields),
@@ -459,6 +477,7 @@ function watch({ caller, fields, link, answer }: OpContext): void {
     initial: READ.watch.initial(fields),
     cursor: READ.watch.cursor(fields),
     brief: flagField(fields, 'brief', false),
+    page: READ.watch.page(fields),
   }
   const live = windowOf((name) => READ.watch[name](fields), {
     ...query,

@@ -106,9 +106,11 @@ export class ClientSockets {
   }
 
   /** Browsers cannot set the header. They send their token in an `auth` message. */
-  #callerOf({ fields, socket }: HttpRequest): Caller | RotundaError {
+  #callerOf(request: HttpRequest): Caller | RotundaError {
     try {
+      const { fields, socket } = request
       const { access, connections } = this.#server
+      access.refuseForwarded(request)
       const caller = access.callerBy((socket as ClientSocket).certificate, fields.authorization)
       const isKnown = (access.isOpen || caller.hash !== undefined) && !access.isUnauthenticated(caller)
       return !isKnown || connections.admits(socket, caller) ? caller : new RotundaError('OVERLOADED', NO_ROOM)

@@ -9,7 +9,7 @@ import type { ExecutionContext } from 'ava'
 import { RANGES } from '../../../src/backup/files/range-file.js'
 import { StoredBackup } from '../../../src/backup/files/stored-backup.js'
 import { type StartedNode, startNode } from '../../../src/embedded/start-node.js'
-import { TestCluster } from '../../support/processes/cluster.js'
+import { ProcessCluster } from '../../support/processes/cluster.js'
 import type { MysqlServer } from '../../support/processes/mysql-server.js'
 import { rotunda } from '../../support/processes/run.js'
 import type { TestNode } from '../../support/processes/test-node.js'
@@ -34,11 +34,11 @@ function copy(from: string, to: string): void {
 
 export class FileScene {
   readonly victim: TestNode
-  readonly #cluster: TestCluster
+  readonly #cluster: ProcessCluster
   readonly #mysql: MysqlServer | undefined
   #peers: StartedNode[] = []
 
-  private constructor(cluster: TestCluster, mysql: MysqlServer | undefined) {
+  private constructor(cluster: ProcessCluster, mysql: MysqlServer | undefined) {
     this.#cluster = cluster
     this.#mysql = mysql
     this.victim = cluster.nodes[0]!
@@ -48,7 +48,7 @@ export class FileScene {
   static async record(t: ExecutionContext, engine: string, nodes: number, mysql?: MysqlServer) {
     const flags = ['--engine', engine, '--partitions', '8', '--cache-bytes', '0']
     if (mysql) flags.push('--mysql-url', mysql.url)
-    const scene = new FileScene(await TestCluster.prepare(t, { nodes, flags }), mysql)
+    const scene = new FileScene(await ProcessCluster.prepare(t, { nodes, flags }), mysql)
     t.teardown(() => scene.end())
     await scene.startSettled()
     await scene.#expect('PUT', `/v1/buckets/${BUCKET}/indexes/status`)

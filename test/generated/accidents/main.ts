@@ -1,9 +1,9 @@
 /**
  * Plays accidents of one node's directory, and prints each history that breaks a promise (docs/internals/testing.md).
  *
- *   npm run accidents                     drawn pairs, or all with FULL=1; --draw N picks others
- *   npm run accidents -- --triples 10     random triples, for ten minutes
- *   npm run accidents -- PLAN…            these histories again
+ *   npm run part -- accidents                     drawn pairs, or all with FULL=1; --draw N picks others
+ *   npm run part -- accidents --triples 10     random triples, for ten minutes
+ *   npm run part -- accidents PLAN…            these histories again
  */
 import { spawnSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
@@ -34,7 +34,7 @@ for (const plan of positionals.length > 0 ? positionals.map(parsePlan) : drawn) 
   if (faults.length === 0) continue
   failed++
   console.log(
-    `npm run accidents -- ${planText(plan)}\n${faults.map((fault) => `  error: ${fault}\n`).join('')}`,
+    `npm run part -- accidents ${planText(plan)}\n${faults.map((fault) => `  error: ${fault}\n`).join('')}`,
   )
 }
 const seconds = Math.round(process.cpuUsage().user / 1e6)

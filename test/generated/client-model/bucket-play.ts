@@ -218,7 +218,7 @@ export class BucketPlay {
     same(
       'the error of update',
       error && (error.code ?? `${error}`),
-      kind === 'documents' && found && !entry.found ? 'DOCUMENT_CHANGED' : undefined,
+      kind === 'documents' && !options.rerun && found && !entry.found ? 'DOCUMENT_CHANGED' : undefined,
     )
     if (error) return
     if (kind === 'bucket' && !options.rerun) entry.write(edit(value), undefined, siblings)

@@ -1,6 +1,6 @@
 /**
  * `node dist/test/generated/client-model/main.js FIRST COUNT [STEP] [RELEASE…]` plays seeds of the client's model, and prints
- * the shortest differences. With versions, such as 0.10.0, it also prints what their clients did better.
+ * the shortest differences. With versions, such as 0.11.0, it also prints what their clients did better.
  */
 import { RELEASES } from '../../real/releases/table.js'
 import { clientOf, regressions } from './releases.js'

@@ -1,7 +1,7 @@
 /**
  * One seed with a schema as most programs have it: validation, defaults, tidied texts and dates, and seldom a conversion.
- * Each case makes a document, and one call. It must do what its caller expects. Only a conversion may be refused,
- * and the removal of an element that differs from a stored one only in a default that is not stored.
+ * Each case makes a document, and one call. It must do what its caller expects. Only a conversion may be refused, a
+ * removal from an array with unknown fields, and that of an element whose defaults are not stored.
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
@@ -160,18 +160,24 @@ export class OrdinaryPlay {
         ? typed.change(key, { replace: input })
         : (origin === 'set' ? typed : raw).set(key, input),
     )
-    // A change takes the price that reads show, and cannot convert it back.
-    if (made.error?.code === 'CODEC' && origin === 'first change' && names.includes('price'))
-      await raw.set(key, input)
+    // No write stores a price that would be converted again, and no change gives way to a fallback or loses a field.
+    const isLossy = origin === 'first change' && /team|hidden/.test(print(input))
+    const isRefused = made.error?.code === 'CODEC' && (isLossy || names.includes('price'))
+    assert.ok(isRefused || !isLossy || !this.#table.isJudged, 'a part of the change has vanished')
+    if (isRefused) await raw.set(key, input)
     else assert.ifError(made.error)
     if (origin === 'set') {
-      // An index finds what is stored. A time that is given as a number may stay one.
+      // An index finds what is stored. The client of 0.11.0 kept a time that was given as a number.
       const { value } = await raw.get(key)
-      const isExact = ['at', 'wrapped', 'email'].every(
-        (name) => value[name] === shown[name] || value[name] === 5,
-      )
-      this.#table.record(`${this.#name}${key} set`, { ...made, isExact, story: [input, value] })
-      assert.ok(isExact || !this.#table.isJudged, `set has stored ${print(value)}`)
+      const isStored = (name: string) => value[name] === shown[name] || value[name] === 5
+      const isExact = !isRefused && ['at', 'wrapped', 'email'].every(isStored)
+      this.#table.record(`${this.#name}${key} set`, {
+        ...made,
+        isExact,
+        mayBeRefused: isRefused,
+        story: [input, value],
+      })
+      assert.ok(isExact || isRefused || !this.#table.isJudged, `set has stored ${print(value)}`)
     }
     if (readsFirst) await typed.get(key)
     const call = await measured(this.#table, this.#name, () => typed.change(key, change))
@@ -179,18 +185,11 @@ export class OrdinaryPlay {
     const wanted = changed(shown, { [operator]: { [field]: meant } })
     const isExact = !call.error && print(value, true) === print(wanted, true)
     const story = [...this.#story, value]
-    const isUnclear =
-      origin === 'older program' &&
-      print(input.rows) === print([{ sku: 'tea' }]) &&
-      print(change) === print({ remove: { rows: [{ sku: 'tea', qty: 2 }] } })
-    this.#table.record(`${this.#name}${key}`, {
-      ...call,
-      isExact,
-      isChange: true,
-      givesInput: isUnclear,
-      story,
-    })
-    if (!this.#table.isJudged || ((field === 'price' || isUnclear) && call.error?.code === 'CODEC')) return
+    const isUnclear = field === 'rows' && operator === 'remove' && (origin === 'older program' || isRefused)
+    // Beside a price, the removal of a field must show.
+    const mayBeRefused = field === 'price' || isUnclear || (names.includes('price') && given === null)
+    this.#table.record(`${this.#name}${key}`, { ...call, isExact, isChange: true, mayBeRefused, story })
+    if (!this.#table.isJudged || (mayBeRefused && call.error?.code === 'CODEC')) return
     assert.ifError(call.error)
     assert.ok(isExact, `${print(value)}, and not ${print(wanted)}`)
   }

@@ -29,7 +29,7 @@ export function regressions(released: Map<string, Case>, present: Map<string, Ca
   return [...released].flatMap(([id, old]) => {
     const now = present.get(id)
     // A seed that has stopped early is a difference already.
-    const fault = now && old.isExact && !old.isChance && faultOf(old, now)
+    const fault = now && old.isExact && faultOf(old, now)
     return fault ? [[`${id} ${fault}`, ...now.story.map((line) => print(line))].join('\n    ')] : []
   })
 }
@@ -37,5 +37,5 @@ export function regressions(released: Map<string, Case>, present: Map<string, Ca
 function faultOf(old: Case, now: Case): string | false {
   if (now.requests > (now.isChange ? 2 : old.requests))
     return `takes ${now.requests} requests, and took ${old.requests}`
-  return !now.isExact && !(now.error && now.givesInput) && 'was exact'
+  return !now.isExact && !(now.error && now.mayBeRefused) && 'was exact'
 }

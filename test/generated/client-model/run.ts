@@ -3,25 +3,24 @@ import * as present from '../../../src/client/node.js'
 import { startNode } from '../../../src/index.js'
 import { BucketPlay } from './bucket-play.js'
 import { type Any, Dice } from './dice.js'
-import { LoudPlay } from './loud-play.js'
 import { print } from './model.js'
 import { OrdinaryPlay } from './ordinary-play.js'
-import { SchemaPlay } from './schema-play.js'
+import { RulePlay } from './rule-play.js'
 import type { Case } from './table.js'
 
 /** Their requests share frames and commits, which makes a call cheap. */
 const SEEDS_AT_ONCE = 8
 const PATIENT = { timeoutMs: 100_000 }
 
-/** Odd seeds have a generated schema. Negative ones convert more, and those that end in .5 have an ordinary schema. */
+/** Odd and negative seeds have a generated schema, and those that end in .5 have an ordinary schema. */
 function playOf(seed: number) {
   if (!Number.isInteger(seed)) return OrdinaryPlay
-  return seed < 0 ? LoudPlay : seed % 2 === 1 ? SchemaPlay : BucketPlay
+  return seed < 0 || seed % 2 === 1 ? RulePlay : BucketPlay
 }
 
 /** True if the seed records cases. The others allow only exact results, and the table of costs has their requests. */
 export function hasCases(seed: number): boolean {
-  return seed < 0 || !Number.isInteger(seed)
+  return !Number.isInteger(seed)
 }
 
 /** Each difference has its seed and the calls that led to it. `library` may be the client of an earlier release. */
@@ -50,8 +49,6 @@ export async function playSeeds(seeds: readonly number[], library: Any = present
     record: cases.set.bind(cases),
   }
   for (const client of [socket, rival, http]) {
-    // The client of an earlier release warns.
-    if (library !== present) Object(client).warnings.warn = () => {}
     const call = client.call.bind(client)
     client.call = (fields, ...rest) => {
       table.requests.set(`${fields.bucket}`, (table.requests.get(`${fields.bucket}`) ?? 0) + 1)

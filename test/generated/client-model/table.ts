@@ -23,11 +23,9 @@ export interface Case extends Outcome {
   readonly requests: number
   /** A change reads first, and may ask whether its document exists. */
   readonly isChange?: boolean
-  /** It gives what the schema converts one way, which is refused in a change, and if it is a text. Or its element reads like another. */
-  readonly givesInput?: boolean
+  /** The manual lets it be refused. */
+  readonly mayBeRefused?: boolean
   readonly story: readonly unknown[]
-  /** It is exact only if two reads get the same default from a clock. */
-  readonly isChance?: boolean | undefined
 }
 
 /** A bucket whose calls are counted. */

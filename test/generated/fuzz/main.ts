@@ -1,4 +1,4 @@
-/** `npm run fuzz`: feeds malformed input to the decoders (docs/internals/testing.md). */
+/** `npm run part -- fuzz`: feeds malformed input to the decoders (docs/internals/testing.md). */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -10,7 +10,7 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
 const FOUND = join(ROOT, 'target', 'fuzz')
 const NAMES = [...TARGETS.map(({ name }) => name), ...CORE_TARGETS]
 
-const USAGE = `npm run fuzz -- [options]
+const USAGE = `npm run part -- fuzz [options]
   --target NAME,…   what is fuzzed; without it all, one after the other
   --no-core         leaves out the native core, whose fuzzer must be compiled
   --runs 100000     inputs for each

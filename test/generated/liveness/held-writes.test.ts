@@ -6,13 +6,11 @@ import test from 'ava'
 import type { Client } from '../../../src/client/client.js'
 import type { RotundaError } from '../../../src/client/errors.js'
 import { openOn } from '../../../src/client/open.js'
-import type { Platform, PlatformSocket } from '../../../src/client/platform.js'
-import { operationNamed } from '../../../src/common/operations.js'
-import { BinaryFormat } from '../../../src/server/websocket/formats.js'
 import { IS_FULL, inFullRun } from '../../support/full-run.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
 import { Prng } from '../sim/prng.js'
 import { ClientNetwork } from './client-network.js'
+import { HeldLine } from './held-line.js'
 
 type Value = { by?: string; count?: number }
 /** Each case has a bucket of its own, with the key `k`. */
@@ -123,53 +121,6 @@ interface Table {
   state(db: Client, bucket: string): Promise<unknown>
 }
 
-/** Holds one direction of the connection that carries the first write. As in TCP, nothing is lost. */
-class HeldLine {
-  writes = 0
-  readonly #direction: 'request' | 'answer'
-  #socket: PlatformSocket | undefined
-  #waiting: (() => void)[] | undefined = []
-
-  constructor(direction: 'request' | 'answer') {
-    this.#direction = direction
-  }
-
-  on(platform: Platform): Platform {
-    return {
-      ...platform,
-      openSocket: (...given) => this.#wrap(platform.openSocket!(...given) as PlatformSocket),
-    }
-  }
-
-  release(): void {
-    for (const pass of this.#waiting!) pass()
-    this.#waiting = undefined
-  }
-
-  #wrap(far: PlatformSocket): PlatformSocket {
-    const pass = (direction: string, work: () => void) =>
-      this.#waiting && this.#socket === far && direction === this.#direction
-        ? void this.#waiting.push(work)
-        : work()
-    const close = () => pass('request', () => far.terminate())
-    const near: PlatformSocket = {
-      ...{ received: () => {}, closed: () => {}, unsentBytes: 0, close, terminate: close },
-      send: (pieces) => {
-        const frame = Buffer.concat(pieces)
-        // The first step of a clear deletes nothing.
-        const isWrite = ({ op, cursor }: Record<string, unknown>) =>
-          operationNamed(op)?.writes && (op !== 'clear' || cursor)
-        if ([...new BinaryFormat().requests(frame, true)].map(Object).some(isWrite) && this.writes++ === 0)
-          this.#socket = far
-        pass('request', () => far.send([frame]))
-      },
-    }
-    far.received = (frame) => pass('answer', () => near.received(frame))
-    far.closed = (...given) => pass('answer', () => near.closed(...given))
-    return near
-  }
-}
-
 function start(members: number) {
   const cluster = ScriptedCluster.formed(members, {
     cacheBytes: 2 ** 20,
@@ -214,9 +165,11 @@ async function play(
     direction === 'request' ? error !== undefined : /^(clear|(delete|removal) of a missing key)$/.test(held)
   // Only these may fail: the client does not repeat them, or no node can tell whether they were applied.
   const mayFail =
-    table === TABLES['atomic keys'] ||
-    (direction === 'answer' &&
-      (/update|touch/.test(held) || table === TABLES.documents || (count > 1 && /operation/.test(held))))
+    held === 'update' && later === 'update'
+      ? count > 1
+      : table === TABLES['atomic keys'] ||
+        (direction === 'answer' &&
+          (/update|touch/.test(held) || table === TABLES.documents || (count > 1 && /operation/.test(held))))
   return [
     ...(isPlayed ? [] : ['was not played']),
     ...(after === before || mayChange ? [] : [`${before} became ${after}`]),

@@ -1,4 +1,4 @@
-/** Calls beside sick members, in a few simulated states. `npm run liveness` draws fresh ones. */
+/** Calls beside sick members, in a few simulated states. `npm run part -- liveness` draws fresh ones. */
 import test from 'ava'
 import { IS_FULL, inFullRun, sized } from '../../support/full-run.js'
 import { judge, LONG_ONSET_SHARE } from './judge.js'

@@ -1,12 +1,12 @@
 /**
  * Plays calls beside sick members, and prints each state in which one fails or is slow, or harm is done.
  *
- *   npm run liveness -- --states 500               fresh states; --from N names the first seed
- *   npm run liveness -- SEED…                      these states again
- *   npm run liveness -- --sick-owners …            either of these with only keys that have two slow owners
- *   npm run liveness -- --healthy …                … with no sick member, but slow links, short timeouts and the like
- *   npm run liveness -- --all-slow …               … with members that all turn slow at once
- *   npm run liveness -- aaaaa:hung-disk,pause+loss-5    members by zone, and the faults of each sick one
+ *   npm run part -- liveness --states 500               fresh states; --from N names the first seed
+ *   npm run part -- liveness SEED…                      these states again
+ *   npm run part -- liveness --sick-owners …            either of these with only keys that have two slow owners
+ *   npm run part -- liveness --healthy …                … with no sick member, but slow links, short timeouts and the like
+ *   npm run part -- liveness --all-slow …               … with members that all turn slow at once
+ *   npm run part -- liveness aaaaa:hung-disk,pause+loss-5    members by zone, and the faults of each sick one
  *
  * `--figures FILE` appends a line of JSON for each state, to compare two builds.
  */

@@ -138,8 +138,11 @@ inWorld('an error that comes after a write has isIndeterminate', async (t, db, {
   ])
   await db.bucket('cards').put('twins', { votes: 5 }, { context: null })
   const schema = z.object({ title: z.string(), votes: z.number() })
-  const error = await vote('old', { schema }).catch((error) => error)
-  t.like(error, { name: 'CodecError', isIndeterminate: true, isRetryable: false })
+  // A schema refuses before the write.
+  const refusal = await vote('old', { schema }).catch((error) => error)
+  t.like(refusal, { name: 'CodecError', isIndeterminate: false })
+  const error = await vote('twins', {}).catch((error) => error)
+  t.like(error, { isIndeterminate: true, isRetryable: false })
   t.regex(error.message, /^the change was applied, and then: /)
   t.is(await outcomeOf(vote('twins', {})), 'SIBLINGS, indeterminate')
 
@@ -213,7 +216,7 @@ inWorld('the repeat of a write resolves though its codec gives other bytes each 
 })
 
 inWorld(
-  'a removal through a schema is refused while no owner answers',
+  'a change through a schema is refused while no owner answers',
   async (t, _, { cluster, network, clients }) => {
     const schema = z.object({ roles: z.array(z.string()).default([]), n: z.number().default(0) })
     await clients[0]!.documents('b').set('k', { roles: ['admin'] }, { w: 'all' })
@@ -226,7 +229,6 @@ inWorld(
     const remove = { roles: ['admin'] }
     t.is(await outcomeOf(users.change('k', { remove })), 'QUORUM_UNMET')
     t.is(await outcomeOf(users.change('k', { remove, increment: { n: 1 } })), 'QUORUM_UNMET')
-    t.is(await outcomeOf(users.change('k', { increment: { n: 1 } })), 'resolved')
-    t.is(await outcomeOf(users.change('k', { remove })), 'QUORUM_UNMET')
+    t.is(await outcomeOf(users.change('k', { increment: { n: 1 } })), 'QUORUM_UNMET')
   },
 )

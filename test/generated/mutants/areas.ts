@@ -35,7 +35,9 @@ const TEST_FOLDERS = [
   'unit/node',
   'unit/client',
   'generated/property',
-  'real/conformance',
+  ...['access', 'basics', 'client', 'engines', 'http', 'network', 'server', 'stores'].map(
+    (topic) => `real/${topic}`,
+  ),
   'real/manual',
 ]
 const SIMULATED_CLUSTER = /scripted-cluster\.js|\/sim\//

@@ -7,7 +7,7 @@ import { drawMutants, type Mutant } from './draw.js'
 import { Player, type Trial } from './player.js'
 import { search } from './search.js'
 
-const USAGE = `Usage: npm run mutants -- [--draw 1] [--area NAME,NAME] [--count 150] [--small 100] [--seeds 20] [--only ID,ID] [--tests TEXT] [--seeds-alone]
+const USAGE = `Usage: npm run part -- mutants [--draw 1] [--area NAME,NAME] [--count 150] [--small 100] [--seeds 20] [--only ID,ID] [--tests TEXT] [--seeds-alone]
   --draw         each number gives other mutants. A draw continues where it stopped; delete target/mutants/DRAW to begin anew
   --area         where a new draw is from: ${Object.keys(AREAS).join(', ')}. Default: all
   --count        the number of mutants in a new draw

@@ -137,7 +137,12 @@ test('all records of a document survive its encoding', async (t) => {
     { id: large, wallMs: large, expiryMs: fc.constantFrom(1, NEVER_MS), isConditional: fc.constant(true) },
     { requiredKeys: ['id', 'wallMs', 'expiryMs'] },
   )
+  const write = fc.record({ mark: large, counter: large })
+  const named = few(fc.record({ term, number: large, endMs: fc.constantFrom(1, NEVER_MS), write }))
+  const touch = fc.constantFrom({ touchMs: 0, touchedUntilMs: 0 }, { touchMs: 5, touchedUntilMs: 2 ** 47 })
+  const expiry = fc.tuple(named, touch).map(([named, touch]) => ({ named, ...touch }))
   const records = fc.record({
+    expiry: fc.option(expiry, { nil: undefined, freq: 2 }),
     ...{ origin: large, begunMs: large, unswept: large, time: fc.constantFrom(9, 2 ** 50) },
     writers: fc.tuple(writerOf(7), writerOf(8)),
     terms: fc.tuple(termOf(2), termOf(1)),
@@ -159,10 +164,9 @@ test('all records of a document survive its encoding', async (t) => {
   })
   const property = fc.property(records, (given) => {
     const { root: _, ...read } = stored({ ...given, root: EMPTY_FIELD })
-    t.deepEqual(
-      { ...read, names: read.names.map((block) => ({ ...block, names: Buffer.from(block.names) })) },
-      given,
-    )
+    const names = read.names.map((block) => ({ ...block, names: Buffer.from(block.names) }))
+    const updates = read.updates.map(({ trace, ...update }) => (trace ? { ...update, trace } : update))
+    t.deepEqual({ ...read, names, updates }, given)
   })
   await fc.assert(property, { numRuns: cases(60) })
 })

@@ -143,7 +143,10 @@ function expected(sides: readonly Side[], nowMs: number): string[] {
   const values = sides.flatMap(({ put }) => put ?? [])
   const [other] = sides.filter(({ put }) => put === undefined)
   if (values.length === 0) values.push(joined)
-  else if (other !== undefined && WRITERS.has(other)) values.push(other.model)
+  else if (other !== undefined && WRITERS.has(other)) {
+    const { json, expiryMs } = other.model
+    values.push({ json, expiryMs: KEEPERS.has(other) ? Math.min(expiryMs, values[0]!.expiryMs) : expiryMs })
+  }
   return values
     .flatMap(({ json, expiryMs }) =>
       json === undefined || expiryMs <= nowMs ? [] : described(json, expiryMs),
@@ -153,6 +156,8 @@ function expected(sides: readonly Side[], nowMs: number): string[] {
 
 /** The sides that have made a version since they parted. Only that stays beside a put. */
 const WRITERS = new WeakSet<Side>()
+/** Those that have kept the document's expiry, which the put may have shortened. */
+const KEEPERS = new WeakSet<Side>()
 
 function described(json: unknown, expiryMs: number): string {
   const sorted = (_: string, value: unknown) =>
@@ -193,6 +198,7 @@ for (const [at, one] of NAMES.entries())
             [b, second, other],
           ] as const
           for (const [side, run, name] of isSwapped ? acts.toReversed() : acts) {
+            if (/^change( with|$)/.test(name) && side.model.json !== undefined) KEEPERS.add(side)
             run(side, backup)
             if (/change|set/.test(name) && side.model.json !== undefined) WRITERS.add(side)
           }

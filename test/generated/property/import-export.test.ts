@@ -1,18 +1,17 @@
 /** import(export(bucket)) = bucket for tables, and a JSON array gives what `JSON.parse` gives. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { entryIn, lineOf } from '../../../src/cli/commands/import-export/entry.js'
 import { type Column, toColumns, toTable } from '../../../src/cli/commands/import-export/table-sink.js'
 import { isJson } from '../../../src/common/encoding/json-scan.js'
+import { scratchFolder } from '../../support/scratch.js'
 import { read } from '../../unit/cli/read-records.js'
 
 const RUNS = { numRuns: 200, seed: 1 }
-const directory = mkdtempSync(join(tmpdir(), 'rotunda-tables-'))
-test.after.always(() => rmSync(directory, { recursive: true }))
+const directory = scratchFolder()
 
 const PIECES = [
   ...`'"=+-@,;|. \t\r\n\\\0\ufeff[]{}a10ä😀`,

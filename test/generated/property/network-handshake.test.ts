@@ -8,7 +8,7 @@ import {
 } from '../../../src/io/network/handshake.js'
 import type { Hello } from '../../../src/ports/network.js'
 import { encodeBegin, encodeChallenge, seal } from '../../../src/wire/handshake.js'
-import { helloOf } from '../../real/conformance/network-node.js'
+import { helloOf } from '../../real/network/network-node.js'
 import { cases } from '../../support/full-run.js'
 
 const keyring = new Keyring([Buffer.from('one secret for all of these')])
@@ -52,10 +52,8 @@ const hello: fc.Arbitrary<Hello> = fc
     wire: fc.tuple(fc.nat(65_535), fc.nat(65_535)),
     storage: fc.tuple(fc.nat(65_535), fc.nat(65_535)),
     build: text,
-    births: fc.boolean(),
   })
-  .map(({ wire, storage, births, ...rest }) => ({
-    ...(births && { births }),
+  .map(({ wire, storage, ...rest }) => ({
     ...{ ...rest, wireMin: Math.min(...wire), wireMax: Math.max(...wire) },
     ...{ storageMin: Math.min(...storage), storageMax: Math.max(...storage) },
   }))

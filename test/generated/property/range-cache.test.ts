@@ -12,6 +12,8 @@ const range = fc.record({
 })
 const kind = fc.constantFrom('put', 'put', 'put', 'del', 'begin', 'begin', 'snapshot', 'end', 'end', 'clear')
 const steps = fc.array(fc.record({ kind, key, range }), { minLength: 60, maxLength: 100 })
+/** For open and for packed spans. With 1 byte, each span is packed after each use. */
+const budgets = fc.constantFrom<[number, number]>([700, 0], [1e6, 0], [1, 1e6], [400, 700])
 
 function scan(stored: Set<string>, { from, to, reverse, maxRows }: TextRange) {
   const all = [...stored].filter((one) => from <= one && one < to).sort()
@@ -23,9 +25,9 @@ test('the range cache gives what a scan would, however commits and scans interle
   t.teardown(() => void Object.assign(limits, { rangeCacheChunkSpans }))
   let hits = 0
   await fc.assert(
-    fc.property(steps, fc.constantFrom(700, 1e6), fc.constantFrom(1, 2, 256), (all, budget, spans) => {
+    fc.property(steps, budgets, fc.constantFrom(1, 2, 256), (all, [budget, packedBudget], spans) => {
       Object.assign(limits, { rangeCacheChunkSpans: spans })
-      const [cache, stored] = [new RangeCache(budget), new Set<string>()]
+      const [cache, stored] = [new RangeCache(budget, packedBudget), new Set<string>()]
       const scans: {
         part: TextRange
         found: ReturnType<typeof scan>
@@ -45,11 +47,11 @@ test('the range cache gives what a scan would, however commits and scans interle
         const [found, wanted] = [cache.find(range), scan(stored, range)]
         if (found?.keys.length) hits++
         if (found && (`${found.keys}` !== `${wanted.keys}` || found.done > wanted.done)) return false
-        if (cache.bytes > budget || cache.bytes < 0) return false
+        if (cache.bytes > budget + packedBudget || cache.bytes < 0) return false
       }
       return true
     }),
-    { seed: 1, numRuns: 400 },
+    { seed: 1, numRuns: 600 },
   )
   t.true(hits > 1_000, `${hits} hits`)
 })
@@ -76,6 +78,36 @@ test('a full range cache drops the ranges that were used least recently', (t) =>
   t.deepEqual(
     ranges.filter((one) => cache.find(one)),
     [ranges[0], ...ranges.slice(-999)],
+  )
+})
+
+test('a packed range gives back keys of any length and any bytes', async (t) => {
+  const unit = fc.constantFrom('\0', 'a', '\xff')
+  const name = fc.tuple(fc.constantFrom(0, 254, 255, 1_000), fc.string({ unit, maxLength: 300, size: 'max' }))
+  await fc.assert(
+    fc.property(fc.array(name), (names) => {
+      const keys = [...new Set(names.map(([shared, rest]) => `i${'a'.repeat(shared)}${rest}`))].sort()
+      const [cache, all] = [new RangeCache(1, 1e6), { from: 'i', to: 'j', reverse: false, maxRows: 100 }]
+      cache.expect(all)({ keys, done: true })
+      t.deepEqual(cache.find(all), { keys, done: true })
+    }),
+  )
+})
+
+test('packed ranges take a quarter of the memory, and a commit drops only its own', (t) => {
+  const pages = Array.from({ length: 100 }, (_, owner) => {
+    const from = `i\x06orders/user${100 + owner}/`
+    const keys = Array.from({ length: 20 }, (_, at) => `${from}${1_000 + at}`)
+    return { range: { from, to: `${from}z`, reverse: false, maxRows: 30 }, keys }
+  })
+  const [open, packed] = [new RangeCache(1e6), new RangeCache(1, 1e6)]
+  for (const cache of [open, packed])
+    for (const { range, keys } of pages) cache.expect(range)({ keys, done: true })
+  t.true(packed.bytes < 0.3 * open.bytes, `${packed.bytes} of ${open.bytes} bytes`)
+  packed.committed([{ type: 'del', key: Buffer.from(pages[0]!.keys[3]!) }])
+  t.deepEqual(
+    pages.map(({ range }) => packed.find(range)?.keys),
+    [undefined, ...pages.slice(1).map(({ keys }) => keys)],
   )
 })
 

@@ -1,6 +1,7 @@
 /**
  * A model of exact updates of one key (docs/internals/correctness.md#exact-updates). Any owner coordinates at any time, and
- * messages are late or lost. Owners restart, lose their disks and move. Clients repeat, put and delete, and values expire.
+ * messages are late or lost. Owners restart, lose their disks and move. Clients repeat, change, put and delete, and values
+ * expire. A repeat that does not find its attempt writes the document again, and then says that the update has not counted.
  */
 import test from 'ava'
 import { sized } from '../../support/full-run.js'
@@ -14,6 +15,8 @@ const FAULTS = [
   'unsettled',
   'repeat keeps its ballot',
   'repeat beside a sibling',
+  'change keeps a failed update',
+  'denial without a write',
 ] as const
 type Fault = (typeof FAULTS)[number]
 
@@ -23,6 +26,9 @@ interface Version {
   readonly ballot: number
   readonly ids: ReadonlySet<number>
   readonly replaced: ReadonlySet<Version>
+  /** The updates whose effects it holds, and the highest ballot among them. A delete keeps only the ballot. */
+  readonly effects: ReadonlySet<number>
+  readonly highest: number
 }
 
 interface Node {
@@ -37,6 +43,8 @@ const BLOCK = 50
 class Model {
   readonly resolved: Version[] = []
   readonly acknowledged: Version[] = []
+  /** The updates whose clients were told that they have not counted. */
+  readonly denied: number[] = []
   readonly #prng: Prng
   readonly #fault: Fault | undefined
   readonly #pending: (() => void)[] = []
@@ -65,6 +73,13 @@ class Model {
     return all.filter((one) => !isCovered(one))
   }
 
+  /** The updates that show in the join of these siblings. */
+  effectsOf(read: readonly Version[]): Set<number> {
+    const highest = Math.max(...read.map((one) => one.highest))
+    const counts = (one: Version) => one.highest === highest || this.#fault === 'change keeps a failed update'
+    return new Set(read.filter(counts).flatMap(({ effects }) => [...effects]))
+  }
+
   step(): void {
     const prng = this.#prng
     const [one, other] = prng.shuffled(this.#owners) as [Node, Node]
@@ -74,6 +89,7 @@ class Model {
     else if (draw < 14) one.row = new Set([...one.row, ...prng.pick(this.#nodes).row])
     else if (draw < 17) one.promised = this.#fault === 'no floor' ? 0 : one.ceiling
     else if (draw < 19) this.#replace(one, [other, ...this.#owners.filter((node) => node !== one)])
+    else if (draw < 22) one.row.add(this.#version(++this.#ids, 0, this.shown(one.row)))
     else {
       const [next] = this.#pending.splice(prng.chance(0.4) ? prng.below(this.#pending.length) : 0, 1)
       if (prng.chance(0.85)) next!()
@@ -107,7 +123,7 @@ class Model {
   /** A put, or a delete or an expiry, which replace what one owner shows. */
   #writeBlindly(at: Node): void {
     const read = this.#prng.chance(0.5) ? this.shown(at.row) : []
-    const version = this.#version(++this.#ids, 0, read)
+    const version = { ...this.#version(++this.#ids, 0, read), effects: new Set<number>() }
     this.#askAll(
       at,
       (node) => Boolean(node.row.add(version)),
@@ -117,7 +133,16 @@ class Model {
 
   #version(id: number, ballot: number, read: readonly Version[]): Version {
     const replaced = new Set(read.flatMap((one) => [one, ...one.replaced]))
-    return { id, ballot, ids: new Set([id, ...read.flatMap(({ ids }) => [...ids])]), replaced }
+    const ids = new Set([id, ...read.flatMap(({ ids }) => [...ids])])
+    const effects = new Set([...this.effectsOf(read), ...(ballot > 0 ? [id] : [])])
+    return {
+      id,
+      ballot,
+      ids,
+      replaced,
+      effects,
+      highest: Math.max(ballot, ...read.map((one) => one.highest)),
+    }
   }
 
   /** `attempt` is the version of an earlier round. A client without an answer repeats. */
@@ -138,8 +163,14 @@ class Model {
     this.#askAll(at, promises, () => {
       const row = [...new Set(answers.slice(0, 2).flat())]
       const read = this.shown(row)
+      const isMissing = attempt !== undefined && !this.effectsOf(read).has(id)
       const write = () => {
         if (!this.#owners.includes(at) || !this.#promise(at, ballot)) return
+        if (isMissing) {
+          const again =
+            this.#fault === 'denial without a write' ? [] : [this.#version(++this.#ids, ballot, read)]
+          return store([...row, ...again], () => this.denied.push(id))
+        }
         if (attempt && this.#fault === 'repeat keeps its ballot')
           return store(row, () => this.resolved.push(attempt))
         const version = this.#version(id, ballot, attempt ? [attempt] : read)
@@ -147,8 +178,8 @@ class Model {
         if (this.#prng.chance(0.5))
           this.#pending.push(() => this.#round(id, this.#prng.pick(this.#owners), version))
       }
-      if (attempt && !read.includes(attempt)) return
-      if (attempt && read.length > 1 && this.#fault !== 'repeat beside a sibling') return
+      if (attempt && !isMissing && !read.includes(attempt)) return
+      if (attempt && !isMissing && read.length > 1 && this.#fault !== 'repeat beside a sibling') return
       const isAgreed = answers.slice(0, 2).every(({ length }) => length === row.length)
       if (isAgreed || this.#fault === 'unsettled') write()
       else store(row, write)
@@ -159,12 +190,13 @@ class Model {
 function wrongIn(seed: number, fault?: Fault): string | undefined {
   const model = new Model(seed, fault)
   for (let steps = 0; steps < 150; steps++) model.step()
-  const { resolved, acknowledged } = model
+  const { resolved, acknowledged, denied } = model
   const shown = model.shown()
   if (resolved.some((one) => resolved.some((other) => !one.ids.has(other.id) && !other.ids.has(one.id))))
     return 'two updates have missed each other'
   if ([...resolved, ...acknowledged].some(({ id }) => !shown.some(({ ids }) => ids.has(id))))
     return 'a write is lost'
+  if (denied.some((id) => model.effectsOf(shown).has(id))) return 'an update shows that has not counted'
   return shown.filter(({ ballot }) => ballot > 0).length > 1 ? 'two updates are siblings' : undefined
 }
 

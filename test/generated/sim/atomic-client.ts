@@ -105,11 +105,18 @@ export class AtomicClient {
   }
 
   #attempt(write: Write): void {
-    const { key, request, operation, done } = write
+    const { key, operation, done } = write
+    const host = this.#anyHost()
+    const request = this.#asRetry(write, host)
     const words = `${this.name}: ${requestInWords(request)}, still open`
-    const attempt: Attempt = { start: this.#check.step(), heard: { is: 'unknown' }, words }
+    const attempt: Attempt = {
+      start: this.#check.step(),
+      heard: { is: 'unknown' },
+      words,
+      isRetry: 'retry' in request,
+    }
     operation.attempts.push(attempt)
-    this.#send(this.#anyHost(), key, request, (outcome, said) => {
+    this.#send(host, key, request, (outcome, said) => {
       attempt.words = said
       attempt.heard = this.#heard(write, outcome)
       if (outcome?.status === 'ok' && outcome.result === 'written')
@@ -122,6 +129,15 @@ export class AtomicClient {
       const afterMs = this.#prng.pick(REPEAT_AFTER_MS)
       this.#deps.world.timeline.after(afterMs, 'atomic repeat', () => this.#attempt(write))
     })
+  }
+
+  /** A create tells its age once an attempt may have counted, as the JavaScript client's does. */
+  #asRetry({ request, operation: { attempts }, begunMs }: Write, host: SimHost): AtomicOperation {
+    const isCreate = request.kind === 'put' && request.expects === MISSING
+    if (!isCreate || !attempts.some(({ heard }) => heard.is === 'unknown')) return request
+    const ageMs = Math.ceil(this.#deps.world.timeline.nowMs - begunMs) + attempts.length
+    const firstSentMs = Math.max(0, Math.floor(host.clock.wallMs() - ageMs))
+    return { ...request, retry: { ageMs, firstSentMs } }
   }
 
   #heard({ key, operation: { change } }: Write, outcome: Outcome): Heard {
@@ -155,8 +171,7 @@ export class AtomicClient {
         }
       case 'uncountable':
         return { is: 'uncountable', ...answer }
-      case 'read':
-      case 'stepped':
+      default:
         throw new Error(`a write of ${key} was answered as a get`)
     }
   }
@@ -263,6 +278,8 @@ function requestInWords(operation: AtomicOperation): string {
       return `increment by ${operation.by}${ttl}`
     case 'lock':
       return `${operation.step} by ${operation.lease}${ttl}`
+    default:
+      return operation.kind
   }
 }
 
@@ -283,5 +300,7 @@ function outcomeInWords(outcome: Outcome): string {
       return `${outcome.count} as version ${outcome.version}`
     case 'uncountable':
       return outcome.why
+    default:
+      return outcome.result
   }
 }

@@ -68,7 +68,7 @@ async function chosenSince(commit: string): Promise<Canary[]> {
 
 async function playTest(canary: TestCanary, passesWithout: boolean): Promise<Outcome> {
   const { name, test } = canary
-  if (!(passesWithout && (await failsItsTest(canary)))) {
+  if (!(passesWithout && (await failsItsTest(canary, console.log)))) {
     const why = passesWithout ? 'does not fail with it' : 'does not pass without it'
     console.log(`Error: canary ${name} got away: "${test.title}" ${why}`)
     return { verdict: 'got away', isUnsound: false }

@@ -109,6 +109,9 @@ const CAPACITIES = {
   receiptResultBytes: [1],
   backupPagesAtOnce: FEW,
   restoresAtOnce: FEW,
+  openTransactions: FEW,
+  // The last transaction of a seed has twelve keys.
+  transactionKeysInFlight: [12],
   proxiedAtOnce: FEW,
   proxiedBytes: BYTES,
   watchQueueBytes: ROOM,
@@ -120,6 +123,7 @@ export const DRAWN: Choices = { ...STEPS, ...CAPACITIES }
 
 /** By the reason. */
 export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
+  'it only decides a warning of a plan': ['connectionStringAddresses'],
   'it only decides what operators are told about large groups': [
     'groupBytes',
     'groupKeys',
@@ -156,6 +160,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'indexTermBytes',
     'indexTerms',
     'queryTerms',
+    'queryPartKeys',
     'windowKeys',
     'queryTermBytes',
     'keyBytes',
@@ -174,6 +179,10 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'replicas',
     'siblingBytes',
     'siblings',
+    'transactionIdBytes',
+    'transactionKeys',
+    'transactionRecordBytes',
+    'transactionValueBytes',
     'ttlSeconds',
     'valueBytes',
     'valueBytesCeiling',
@@ -181,8 +190,13 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
   'a promise ends where it is reached, and the checkers go by its real value': [
     'atomicNames',
     'documentCuts',
+    'documentEarlierUpdates',
+    'documentGhosts',
+    'documentNamings',
+    'expiryLineages',
     'documentUpdates',
     'documentPuts',
+    'endedRoots',
     'inheritedCreators',
     'forwardsRemembered',
     'prunableBytes',
@@ -192,6 +206,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'seenChars',
     'startsRemembered',
     'tombstoneSkips',
+    'updateRivals',
     'watchExpiries',
     'watchLogsRemembered',
   ],

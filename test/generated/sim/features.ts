@@ -84,6 +84,22 @@ const OF_CLIENTS = {
     weight: 0.7,
     draw: () => ({ groups: true }),
   },
+  // Before `atomic`, whose faults of rounds count in a seed with both.
+  transactions: {
+    effect: ['transaction committed'],
+    needs: ['anti-entropy'],
+    draw: (prng) => ({
+      transactionClients: prng.whole(2, 6),
+      transactionKeys: prng.pick([2, 3, 4, 6]),
+      transactionRequests: prng.pick([30, 50, 70]),
+      transactionThinkMs: prng.pick([1, 10, 100]),
+      transactionMix: prng.pick(['lasting', 'deleting', 'expiring', 'expiring', 'moves'] as const),
+      lateSteps: (['get', 'hold', 'put', 'release'] as const).filter(() => prng.chance(0.3)),
+      roundFaults: prng.pick([0, 0.003, 0.01, 0.03]),
+      troubledPhases: prng.pick([0, 0, 0, 0.1]),
+      allLead: prng.chance(0.3),
+    }),
+  },
   atomic: {
     effect: ['atomic written', 'atomic counted'],
     needs: ['anti-entropy'],
@@ -110,7 +126,7 @@ const OF_CLIENTS = {
     draw: () => ({ sharesKeys: true }),
   },
   indexes: {
-    effect: ['queries with matches', 'query indexes-need-upgrade'],
+    effect: ['queries with matches'],
     needs: ['anti-entropy'],
     draw: () => ({ indexes: true }),
   },
@@ -276,6 +292,7 @@ const BEYOND_PROMISES = {
   'lost-founders': { effect: [], chance: 0.1, nodes: 3 },
   'atomic-race': { effect: [], chance: 0.015 },
   'minority-removal': { effect: [], chance: 0.005 },
+  'two-histories': { effect: [], chance: 0.005 },
 } satisfies Record<string, Feature>
 
 /** It only times the faults that a seed has anyway (nemesis.ts), so it counts for no pair. */
@@ -331,6 +348,7 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   { names: ['spare-owners', 'memory'], why: 'in this mode all owners gather writes, and none is spare' },
   { names: ['unsynced-os', 'blackout'], why: 'in this mode a power failure of all nodes may lose any write' },
   { names: ['unsynced-os', 'locks'], why: 'a lock is an atomic key' },
+  { names: ['unsynced-os', 'transactions'], why: 'they are made of atomic keys' },
   { names: ['unsynced-os', 'atomic'], why: 'nodes in this mode do not vote, so atomic keys are refused' },
   {
     names: ['death', 'mistaken-death'],

@@ -25,6 +25,7 @@ import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
 import { drawRange, inRange, requestOf, type SimRange, textOf } from './scenarios/listings.js'
 import type { SharedKeyScenario } from './scenarios/shared-keys.js'
+import type { TransactionScenario } from './scenarios/transactions.js'
 import type { WatchScenario } from './scenarios/watches.js'
 import type { WindowScenario } from './scenarios/windows.js'
 
@@ -70,7 +71,13 @@ export class FinalPhase {
       watches,
       windows,
     }: { readonly watches: WatchScenario | undefined; readonly windows: WindowScenario | undefined },
-    atomic: AtomicScenario | undefined,
+    {
+      atomic,
+      transactions,
+    }: {
+      readonly atomic: AtomicScenario | undefined
+      readonly transactions: TransactionScenario | undefined
+    },
     documents: DocumentScenario | undefined,
     shared: SharedKeyScenario | undefined,
   ): void {
@@ -83,11 +90,14 @@ export class FinalPhase {
       () => this.#countMembers(),
       () => this.#serve(),
       () => this.#awaitHintReplay(),
+      // Before the clocks move on, which ends the records.
+      () => transactions?.settle(this.#runUntil) ?? true,
       () => shared?.finish(this.#runUntil) ?? true,
       // Before the sessions, whose end moves the clocks on and expects no expiry to be left.
       () => documents?.finish(this.#runUntil) ?? true,
       () => sessions?.finish(this.#runUntil) ?? true,
       () => atomic?.finish(this.#runUntil) ?? true,
+      () => transactions?.finish(this.#runUntil) ?? true,
       () => this.#awaitAntiEntropy(),
       () => this.#readUntilConverged(),
       () => this.#awaitTombstoneGc(),
@@ -95,6 +105,7 @@ export class FinalPhase {
       () => shared?.finish(this.#runUntil) ?? true,
       () => this.#awaitPruning(),
       () => atomic?.readAgain(this.#runUntil) ?? true,
+      () => transactions?.readAgain(this.#runUntil) ?? true,
       () => watches?.finish(this.#runUntil) ?? true,
       () => this.#deps.world.config.sites === 0 || this.#awaitBucket(SITES),
       () => !this.#deps.world.config.indexes || this.#awaitBucket(bucketIn(this.#deps.world.config, INDEXED)),
@@ -389,7 +400,7 @@ export class FinalPhase {
     if (
       !world.hosts.every(hasNoDamage) ||
       sharesKeys ||
-      atomicClients + documentClients + world.config.updateClients > 0
+      atomicClients + documentClients + world.config.updateClients + world.config.transactionClients > 0
     )
       return true
     if (sessions && (asShipped || backups > 0)) return true

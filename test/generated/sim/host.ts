@@ -119,8 +119,10 @@ export class SimHost {
   /** It has other addresses from its next start on. */
   move(): void {
     this.#moves += 1
-    const where = `${this.name}-${this.#moves}`
-    this.#identity = { ...this.#identity, address: `${where}:7400`, peerAddress: `${where}:7500` }
+    // The host stays, or a disk that is lost meanwhile would need an operator's --replace.
+    const at = (address: string, port: number) => address.replace(/\d+$/, `${port + this.#moves}`)
+    const { address, peerAddress } = this.#identity
+    this.#identity = { ...this.#identity, address: at(address, 7400), peerAddress: at(peerAddress, 7500) }
   }
 
   /** From its next start on. */

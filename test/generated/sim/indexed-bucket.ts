@@ -11,8 +11,17 @@ import { versionsOf } from '../../../src/server/values.js'
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET } from './check/atomic-check.js'
 import { isBeyondRepair } from './check/copies.js'
-import { INDEXED, IndexCheck, type State, shortened, type Term, type Value } from './check/index-check.js'
+import {
+  INDEXED,
+  IndexCheck,
+  type State,
+  shortened,
+  type Term,
+  textOfValues,
+  type Value,
+} from './check/index-check.js'
 import { ANY } from './check/linearizability.js'
+import { MergeCheck } from './check/merge-check.js'
 import { engineKeyIn, spreadOf } from './check/spread.js'
 import { fallbackKey } from './fallback-reader.js'
 import type { SimHost } from './host.js'
@@ -30,6 +39,8 @@ const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
 
 type Send<Outcome> = (host: SimHost, deadlineMs: number, answer: (outcome: Outcome | Failure) => void) => void
+/** A change, and the fields that it leads to. */
+type Edit = readonly [Change, Value['json']]
 /** False if the key must not be written again. */
 type Done = (goesOn: boolean) => void
 
@@ -50,6 +61,8 @@ export class IndexedBucket {
   readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #caller: Caller
+  /** The merges that wait for the builds of an index. */
+  readonly #early = new Map<State, MergeCheck>()
   #puts = 0
 
   constructor(deps: ClientWorld, prng: Prng, isAtomic: boolean) {
@@ -107,6 +120,12 @@ export class IndexedBucket {
    */
   noteDeliveries(): void {
     const { world, counters } = this.#deps
+    for (const [state, { isBuiltSince }] of this.#early) {
+      if (!isBuiltSince) continue
+      state.mayLackMerge = undefined
+      this.#early.delete(state)
+      counters.count('merges owed after a build')
+    }
     for (const [key, states] of this.check.states) {
       for (const { spread } of states) spread?.look()
       const state = states.at(-1)!
@@ -241,24 +260,65 @@ export class IndexedBucket {
     })
     const send = (change: Change, fields: Value['json']) =>
       this.#record(key, stateWith(fields), this.#sender(key, change), done)
-    const act = this.#prng.pick(['set', 'set', 'member', 'member', 'member', 'increment', 'increments'])
-    if (act === 'set') send({ set: { v: term } }, { v: term })
-    else if (act === 'increment') send({ increment: { n: 1 } }, { n: n + 1 })
-    else if (act === 'increments')
-      this.#incrementTwice(key, stateWith({ n: n + 1 }), stateWith({ n: n + 2 }), done)
-    else if (!tags.includes(term)) send({ add: { in: { tags: [term] } } }, { in: { tags: [...tags, term] } })
-    else send({ remove: { in: { tags: [term] } } }, { in: { tags: tags.filter((one) => one !== term) } })
+    const set: Edit = [{ set: { v: term } }, { v: term }]
+    const increment: Edit = [{ increment: { n: 1 } }, { n: n + 1 }]
+    const member: Edit = tags.includes(term)
+      ? [{ remove: { in: { tags: [term] } } }, { in: { tags: tags.filter((one) => one !== term) } }]
+      : [{ add: { in: { tags: [term] } } }, { in: { tags: [...tags, term] } }]
+    if (this.#deps.world.config.tuples && this.#prng.chance(0.4)) {
+      const edits = this.#prng.shuffled([set, increment, member]).slice(0, this.#prng.whole(2, 3))
+      return this.#changeTogether(key, edits, stateWith, done)
+    }
+    const act = this.#prng.pick([set, set, member, member, member, increment, 'increments' as const])
+    if (act !== 'increments') send(...act)
+    else this.#incrementTwice(key, stateWith({ n: n + 1 }), stateWith({ n: n + 2 }), done)
+  }
+
+  /** Each edit has a field of its own. Only the state with all of them becomes certain. */
+  #changeTogether(key: string, edits: Edit[], stateWith: (fields: Value['json']) => State, done: Done): void {
+    const subsets = edits.reduce<Value['json'][]>(
+      (all, [, fields]) => all.concat(all.map((some) => ({ ...some, ...fields }))),
+      [{}],
+    )
+    const parts = subsets.slice(1, -1).map(stateWith)
+    const withAll: State = { ...stateWith(subsets.at(-1)!), parts }
+    this.check.states.get(key)!.push(...parts, withAll)
+    const merge = new MergeCheck(this.#deps, this.stored, key)
+    const answers: (Written | Failure | undefined)[] = []
+    for (const [change] of edits)
+      this.ask<Written>(
+        `change of ${key} by ${JSON.stringify(change)}`,
+        this.#sender(key, change),
+        (outcome) => {
+          if (answers.push(outcome) < edits.length) return
+          if (!answers.every((answer) => answer?.status === 'ok')) return done(false)
+          for (const answer of answers) withAll.mayBeMissed ??= this.#deps.world.whySloppy(true, answer)
+          withAll.ackedMs = this.#deps.world.timeline.nowMs
+          this.#judgeMerge(withAll, merge)
+          done(!withAll.mayBeMissed)
+        },
+      )
+  }
+
+  #judgeMerge(state: State, merge: MergeCheck | undefined): void {
+    if (merge === undefined || state.mayBeMissed) return
+    state.mayLackMerge = merge.acknowledged(
+      (object) => textOfValues(valuesIn(object)) === textOfValues(state.values),
+    )
+    if (state.mayLackMerge === 'merge before the index') this.#early.set(state, merge)
   }
 
   /** At once, so that owners may each have one of the two. */
   #incrementTwice(key: string, withOne: State, sum: State, done: Done): void {
-    const withBoth = { ...sum, halfway: withOne }
+    const withBoth = { ...sum, halfway: withOne, parts: [withOne] }
     this.check.states.get(key)!.push(withOne, withBoth)
+    const merge = this.#deps.world.config.tuples ? new MergeCheck(this.#deps, this.stored, key) : undefined
     const open = [withOne, withBoth]
     let left = open.length
     const ended = (outcome: Written | Failure | undefined) => {
       if (outcome?.status === 'ok') this.#acknowledge(key, open.shift()!, outcome)
       withBoth.mayBeMissed ??= withOne.mayBeMissed
+      if (open.length === 0) this.#judgeMerge(withBoth, merge)
       if (--left === 0) done(open.length === 0 && !withBoth.mayBeMissed)
     }
     for (const which of ['one', 'another'])

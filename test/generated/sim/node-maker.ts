@@ -17,7 +17,7 @@ const CACHE_BYTES = 8 * 1024 * 1024
 
 export function makeNode(config: Config, count: (event: string) => void): NodeMaker {
   const prng = new Prng(`seed ${config.seed}`).split('options')
-  // The range cache gets a sixteenth: room for no range, or for one or two.
+  // The range cache gets a small share: room for no range, or for a few.
   const smallBytes = prng.split('cache').pick([4_096, 16_384])
   const cacheBytes = config.asShipped ? CACHE_BYTES : prng.pick([0, smallBytes, CACHE_BYTES])
   const cutDown = {

@@ -2,12 +2,15 @@
  * Short faults that strike in the middle of a round, when a node writes a promise or accepts a state. A round takes
  * milliseconds, so the faults of the nemesis seldom meet one.
  */
+import type { ForwardAtomic } from '../../../src/wire/atomic.js'
+import { isOfTransactions } from './check/transaction-check.js'
 import type { SimHost } from './host.js'
 import { filterMessages } from './message-filter.js'
 import type { Prng } from './prng.js'
 import type { World } from './world.js'
 
 const LENGTHS_MS = [5, 20, 20, 100, 400, 1_500]
+const LATE_STEPS = 0.3
 /** Long enough for a sync and its answer, at times. */
 const AFTER_MS = 1.5
 
@@ -28,11 +31,11 @@ export class RoundFaults {
   start(): void {
     const { config, fabric } = this.#world
     this.#isOn = true
-    if (config.troubledPhases > 0)
-      filterMessages(
-        fabric,
-        (message, from, _, send) =>
-          message.type === 'atomicAsk' && this.#takes(`${from} ${message.id} ${message.step}`, send),
+    if (config.troubledPhases > 0 || config.lateSteps.length > 0)
+      filterMessages(fabric, (message, from, _, send) =>
+        message.type === 'forwardAtomic'
+          ? this.#delays(message, send)
+          : message.type === 'atomicAsk' && this.#takes(`${from} ${message.id} ${message.step}`, send),
       )
   }
 
@@ -48,6 +51,19 @@ export class RoundFaults {
     this.#later(this.#prng.pick([0, this.#prng.exponential(AFTER_MS)]), () => {
       if (this.#isOn && host.state === 'up') fault()
     })
+  }
+
+  /** As on a slow link. It leaves a transaction between two steps for long, at times beyond the patience of others. */
+  #delays({ rowKey, operation }: ForwardAtomic, send: () => void): boolean {
+    const isStep = this.#world.config.lateSteps.includes(operation.kind)
+    if (
+      !isStep ||
+      !isOfTransactions(Buffer.from(rowKey).toString('latin1')) ||
+      !this.#prng.chance(LATE_STEPS)
+    )
+      return false
+    this.#later(this.#prng.pick(LENGTHS_MS), send)
+    return true
   }
 
   /** Most requests of a troubled phase are lost. Without tombstone GC, which needs them in order, some come late. */

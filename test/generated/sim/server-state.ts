@@ -12,9 +12,14 @@ export function serverStateOf(
   options?: Partial<ServerOptions>,
 ): ServerState {
   const database = node as RotundaNode
+  // The run is judged by the node's log.
+  const error = (event: string, fields?: Record<string, unknown>) =>
+    event === 'request-failed'
+      ? database.supervisor.lasting.bugs.report(fields?.reason)
+      : console.error(event, fields)
   return new ServerState({
     ...{ database, clock: database.clock, random, version: '', nodeName: name, allowedHosts: [name] },
-    log: { debug: nothing, info: nothing, warn: nothing, error: console.error } as never,
+    log: { debug: nothing, info: nothing, warn: nothing, error } as never,
     audit: { record: nothing } as never,
     secrets: [Buffer.alloc(32)],
     ...options,

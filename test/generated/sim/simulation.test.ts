@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import test from 'ava'
-import { inFullRun } from '../../support/full-run.js'
+import { inFullRun, variant } from '../../support/full-run.js'
 import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import { simulatorWith } from './canary-loader.js'
 import { search } from './canary-search.js'
@@ -86,7 +86,7 @@ test('a seed gives the same trace in a new process as after a run with another N
   t.is(there, here)
 })
 
-test('the command line plants a canary, and the simulator catches it', async (t) => {
+variant(test)('the command line plants a canary, and the simulator catches it', async (t) => {
   const printed = await sim('--canaries', '--check', '--only', 'acks-before-sync')
   t.regex(printed, /^1 of 1 canaries played, [01] stale, 0 got away$/m)
 })

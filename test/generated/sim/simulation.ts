@@ -54,6 +54,8 @@ import { RingSplitScenario } from './scenarios/ring-split.js'
 import { SharedKeyScenario } from './scenarios/shared-keys.js'
 import { SiteScenario } from './scenarios/sites.js'
 import { TenantScenario } from './scenarios/tenants.js'
+import { TransactionScenario } from './scenarios/transactions.js'
+import { TwoHistories } from './scenarios/two-histories.js'
 import { UpdateScenario } from './scenarios/updates.js'
 import { WatchScenario } from './scenarios/watches.js'
 import { type Config, losesData } from './swarm.js'
@@ -96,6 +98,7 @@ export class Simulation {
   readonly #watches: WatchScenario | undefined
   readonly #clones: CloneScenario | undefined
   readonly #atomic: AtomicScenario | undefined
+  readonly #transactions: TransactionScenario | undefined
   readonly #documents: DocumentScenario | undefined
   readonly #updates: UpdateScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
@@ -146,6 +149,10 @@ export class Simulation {
       config.updateClients > 0 ? new UpdateScenario(this.#deps, this.#prng.split('updates')) : undefined
     this.#atomic =
       config.atomicClients > 0 ? new AtomicScenario(this.#deps, this.#prng.split('atomic')) : undefined
+    this.#transactions =
+      config.transactionClients > 0
+        ? new TransactionScenario(this.#deps, this.#prng.split('transactions'))
+        : undefined
     this.#shared = config.sharesKeys
       ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
       : undefined
@@ -189,6 +196,7 @@ export class Simulation {
     if (this.#config.isSmall) {
       if (this.#form()) this.#safety()
       this.#atomic?.judge()
+      this.#transactions?.judge()
       return this.#verdict()
     }
     const outlasts = () =>
@@ -200,11 +208,12 @@ export class Simulation {
       ).run(
         this.#sessions,
         { watches: this.#watches, windows: this.#indexes?.windows },
-        this.#atomic,
+        { atomic: this.#atomic, transactions: this.#transactions },
         this.#documents,
         this.#shared,
       )
     this.#atomic?.judge()
+    this.#transactions?.judge()
     if (!this.#violations.any) this.#updates?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any) this.#tenants.judge((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any)
@@ -216,6 +225,10 @@ export class Simulation {
       this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any && this.#config.names.has('lost-founders'))
       loseFounders(this.#deps, this.#prng.split('founders'), (untilMs, done) => this.#runUntil(untilMs, done))
+    if (!this.#violations.any && this.#config.names.has('two-histories'))
+      new TwoHistories(this.#deps, this.#prng.split('histories'), (untilMs, done) =>
+        this.#runUntil(untilMs, done),
+      ).run()
     return this.#verdict()
   }
 
@@ -281,6 +294,7 @@ export class Simulation {
       sessions,
       this.#watches,
       this.#atomic,
+      this.#transactions,
       this.#documents,
       this.#updates,
       this.#shared,
@@ -323,6 +337,7 @@ export class Simulation {
       this.#sessions,
       this.#watches,
       this.#atomic,
+      this.#transactions,
       this.#documents,
       this.#updates,
       this.#indexes,

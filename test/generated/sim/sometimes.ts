@@ -25,6 +25,10 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'updates refused': 'an update found its document deleted or expired',
   'updates of an earlier life refused': 'an update found its document deleted, and another one put',
   'exact updates resolved by a repeat': 'the repeat of an exact update without an answer has resolved',
+  'exact updates void': 'the repeat of an exact update found that no attempt had counted',
+  'held attempts judged': 'an attempt arrived when its key was back at what the update had read',
+  'failed updates judged': 'a change had built on a failed update, beside a rival that resolved',
+  'held steps of clears judged': 'the step of a clear arrived after the next write',
   'stale updates refused': 'an update with rerun found its document changed',
   'missing documents not created': 'a change with create: false found no document',
   'document deletes refused': 'the context of a delete had missed a change',
@@ -103,6 +107,18 @@ const OF_ATOMIC_KEYS: Readonly<Record<string, string>> = {
   atomic_inquiries_total: 'a node asked for the outcome of a forwarded atomic write',
 }
 
+/** Expected only where seeds have transactions. */
+const OF_TRANSACTIONS: Readonly<Record<string, string>> = {
+  'transaction snapshot': 'a transaction read several keys at one moment',
+  'transaction refused': 'a check of a transaction failed',
+  'transaction TRANSACTION_CONFLICT': 'a transaction was aborted by another request',
+  'transaction TIMEOUT': 'a transaction was interrupted',
+  'transaction repeats done': 'the repeat of a transaction found it committed',
+  'transaction repeats refused': 'the repeat of a transaction found it aborted',
+  'listings after a commit': 'a listing was held against a transaction',
+  'ends of records awaited': 'the records of transactions expired',
+}
+
 /** Expected only where seeds have indexes. */
 const OF_INDEXES: Readonly<Record<string, string>> = {
   'query index-building': 'a query met an index that too few had built',
@@ -118,7 +134,11 @@ export function neverHappened(counts: ReadonlyMap<string, number>): readonly str
     ...EXPECTED,
     ...(counts.has('watch event ready') && OF_WATCHERS),
     ...(counts.has('queries with matches') && OF_INDEXES),
+    ...(counts.has('merges found on a majority') && {
+      merges_written_total: 'concurrent changes of indexed fields took a further round',
+    }),
     ...(counts.has('atomic read') && OF_ATOMIC_KEYS),
+    ...(counts.has('transaction committed') && OF_TRANSACTIONS),
     ...(counts.get('writes_sparing_total') && { writes_hurried_total: 'a late write hurried a spare owner' }),
   }
   return Object.entries(expected).flatMap(([name, words]) => (counts.get(name) ? [] : [words]))

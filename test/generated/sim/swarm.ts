@@ -4,6 +4,7 @@
  * seeds also differ in their density: some have few features or faults, and some have most of them.
  */
 import { limits } from '../../../src/common/limits.js'
+import type { AtomicOperation } from '../../../src/common/values/atomic-operation.js'
 import type { Durability } from '../../../src/node/1-base/storage/index.js'
 import { clusterOf, drawPlan, type Plan } from './chains/plan.js'
 import type { Limits } from './drawn-limits.js'
@@ -156,6 +157,15 @@ export interface Config {
   readonly atomicWatchers: number
   /** Workers that take turns at one lock, beside those clients. */
   readonly lockWorkers: number
+  /** Clients of transactions: how many, on how many hot keys, their requests in all, and their mean pause. */
+  readonly transactionClients: number
+  readonly transactionKeys: number
+  readonly transactionRequests: number
+  readonly transactionThinkMs: number
+  /** What becomes of their values. `moves`: one value goes to and fro between two keys. */
+  readonly transactionMix: 'lasting' | 'deleting' | 'expiring' | 'moves'
+  /** Some of these steps of transactions are late on their way to the key's leader. A put is that of a record. */
+  readonly lateSteps: readonly AtomicOperation['kind'][]
   /** The chance of a short fault when a node writes the row of an atomic key. */
   readonly roundFaults: number
   /** Share of the phases of rounds whose requests are lost or late. */
@@ -178,6 +188,8 @@ export interface Config {
   readonly groups: boolean
   /** Extra clients write and query keys with indexes, which are created and dropped meanwhile. */
   readonly indexes: boolean
+  /** Some of those indexes have several fields, and documents get concurrent changes of them. With `only`, it must be given. */
+  readonly tuples: boolean
   /** The number of queries on those keys that clients keep as live windows. */
   readonly windows: number
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
@@ -264,6 +276,12 @@ const NO_FEATURES = {
   atomicThinkMs: 0,
   atomicWatchers: 0,
   lockWorkers: 0,
+  transactionClients: 0,
+  transactionKeys: 0,
+  transactionRequests: 0,
+  transactionThinkMs: 0,
+  transactionMix: 'lasting',
+  lateSteps: [],
   roundFaults: 0,
   troubledPhases: 0,
   allLead: false,
@@ -322,6 +340,7 @@ export function configure(seed: number, { isChain, ...overrides }: ConfigOverrid
     names,
     faults,
     outlastsClaims,
+    tuples: only === undefined && prng.split('tuples').chance(0.7),
     ...size,
     ...NO_FEATURES,
     ...drawOptions(prng, faults.size),
@@ -334,6 +353,12 @@ export function configure(seed: number, { isChain, ...overrides }: ConfigOverrid
 export function losesData({ faults, death, durability }: Config): boolean {
   const losesUnsynced = durability === 'os' && faults.has('power-cut')
   return death || losesUnsynced || DISASTERS.some((fault) => faults.has(fault))
+}
+
+/** Whether all clocks stay within the margin that nodes allow for when they compare the times of requests. */
+export function hasGoodClocks({ clocksApartMs, faults }: Config): boolean {
+  const erring = ['clock-jump', 'wrong-clock', 'clock-drift'] as const
+  return clocksApartMs < limits.repeatClockMarginMs && !erring.some((fault) => faults.has(fault))
 }
 
 function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Config>): Size {
@@ -389,8 +414,9 @@ function drawNames(prng: Prng, { nodes, n }: Size): Name[] {
     const fits = nodes >= (least.nodes ?? 1) && Math.min(n, nodes) >= (least.n ?? 1)
     return fits && prng.split(name).chance(chance ?? weight * density)
   })
-  // Small limits give way, so that a quarter of the seeds run as shipped.
-  const rankOf = (name: Name) => (name === 'small-limits' ? 2 ** 32 : prng.split(`rank of ${name}`).word())
+  // Small limits give way, so that a quarter of the seeds run as shipped. So do transactions, or `unsynced-os` gets rare.
+  const givesWay = (name: Name) => name === 'small-limits' || name === 'transactions'
+  const rankOf = (name: Name) => (givesWay(name) ? 2 ** 32 : prng.split(`rank of ${name}`).word())
   return drawn.sort((one, other) => rankOf(one) - rankOf(other))
 }
 
@@ -434,7 +460,8 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const { names, largeValues, changes, cores, death, copies, asShipped } = config
   const needed = Math.max(1, ...[...names].map((name) => FEATURES[name].n ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
-  const leastN = Math.max(needed, losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
+  const hasAtomicKeys = config.atomicClients + config.transactionClients > 0
+  const leastN = Math.max(needed, losesData(config) ? (hasAtomicKeys ? 3 : 2) : 1)
   // A member can only leave if more than the largest N are there. Those with several processes may leave by themselves.
   const leavers = config.cancels ? 1 + cores : Number(config.smallDisks)
   const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length) + leavers)
@@ -455,12 +482,17 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
       documentOperations: limits.documentOperations,
     }),
     ...(config.replaces > 0 && { keys: Math.max(2, config.keys) }),
+    // A transaction reads all its keys at once, so these alone must not flood a replica.
+    ...(config.transactionClients > 0 &&
+      config.limits?.replicaReads !== undefined && {
+        limits: { ...config.limits, replicaReads: Math.max(16, config.limits.replicaReads) },
+      }),
     ...(asShipped && AS_SHIPPED),
   }
 }
 
 /** A script needs a cluster of its own, without plain writes. */
-const SCRIPTS: readonly Name[] = ['atomic-race', 'minority-removal']
+const SCRIPTS: readonly Name[] = ['atomic-race', 'minority-removal', 'two-histories']
 
 function scriptOf(prng: Prng, overrides: ConfigOverrides): ConfigOverrides | undefined {
   const { with: added = [], without = [], only, ...fields } = overrides
@@ -470,6 +502,10 @@ function scriptOf(prng: Prng, overrides: ConfigOverrides): ConfigOverrides | und
     (isFree && !without.includes(name) && prng.split(name).chance(FEATURES[name].chance!))
   const own = prng.split('script')
   if (has('atomic-race')) return { ...clusterFor(own.pick(ATOMIC_RACES)), ...fields }
+  if (has('two-histories')) {
+    const cluster = { nodes: own.pick([1, 3, 3, 4]), n: 3, partitions: 8, clients: 0, writes: 0 }
+    return { ...cluster, only: ['two-histories', 'anti-entropy'], ...fields }
+  }
   if (!has('minority-removal')) return undefined
   const faults = only ?? NETWORK_FAULTS.filter(() => own.chance(0.2))
   const cluster = { nodes: 5, n: 3, atomicThinkMs: 600, removesMinority: true }

@@ -31,6 +31,8 @@ interface Connection {
   readonly endsMs: number
   readonly rows: Map<unknown, Row>
   phase: 'new' | 'filling' | 'ready'
+  /** The last change said that the step has more. */
+  isAmid?: boolean
   /** `next` has returned undefined, and `wake` is due. */
   isWaiting: boolean
 }
@@ -76,10 +78,11 @@ export class WindowViewer {
     this.#needsToken = prng.chance(0.25)
   }
 
-  /** In the order of the query. Undefined unless its window is ready, and it has pulled all events. */
+  /** In the order of the query. Undefined unless its window is ready, and it has pulled all events of its last step. */
   get rows(): Row[] | undefined {
     const connection = this.#connection
     if (connection?.phase !== 'ready' || !connection.isWaiting || !connection.process.alive) return undefined
+    if (connection.isAmid) return undefined
     const rows = [...connection.rows.values()].sort((one, other) => (one.position < other.position ? -1 : 1))
     return this.request.window.reverse ? rows.reverse() : rows
   }
@@ -142,7 +145,15 @@ export class WindowViewer {
     const { token } = access.narrow(undefined, {
       subject: 'viewer',
       ttlMs: 1 + this.#prng.exponential(TOKEN_MS),
-      entries: [{ bucket: name, keys: '', exact: false, write: false, kind: 'both' }],
+      entries: [
+        {
+          bucket: name,
+          keys: '',
+          exact: false,
+          write: false,
+          kind: isAtomicBucket(bucket) ? 'atomic' : 'plain',
+        },
+      ],
     })
     return access.callerBy(undefined, `Bearer ${token}`)
   }
@@ -185,8 +196,9 @@ export class WindowViewer {
     }
     if (answer.isolated) return
     if ((status === 'restart') !== (connection.phase === 'new')) this.#object(`gets ${status} out of turn`)
+    connection.isAmid = answer.more === true
     if (status === 'change') this.#change(connection, answer)
-    else connection.phase = status === 'restart' ? 'filling' : 'ready'
+    else if (status !== 'cursor') connection.phase = status === 'restart' ? 'filling' : 'ready'
   }
 
   #change({ rows, phase }: Connection, answer: Answer): void {

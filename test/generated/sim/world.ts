@@ -20,6 +20,7 @@ import { isShared } from './check/shared-key-check.js'
 import { isOfSites } from './check/site-check.js'
 import { TimeCheck } from './check/time-check.js'
 import { TombstoneGcCheck } from './check/tombstone-gc-check.js'
+import { isOfTransactions } from './check/transaction-check.js'
 import type { Violations } from './check/violation.js'
 import { drawColdKeys } from './cold-keys.js'
 import type { Counters } from './counters.js'
@@ -89,6 +90,8 @@ export class World {
     () => {}
   /** The same for atomic keys. */
   onAtomicRow: World['onExpiringRow'] = () => {}
+  /** The same for the keys and records of transactions. */
+  onTransactionRow: World['onExpiringRow'] = () => {}
   /** This host has logged a line, or written a hint or one of its own records. Its routine work does not count. */
   onMilestone: (host: SimHost) => void = () => {}
   /** The host for which `replace` may have reserved a place, until it starts. */
@@ -564,11 +567,17 @@ function watchDisk(
         const isJudgedByReads = [isQuiet, isShared, isIndexed, isOfSites, isDocumentRow].some((is) =>
           is(change.key),
         )
-        if (isJudgedByReads || isExpiring(change.key) || isAtomic(change.key)) {
+        if (
+          isJudgedByReads ||
+          isExpiring(change.key) ||
+          isAtomic(change.key) ||
+          isOfTransactions(change.key)
+        ) {
           if (name !== undefined && row !== undefined && change.value === undefined)
             gcCheck.droppedUnlisted(host, change.key, name.key, row)
           if (isJudgedByReads) continue
           if (isExpiring(change.key)) world.onExpiringRow(host, change.key, row, change.value)
+          else if (isOfTransactions(change.key)) world.onTransactionRow(host, change.key, row, change.value)
           else world.onAtomicRow(host, change.key, row, change.value)
           continue
         }

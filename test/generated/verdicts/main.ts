@@ -1,10 +1,10 @@
 /**
  * Tests the tools' verdicts against the truth, and prints each state in which one is wrong.
  *
- *   npm run verdicts -- --states 2000     fresh states; --from N names the first seed
- *   npm run verdicts -- SEED…             these states again
- *   npm run verdicts -- --probes          the chart's readiness probes instead of the tools
- *   npm run verdicts -- --service         those probes under hiccups, and under faults that all pods share
+ *   npm run part -- verdicts --states 2000     fresh states; --from N names the first seed
+ *   npm run part -- verdicts SEED…             these states again
+ *   npm run part -- verdicts --probes          the chart's readiness probes instead of the tools
+ *   npm run part -- verdicts --service         those probes under hiccups, and under faults that all pods share
  */
 
 import { parseArgs } from 'node:util'

@@ -17,6 +17,7 @@ const ENTRIES = [
   'src/adapters/rate-limits/express-rate-limit.ts',
   'src/adapters/rate-limits/fastify-rate-limit.ts',
   'src/adapters/sessions/better-auth.ts',
+  'src/adapters/react/react.ts',
 ]
 
 /** Every file under src/ is reached from an entry; what only tests reach is dead. */
@@ -31,6 +32,6 @@ export function deadFiles(sources: readonly Source[], entries: readonly string[]
     waiting.push(...importsOf(source))
   }
   return sources
-    .filter(({ path }) => path.startsWith('src/') && path.endsWith('.ts') && !reached.has(path))
+    .filter(({ path }) => /^src\/.*(?<!\.d)\.ts$/.test(path) && !reached.has(path))
     .map(({ path }) => ({ path, line: 1, what: `nothing that ${entries.join(' or ')} reaches imports it` }))
 }

@@ -7,7 +7,7 @@ const OUTSIDE = ['Node', 'packages', 'native']
 /** The folders of src/ from the top, and what each may import besides `common`. It must be further down. */
 export const LAYERS: Readonly<Record<string, string>> = {
   cli: 'backup assembly config server diagnostics client node io protocol wire formats kernel ports Node packages',
-  testing: 'embedded client node io ports Node packages',
+  testing: 'embedded server client node protocol io ports Node packages',
   adapters: 'client Node packages',
   dashboard: 'diagnostics client',
   backup: 'assembly config server diagnostics node io protocol wire formats kernel ports Node packages',

@@ -2,7 +2,7 @@
  * A round trip of many keys through real nodes: a made backup is restored into a cluster of three, that is backed up, this is restored into a cluster of five with
  * another N and another Q, and that is backed up, too. All three copies have to be the same, byte for byte, by their hashes.
  *
- *     npm run backup-round-trip -- --keys 1000000
+ *     npm run part -- backup --keys 1000000
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

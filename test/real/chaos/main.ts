@@ -1,8 +1,8 @@
 /**
  * Real nodes on this machine, real clients, real trouble.
  *
- *   npm run chaos -- --minutes 10 --seed 1
- *   npm run chaos -- --seconds 60 --only kill,pause
+ *   npm run part -- chaos --minutes 10 --seed 1
+ *   npm run part -- chaos --seconds 60 --only kill,pause
  *
  * Exit code 0: nothing was found; 1: something was; 2: the command line was not understood.
  */

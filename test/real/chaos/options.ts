@@ -7,7 +7,7 @@ import { FAULTS, type Fault } from './schedule.js'
 const ENGINES = ['rocksdb', 'lmdb', 'log', 'mysql'] as const
 export type ChaosEngine = (typeof ENGINES)[number]
 
-export const USAGE = `Usage: npm run chaos -- [--minutes 1 | --seconds 60] [--seed 1] [--nodes 3] [--engines rocksdb] [--clients 8] [--only FAULT,…] [--canary NAME] [--keep]
+export const USAGE = `Usage: npm run part -- chaos [--minutes 1 | --seconds 60] [--seed 1] [--nodes 3] [--engines rocksdb] [--clients 8] [--only FAULT,…] [--canary NAME] [--keep]
   --minutes, --seconds   how long faults strike; healing and judging come after
   --seed    decides what is done to whom, when and for how long
   --engines the nodes take them in turn: ${ENGINES.join(', ')}

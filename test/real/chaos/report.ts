@@ -95,5 +95,5 @@ export function replayLine(
 ): string {
   const faults = isAll ? '' : ` --only ${only.join()}`
   const bug = canary === undefined ? '' : ` --canary ${canary}`
-  return `the same schedule again: npm run chaos -- --seed ${seed} --seconds ${durationMs / 1_000} --nodes ${nodes} --engines ${engines.join()} --clients ${clients}${faults}${bug}   (commit ${gitCommit()})`
+  return `the same schedule again: npm run part -- chaos --seed ${seed} --seconds ${durationMs / 1_000} --nodes ${nodes} --engines ${engines.join()} --clients ${clients}${faults}${bug}   (commit ${gitCommit()})`
 }

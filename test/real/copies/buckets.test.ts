@@ -115,7 +115,9 @@ class Seed {
   }
 
   async #must(...args: string[]): Promise<string> {
-    const { code, said } = await run(this.#world.url, ...args)
+    // A random bucket may have only atomic keys.
+    const isPlain = ['import', 'export', 'clear'].includes(args[0]!) && !args.includes('--atomic')
+    const { code, said } = await run(this.#world.url, ...args, ...(isPlain ? ['--plain'] : []))
     assert.equal(code, 0, `${args.join(' ')}: ${said}`)
     return said
   }
@@ -243,7 +245,7 @@ class Seed {
   async #flattened(place: string): Promise<void> {
     const [path, target] = [join(this.#folder, `${this.number}-${place}`), this.#nameFor('flat')]
     const isTable = !place.endsWith('/')
-    const exported = await run(this.#world.url, 'export', this.bucket.name, path)
+    const exported = await run(this.#world.url, 'export', this.bucket.name, path, '--plain')
     const imported = await run(
       this.#world.url,
       'import',
@@ -264,11 +266,7 @@ class Seed {
         `${place}: ${key}\n${said}`,
       )
       if (one!.rest !== wanted[0]!.rest || one!.contentType !== wanted[0]!.contentType)
-        assert.match(
-          said,
-          /expiry, metadata or a content type.*\.ndjson/,
-          `${place}: ${shown(wanted)}\n${said}`,
-        )
+        assert.match(said, /metadata or a content type.*\.ndjson/, `${place}: ${shown(wanted)}\n${said}`)
     }
   }
 }

@@ -59,7 +59,8 @@ export function randomProperties(random: Prng): Record<string, unknown> {
 }
 
 export async function setProperties({ url }: World, bucket: string, properties: object): Promise<void> {
-  const request = { method: 'PUT', body: JSON.stringify(properties) }
+  const unset = { r: null, w: null, sloppy: null, resolve: null, ttlSeconds: null }
+  const request = { method: 'PUT', body: JSON.stringify({ ...unset, ...properties }) }
   const answer = await fetch(`${url}/v1/buckets/${encodeURIComponent(bucket)}`, request)
   if (!answer.ok) throw new Error(await answer.text())
 }

@@ -1,6 +1,6 @@
 /**
  * The recipes with several keys, across a live backup and its restore into a new cluster. The applications write when
- * the backup has read half of the keys. Each test first finds the damage, and then takes the step of docs/recipes/after-a-restore.md.
+ * the backup has read half of the keys. Transactions need no repair. Each other test first finds the damage, and then takes the step that its recipe names.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,6 +15,7 @@ import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import {
   accountFaults,
   all,
+  CART_CODE,
   CODE,
   claimFaults,
   emailFaults,
@@ -24,6 +25,7 @@ import {
   orderFaults,
   type Recipes,
   scoped,
+  stockFaults,
   textsOf,
 } from '../manual/recipes.js'
 import { run } from './command.js'
@@ -43,7 +45,7 @@ function samples(page: string, wanted: RegExp, client: Parameters<typeof load>[0
   return load(client, blocks.filter((code) => wanted.test(code)).join('\n'))
 }
 const pointersOf = (client: Client) => samples('develop/keys.md', /keyOf/, client)
-const shopOf = (client: Client) => samples('recipes/cart.md', /checkOut/, scoped(client, 'shop-'))
+const shopOf = (client: Client) => load(scoped(client, 'shop-'), CART_CODE)
 const listOf = (client: Client, id: string): List => load(client, CODE, browser).openList(id)
 
 const engine = new Map<string, string>()
@@ -78,14 +80,15 @@ async function addTicket(client: Client, tenant: string): Promise<void> {
 async function beforeBackup(client: Client, id: string): Promise<void> {
   const recipes = load(client)
   for (const name of [`a${id}`, `b${id}`]) {
-    for (const bucket of ['users', 'profiles']) await client.atomic(bucket).create(name, {})
-    await recipes.openAccount(name)
+    await client.atomic('users').create(name, {})
+    await client.atomic('accounts').create(name, 10)
   }
   await recipes.setEmail(`a${id}`, id)
-  await recipes.setUnique(`a${id}`, { email: id, handle: id })
+  await recipes.saveProfile(`a${id}`, { email: id, handle: id })
   await recipes.addOrder(id, { status: 'new' })
   await client.documents('customers').set(id, { addressLine: 'Elm 1, Bonn' })
-  await client.documents('shop-carts').change(id, { add: { pieces: [{ id, product: 'tea' }] } })
+  await client.atomic('shop-stock').set(id, 10)
+  await shopOf(client).putIn(id, id)
 }
 
 /** What `a` has goes to `b`. */
@@ -96,13 +99,13 @@ async function duringBackup(client: Client, id: string): Promise<void> {
     [`b${id}`, id],
   ] as const) {
     await recipes.setEmail(name, text)
-    await recipes.setUnique(name, { email: text, handle: text })
+    await recipes.saveProfile(name, { email: text, handle: text })
   }
-  await recipes.move(`in${id}`, Object.entries({ [`a${id}`]: 10 }))
-  await recipes.move(`on${id}`, Object.entries({ [`a${id}`]: -4, [`b${id}`]: 4 }), 'ticket')
+  await recipes.transfer(`there${id}`, `b${id}`, `a${id}`, 10)
+  await recipes.transfer(`back${id}`, `a${id}`, `b${id}`, 14)
   await recipes.saveOrder(id, () => ({ status: 'paid' }))
   await pointersOf(client).saveWithPointer({ id, user: id, placedAt: '2030' })
-  await shopOf(client).checkOut(id)
+  await shopOf(client).checkOut(id, '1')
   await doWork(client, id)
   await addTicket(client, id)
   await client.documents('products').set(id, {})
@@ -151,44 +154,13 @@ test.after.always(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test.serial('repairEmails gives each address to one user, who is found by it', async (t) => {
+test.serial('addresses, claims, transfers and checkouts need no step', async (t) => {
+  const shop = scoped(db, 'shop-')
   const addresses = IDS.flatMap((id) => [id, `new${id}`])
-  const faults = await emailFaults(db, addresses)
-  const shared = faults.filter((fault) => /\[a\d+,b/.test(fault))
-  t.true(shared.length > 0 && faults.length > shared.length)
-  t.is((await app.repairEmails()).length, shared.length)
-  t.deepEqual(await emailFaults(db, addresses), [])
-})
-
-test.serial('repairClaims gives each value to one profile', async (t) => {
-  t.notDeepEqual(await claimFaults(db), [])
-  const values = async (field: string) =>
-    (await all(db.atomic<Untyped>('profiles').entries())).flatMap(([, one]) => one[field] ?? [])
-  for (const field of ['email', 'handle']) {
-    const before = await values(field)
-    t.is((await app.repairClaims(field)).length, before.length - new Set(before).size)
-    t.deepEqual((await values(field)).sort(), [...new Set(before)].sort())
-  }
-  t.deepEqual(await claimFaults(db), [])
-})
-
-test.serial('repairAccounts leaves each move whole or absent, so that it can be repeated', async (t) => {
-  const before = await accountFaults(db)
-  const overdrawn = await app.repairAccounts()
-  t.true(before.length > overdrawn.length)
-  t.deepEqual(
-    await accountFaults(db),
-    overdrawn.map((name) => `${name} has -4 of -4, and holds []`),
-  )
-  for (const id of IDS)
-    t.is(
-      (await app.orderOf(`on${id}`)) ? 4 : 0,
-      (await db.atomic<Untyped>('accounts').get(`b${id}`)).value.free,
-    )
-  await each((id) => app.move(`in${id}`, Object.entries({ [`a${id}`]: 10 })))
-  await each((id) => app.move(`on${id}`, Object.entries({ [`a${id}`]: -4, [`b${id}`]: 4 })))
-  for await (const [name, account] of db.atomic('accounts').entries())
-    t.deepEqual(account, { free: name[0] === 'a' ? 6 : 4, holds: [] })
+  const faults = [emailFaults(db, addresses), claimFaults(db), accountFaults(db), stockFaults(shop)]
+  t.deepEqual((await Promise.all(faults)).flat(), [])
+  t.true((await db.atomic('transfers').count()) > 0)
+  t.is((await shop.atomic('carts').count()) + (await shop.atomic('orders').count()), IDS.length)
 })
 
 test.serial('saveWithPointer makes each order found again', async (t) => {
@@ -217,8 +189,8 @@ test.serial('no new ticket is lost once the counter has the highest id', async (
 })
 
 test.serial('backfill converts the customers that have the old form again', async (t) => {
-  t.true((await app.backfill()) > 0)
-  t.is(await app.backfill(), 0)
+  t.true((await app.backfill()).written > 0)
+  t.is((await app.backfill()).written, 0)
 })
 
 test.serial('the search engine drops the products that the cluster lacks', async (t) => {
@@ -227,18 +199,6 @@ test.serial('the search engine drops the products that the cluster lacks', async
   await db.atomic('feeds').delete('search')
   await feedEngine(db)
   t.deepEqual([...engine.keys()].sort(), products)
-})
-
-test.serial('a checkout does not order again what a restored cart still has', async (t) => {
-  const orders = db.atomic('shop-orders')
-  const hasPieces = async (id: string) =>
-    (await db.documents<Untyped>('shop-carts').get(id)).value.pieces.length > 0
-  t.true(
-    (await each(async (id) => (await hasPieces(id)) && (await orders.get(`${id}/1`)).found)).includes(true),
-  )
-  await each(shopOf(db).checkOut)
-  t.false((await each(hasPieces)).includes(true))
-  for await (const key of orders.keys()) t.regex(key, /\/1$/)
 })
 
 test.serial('indexes and offline pages need no step', async (t) => {

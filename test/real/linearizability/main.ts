@@ -1,7 +1,8 @@
 /**
- * Atomic keys on real nodes under the faults of the chaos suite, judged by a checker of others: Porcupine.
+ * Atomic keys on real nodes under the faults of the chaos suite, judged by a checker of others: Porcupine. Beside their
+ * clients, a bank moves money in transactions (bank.ts).
  *
- *   npm run linearizability -- --minutes 10 --nodes 5
+ *   npm run part -- linearizability --minutes 10 --nodes 5
  *
  * It takes the options of the chaos suite, and two more. `--cores N`: each member has N processes. `--upgrade`: the nodes
  * begin with the last release and are upgraded one by one, in place of the faults of nodes.
@@ -25,6 +26,7 @@ import { strikeFor } from '../chaos/run.js'
 import { NETWORK_FAULTS } from '../chaos/schedule.js'
 import { buildRelease, launcherOf } from '../releases/build.js'
 import { isInHistory, notRun, PREVIOUS } from '../releases/table.js'
+import { Bank } from './bank.js'
 import { type Call, MISSING, PLANTED_FAULTS, plantedFaults } from './calls.js'
 import { AtomicClient, Recorder } from './client.js'
 import { buildChecker, fetchPorcupine, judge } from './porcupine.js'
@@ -85,25 +87,29 @@ async function record(directory: string, options: Run): Promise<{ calls: Call[];
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => cluster.end().then(() => process.exit(130)))
   const recorder = new Recorder()
+  const urls = cluster.nodes.map((node) => node.process.url)
+  const bank = new Bank(urls, new Prng(`bank ${options.seed}`), options.launcher !== undefined)
   const problems: string[] = []
   try {
-    await exercise(cluster, recorder, new History(join(directory, 'faults.jsonl')), host, options)
+    await exercise(cluster, { recorder, bank }, new History(join(directory, 'faults.jsonl')), host, options)
   } catch (error) {
     // What was recorded until then is judged all the same.
     problems.push((error as Error).message)
   } finally {
+    await bank.close()
     await cluster.end()
   }
   const failures = [...recorder.failures].map(([code, count]) => `${count} ${code}`)
   console.log(`attempts that failed: ${failures.join(', ') || 'none'}`)
   problems.push(...cluster.nodes.flatMap(({ crashes }) => crashes), ...recorder.surprises.slice(0, 5))
+  problems.push(...bank.problems.slice(0, 5))
   return { calls: recorder.calls, problems }
 }
 
 /** Clients work while faults strike. Then every key is read once more, so that a late loss shows too. */
 async function exercise(
   cluster: ChaosCluster,
-  recorder: Recorder,
+  { recorder, bank }: { readonly recorder: Recorder; readonly bank: Bank },
   faults: History,
   host: HostCapabilities,
   options: Run,
@@ -120,6 +126,7 @@ async function exercise(
   const isWarm = () => recorder.calls.length >= CALM_CALLS && plantedFaults(recorder.calls).length > 0
   await until('every kind of write has succeeded', isWarm, HEALED_MS).finally(() => warm.abort())
   await Promise.all(warming)
+  await bank.found(HEALED_MS)
   const before = recorder.calls.length
   const upgrade = async (): Promise<void> => {
     const startMs = performance.now()
@@ -137,6 +144,7 @@ async function exercise(
   }
   const struck = await strikeFor({ cluster, history: faults }, host, options, (over) => [
     ...work(over),
+    ...bank.work(over),
     upgrade(),
   ])
   faults.close()
@@ -154,6 +162,7 @@ async function exercise(
     await until(`${key} can be read after the faults`, read, HEALED_MS)
   }
   for (const client of clients) client.close()
+  console.log(await bank.settle(HEALED_MS))
 }
 
 async function problemsOf(calls: readonly Call[], directory: string): Promise<string[]> {

@@ -1,6 +1,6 @@
 /** What docs/develop/atomic-keys.md promises. */
 import test from 'ava'
-import { rejection } from '../conformance/client-world.js'
+import { rejection } from '../client/client-world.js'
 import { cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'
 
 /** Rivals, which ask different nodes. */

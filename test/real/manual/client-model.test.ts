@@ -8,10 +8,7 @@ import { isInHistory, PREVIOUS } from '../releases/table.js'
 
 const SEEDS = IS_FULL ? 600 : 16
 /** These have each found a fault. */
-const KEPT_SEEDS = [
-  21, 39, 113, 847, 10505, -31, -34, -118, -230, -306, -770, -1264, -2018, -2312, -2762, -2778, 10269, -10077,
-  -10361, -10410, -10879, -20016, -20024, -20063, -20033, -20083, -20110, -20201, 20027, 10218, 10263,
-]
+const KEPT_SEEDS = [10218, -26, -52, -82, -83, -95]
 const FIRST = 10_000 + Number(process.env.PROPERTY_SEED ?? 0) * SEEDS
 const TIMEOUT_MS = IS_FULL ? 2_400_000 : 240_000
 

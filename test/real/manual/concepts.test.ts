@@ -30,8 +30,13 @@ const KINDS = [
   ['a plain value', 7, (client: Database) => client.bucket<Counter>('exact')],
   [
     'a plain value with a merge',
-    6,
+    7,
     (client: Database) => client.bucket<Counter>('values', { merge: newest }),
+  ],
+  [
+    'a plain value with a merge and rerun: false',
+    6,
+    (client: Database) => client.bucket<Counter>('siblings', { merge: newest, rerun: false }),
   ],
   ['a document', 7, (client: Database) => client.documents<Counter>('documents')],
   [

@@ -15,7 +15,6 @@ import {
   storyOf,
   type Ticket,
 } from '../../support/model/document-stories.js'
-import { rejection } from '../conformance/client-world.js'
 import { cluster, cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'
 
 const STORIES = Number(process.env.STORIES ?? cases(120))
@@ -29,15 +28,23 @@ const schemaOf = (read: (ticket: Ticket) => Ticket) =>
       validate: (ticket: unknown) => ({ value: read(ticket as Ticket) }),
     },
   }) as const
-const [schema, tidySchema] = [schemaOf(filed), schemaOf(readForBackfill)]
+const schema = schemaOf(filed)
 
 async function play({ isRace, hasSchema, begin, update, others }: Story, key: string, rerun: boolean) {
   const perform = async (at: number, calls: readonly Call[], between?: () => Promise<void>) => {
     const client = CLIENTS[at]!
     const tickets = client.documents<Ticket>('stories', { rerun, ...(hasSchema && { schema }) })
     let once: unknown
-    const tidying = client.documents<Ticket>('stories', { rerun, schema: tidySchema })
-    const more = { plain: client.bucket<Ticket>('stories'), tidying, meanwhile: () => (once ??= between?.()) }
+    const meanwhile = () => (once ??= between?.())
+    const validate = async (ticket: unknown) => {
+      await meanwhile()
+      return { value: readForBackfill(ticket as Ticket) }
+    }
+    const tidying = client.documents<Ticket>('stories', {
+      rerun,
+      schema: { '~standard': { ...schema['~standard'], validate } },
+    })
+    const more = { plain: client.bucket<Ticket>('stories'), tidying, meanwhile }
     for (const call of calls)
       call.answer = await call
         .send(tickets, key, more)
@@ -59,7 +66,7 @@ for (const rerun of [false, true])
     const stories = Array.from({ length: STORIES }, () => storyOf(prng)).entries()
     await times(16, async () => {
       for (const [number, story] of stories) {
-        const left = await play(story, `${rerun}/${number}`, rerun)
+        const left = await play(story, `${rerun}/${number}/`, rerun)
         t.is(brokenRule(story, left, rerun), undefined, JSON.stringify({ number, ...story, left }))
       }
     })
@@ -89,18 +96,18 @@ test.serial('with rerun each n + 1 gets its own number, in the async context of 
   t.true(results.every(({ value }, at) => value.owner === `${at}`))
 })
 
-test.serial('a later run lands in the life that the first one read', async (t) => {
+test.serial('a later run builds on the document that has replaced a deleted one', async (t) => {
   await one.set('reused', { name: 'Anna' })
   const between = [
     () => other.update('reused', plusOne),
     () =>
       Promise.all([other.set('reused', {}), other.delete('reused'), other.set('reused', { name: 'Ben' })]),
   ]
-  const update = one.update('reused', async (ticket) =>
-    (await between.shift()?.()) ? plusOne(ticket) : SKIP,
-  )
-  t.like(await rejection(update), { code: 'DOCUMENT_CHANGED' })
-  t.deepEqual((await one.get('reused')).value, { name: 'Ben' })
+  await one.update('reused', async (ticket) => {
+    await between.shift()?.()
+    return plusOne(ticket)
+  })
+  t.deepEqual((await one.get('reused')).value, { name: 'Ben', n: 1 })
 })
 
 test.serial('neither SKIP nor an error counts if it rests on a result that was never written', async (t) => {
@@ -186,7 +193,7 @@ test.serial('across a partition updates with rerun are merged', async (t) => {
   t.deepEqual((await one.get('apart', { r: 'all' })).value, { n: 1, owner: 'far' })
 })
 
-test.serial('normalize loses to an earlier write on the other side of a partition', async (t) => {
+test.serial('migrate loses to an earlier write on the other side of a partition', async (t) => {
   const schema = schemaOf((ticket) => ({
     ...readForBackfill(ticket),
     list: ticket.list!.map((one) => one.trim()),
@@ -198,14 +205,13 @@ test.serial('normalize loses to an earlier write on the other side of a partitio
   cut('n3')
   for (const [at, { rerun }] of cases.entries()) {
     await n3.documents('backfilled').change(`${at}`, { set: saved }, { w: 1 })
-    await n1.documents<Ticket>('backfilled', { schema, rerun }).update(`${at}`, plusOne, { normalize: true })
+    await n1.documents<Ticket>('backfilled', { schema, rerun }).migrate({ prefix: `${at}` })
     t.deepEqual((await n1.bucket('backfilled').get(`${at}`)).value, {
       email: 'old@x',
       list: ['a', 'b'],
-      n: 1,
     })
   }
   await heal()
   for (const at of cases.keys())
-    t.deepEqual((await db.bucket('backfilled').get(`${at}`, { r: 'all' })).value, { ...saved, n: 1 })
+    t.deepEqual((await db.bucket('backfilled').get(`${at}`, { r: 'all' })).value, saved)
 })

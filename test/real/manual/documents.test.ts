@@ -1,7 +1,7 @@
 /** What docs/develop/documents.md promises. */
 import test from 'ava'
 import type { Documents, SiblingsError } from '../../../src/client/node.js'
-import { rejection } from '../conformance/client-world.js'
+import { rejection } from '../client/client-world.js'
 import { cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'
 import { all, CODE, load, naive, scoped } from './recipes.js'
 
@@ -213,13 +213,14 @@ test.serial('a put beside a document is a sibling, and the error says that set e
   t.deepEqual((await carts.get('put')).value, FULL)
 })
 
-test.serial('an update keeps integers beyond 2^53 as they are, or refuses', async (t) => {
+test.serial('reads and writes keep integers beyond 2^53 as they are', async (t) => {
   const texts = db.bucket<string>('carts', { codec: 'text' })
-  const ids = db.documents<{ ids: number[]; n: number }>('carts')
-  await texts.set('ids', '{"ids":[1234567890123456789],"n":1}')
-  await ids.update('ids', (old) => ({ ...old!, n: 2 }))
-  const error = await rejection(ids.update('ids', (old) => ({ ...old!, ids: [...old!.ids, 7] })))
-  t.like(error, { code: 'CODEC', isIndeterminate: false })
-  t.regex(error.message, /1234567890123456789/)
-  t.is((await texts.get('ids')).value, '{"ids":[1234567890123456789],"n":2}')
+  const ids = db.documents<{ ids: (number | bigint)[]; n: number }>('carts')
+  const id = 1234567890123456789n
+  await texts.set('ids', `{"ids":[${id}],"n":1}`)
+  await ids.set('ids', (await ids.get('ids')).value!)
+  await ids.update('ids', (old) => ({ n: 2, ids: [...old!.ids, id + 1n, id + 2n] }))
+  await Promise.all([id + 1n, id + 3n].map((gone) => ids.change('ids', { remove: { ids: [gone] } })))
+  t.deepEqual((await ids.get('ids')).value?.ids, [id, id + 2n])
+  t.is((await texts.get('ids')).value, `{"ids":[${id},${id + 2n}],"n":2}`)
 })

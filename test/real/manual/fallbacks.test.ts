@@ -1,12 +1,15 @@
 /** What docs/reference/guarantees.md promises of answers that rest on fallbacks. Of five nodes, n4 and n5 are left. */
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { KeyvRotunda } from '../../../src/adapters/caches/keyv.js'
 import { rotundaDriver } from '../../../src/adapters/caches/unstorage.js'
 import { createCacheHandler } from '../../../src/adapters/next/next.js'
 import { RotundaStore as ExpressSessions } from '../../../src/adapters/sessions/express-session.js'
 import { RotundaStore as FastifySessions } from '../../../src/adapters/sessions/fastify-session.js'
-import { connect } from '../../../src/client/node.js'
+import { connect, maximum } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'
+import { ROOT } from '../../house/repository.js'
 
 /** For each of 200 keys of the bucket `b`, which of its owners are among the nodes that are left: '-++' for the last two. */
 async function ownersLeft(url: string): Promise<[key: string, pattern: string][]> {
@@ -136,4 +139,27 @@ test.serial('the stores for sessions and caches write without a majority of owne
     t.deepEqual([await keyv.get(key), await driver.getItem(key)], ['v', 'v'])
   }
   t.deepEqual(errors, [])
+})
+
+test.serial('without a majority, an update beside a merge needs rerun: false', async (t) => {
+  const db = await connect(url, { direct: false, timeoutMs: 60_000 })
+  t.teardown(() => db.close())
+  const bucket = db.bucket<number>('b', { merge: maximum })
+  await t.throwsAsync(
+    bucket.update(unowned, () => 1, { timeoutMs: 500 }),
+    { message: /needs a majority/ },
+  )
+  t.like(await bucket.update(unowned, () => 1, { rerun: false }), { value: 1, sloppy: true })
+})
+
+test.serial('the cart of the example writes without a majority of owners', async (t) => {
+  const { cartOf } = await import(pathToFileURL(join(ROOT, 'examples/cart/page/cart.js')).href)
+  const db = await connect(url, { direct: false, timeoutMs: 60_000 })
+  t.teardown(() => db.close())
+  // In this bucket, the key has lost all its owners.
+  const cart = cartOf({ documents: (_: string, options: object) => db.documents('b', options) }, unowned)
+  await db.bucket('b').delete(unowned)
+  for (const product of ['milk', 'milk', 'tea']) await cart.putIn(product)
+  await cart.takeOneOut('milk')
+  t.deepEqual((await cart.putIn('bread')).value.items, { milk: 1, tea: 1, bread: 1 })
 })

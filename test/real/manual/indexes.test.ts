@@ -129,12 +129,10 @@ test.serial('a Date is refused under a codec that no index reads', async (t) => 
     encode: ({ v }: { v: Date }) => Buffer.from(v.toJSON()),
     decode: (bytes: Uint8Array) => ({ v: new Date(Buffer.from(bytes).toString()) }),
   }
-  for (const codec of ['msgpack', own] as const) {
-    const bucket = db.bucket<{ v: Date }>('coded-times', { codec })
-    await bucket.set('a', { v: timeOn(2) })
-    await bucket.index('v').create()
-    await t.throwsAsync(bucket.index('v').page(DAY_2), REFUSED)
-  }
+  const bucket = db.bucket<{ v: Date }>('coded-times', { codec: own })
+  await bucket.index('v').create()
+  await bucket.set('a', { v: timeOn(2) })
+  await t.throwsAsync(bucket.index('v').page(DAY_2), REFUSED)
 })
 
 for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) {
@@ -213,7 +211,7 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
       const { cursor } = await index.page({ prefix, equals: 1, limit: 1 })
       t.deepEqual((await index.page({ prefix, equals: 1, cursor })).entries, [['é/b/c', { v: 1 }]])
       await t.throwsAsync(plain.page({ prefix, equals: 1, cursor }), { message: /cursor/ })
-      for (const wrong of [undefined, 'é', 'é/b', 'é/b/'])
+      for (const wrong of ['', 'é'])
         await t.throwsAsync(index.page({ prefix: wrong, equals: 1 }), {
           code: 'BAD_PARAM',
           message: /one group/,
@@ -256,8 +254,6 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
       const error = (await t.throwsAsync(index.page())) as ListError
       t.deepEqual([error.key, error.entries], ['m', [['z', { v: 1 }]]])
       t.deepEqual((await index.page({ cursor: error.cursor })).entries, [['a', { v: 3 }]])
-      const merged = client.bucket<{ v: number }>(`siblings-${name}`, { merge: () => ({ v: 11 }) })
-      t.deepEqual((await merged.index('v').page({ equals: 9 })).entries, [['m', { v: 11 }]])
     },
   )
 }
@@ -419,7 +415,7 @@ test.serial('the routes list indexes, bound their number, and refuse bad queries
   t.is((await http('buckets/routes', { method: 'DELETE' })).status, 204)
   t.deepEqual(await (await http('kv/routes?index=v&equals="paid"')).json(), { keys: ['k'], cursor: null })
   const bad =
-    'oneOf=1 oneOf=[[1]] oneOf=[1e99] oneOf=[1]&equals=1 equals=paid equals= equals=[1] equals=9007199254740993 equals=1&from=0 from=1&below="a" from=null startsWith=1 prefix=k from=1&end=k conflicts=true'
+    'oneOf=1 oneOf=[[1]] oneOf=[1e99] oneOf=[1]&equals=1 equals=paid equals= equals=[1] equals=9007199254740993 equals=1&from=0 from=1&below="a" from=null startsWith=1 prefix=k from=1&end=k conflicts=true aside=lacks:w aside=siblings&equals=1'
   for (const query of [...bad.split(' ').map((one) => `index=v&${one}`), 'equals=1', 'index='])
     t.is((await http(`kv/routes?${query}`)).status, 400, query)
   const create = async (field: string) =>

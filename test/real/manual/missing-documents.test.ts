@@ -2,7 +2,7 @@
 import test from 'ava'
 import { z } from 'zod'
 import { startTestCluster } from '../../../src/testing/index.js'
-import { rejection } from '../conformance/client-world.js'
+import { rejection } from '../client/client-world.js'
 
 const schema = z.object({
   owner: z.string(),

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { type Client, open, type Page, type PageOptions, union } from '../../../src/client/node.js'
 import { rotunda } from '../../support/processes/run.js'
-import { all, rejection } from '../conformance/client-world.js'
+import { all, rejection } from '../client/client-world.js'
 import { cluster, db, times } from './cluster.js'
 
 const { url } = cluster.node('n2')
@@ -69,7 +69,7 @@ for (const [kind, bucketOf] of Object.entries(KINDS))
 test.serial('a cursor belongs to its range and direction', async (t) => {
   const [bucket, range] = [KINDS.plain(db), { prefix: 'a', start: 'a/', end: 'b', limit: 1 }]
   const { cursor } = await bucket.page(range)
-  for (const other of [{ reverse: true }, { start: 'a' }, { end: undefined }, { prefix: 'a/', start: '/' }])
+  for (const other of [{ reverse: true }, { start: 'a' }, { end: '' }, { prefix: 'a/', start: '/' }])
     t.like(await rejection(bucket.page({ ...range, ...other, cursor })), { code: 'BAD_PARAM' })
   t.like(await bucket.page({ ...range, limit: 5, cursor }), { entries: { length: 4 }, cursor: undefined })
 })

@@ -10,10 +10,10 @@ import { z } from 'zod'
 import { connect, type Database } from '../../../src/client/node.js'
 import type { Any } from '../../generated/client-model/dice.js'
 import { IS_FULL } from '../../support/full-run.js'
-import { db, newBucket, node } from '../conformance/expiry-world.js'
+import { db, newBucket, node } from '../client/expiry-world.js'
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { pagesIn } from '../ecosystem/samples/samples.js'
-import { accountFaults, all, claimFaults, emailFaults, load } from './recipes.js'
+import { accountFaults, all, CART_CODE, claimFaults, emailFaults, load, stockFaults } from './recipes.js'
 
 const ODD = [undefined, null, '', '5', -5, 0.5, ' Ann ', 'a/b', '__proto__', 'x'.repeat(70_000)]
 const [text, lower] = [z.string(), z.string().trim().toLowerCase().optional()]
@@ -21,22 +21,15 @@ const state = z.looseObject({}).optional()
 const SCHEMAS: Record<string, z.ZodType> = {
   users: z.object({ email: lower }),
   profiles: z.object({ email: lower, handle: lower }),
-  accounts: z.object({ free: z.int(), holds: z.array(text).default([]) }),
-  moves: z.object({ amounts: z.record(text, z.int()), order: z.any().optional(), state: text }),
+  accounts: z.int(),
   orders: z.union([z.array(z.any()), z.object({ status: text.default('new') })]),
-  credits: z.int(),
+  balances: z.int(),
   lists: z.object({
     entries: z.array(z.looseObject({ id: text, text: text.max(1_000).optional() })).default([]),
   }),
   fleet: z.object({ name: text, desired: state, reported: state, seenAt: z.number().optional() }),
   'tickets@grouped': z.looseObject({ id: text, tenant: text, status: text }),
-  customers: z.object({ addressLine: text.optional(), address: z.object({ city: text }).optional() }),
-  carts: z.object({
-    pieces: z
-      .array(z.object({ id: text, product: text, addedAt: z.number().default(Math.random) }))
-      .default([]),
-    orderNumber: z.number().optional(),
-  }),
+  carts: z.array(text),
   products: z.object({ title: z.unknown().optional(), price: z.number().default(0) }),
   feeds: z.object({ cursor: text, generation: text }),
   reports: z.object({ fence: z.number(), report: text }),
@@ -50,6 +43,7 @@ interface Recipe {
   readonly calls: Record<string, unknown[]>
   /** For a recipe that takes its input in another way: a text of its code, and that code with a function to call. */
   readonly framed?: [text: string, (code: string) => string]
+  readonly isTyped?: true
   prepare?(app: Any, raw: Any): Promise<unknown>
   /** Asserts the promise. `done` has the arguments of a call that resolved. */
   check(app: Any, raw: Any, done?: Any[]): Promise<void>
@@ -60,40 +54,33 @@ const valuesOf = async (bucket: Any): Promise<Any[]> =>
 const NO_SESSIONS = { destroyAllOf() {} }
 const notAgain = () => assert.fail('it runs again')
 
-/** `bob` has the value `ann`, and `cy` an unused claim on `free`. All have a field that the schema does not know. */
-const unique = (
-  name: string,
-  set: (app: Any, id: string, value: string) => unknown,
-  faults: (raw: Any, held: string[]) => Promise<string[]>,
-) => ({
-  async prepare(app: Any, raw: Any) {
-    for (const id of ['ada', 'bob', 'cy']) await raw.atomic(name).create(id, { newer: 1 })
-    await Promise.all([set(app, 'bob', 'Ann'), set(app, 'cy', 'free')])
-    await raw.atomic(name).set('cy', { newer: 1 })
-  },
-  async check(_: Any, raw: Any) {
-    const stored = await valuesOf(raw.atomic(name))
-    assert.deepEqual(
-      stored.map(({ newer }) => newer),
-      [1, 1, 1],
-    )
-    assert.deepEqual(
-      await faults(
-        raw,
-        stored.flatMap(({ email }) => email ?? []),
-      ),
-      [],
-    )
-  },
-})
+/** The recipes in TypeScript get only what their types allow. */
+const keepsTypes = (given: Any, ordinary: Any): boolean =>
+  typeof given === typeof ordinary &&
+  (typeof given !== 'object' ||
+    (!!given && Object.keys(ordinary).every((name) => keepsTypes(given[name], ordinary[name]))))
+
+/** Each value has got a field that the schema does not know. */
+const addNewer = (bucket: Any, ids: string[]) =>
+  Promise.all(ids.map((id) => bucket.update(id, (old: Any) => ({ ...old, newer: 1 }))))
+const checkNewer = async (bucket: Any, id: string) => assert.equal((await bucket.get(id)).value.newer, 1)
 
 const RECIPES: Recipe[] = [
   {
-    calls: { setEmail: ['ada', 'free'] },
-    ...unique('users', (app, id, email) => app.setEmail(id, email), emailFaults),
+    calls: { setEmail: ['ada', 'free'], deleteUser: ['bob'] },
+    isTyped: true,
+    prepare: (app, raw) =>
+      addNewer(raw.atomic('users'), ['ada', 'bob']).then(() => app.setEmail('bob', 'Ann')),
+    async check(_, raw) {
+      await checkNewer(raw.atomic('users'), 'ada')
+      assert.deepEqual(await emailFaults(raw, await all(raw.atomic('emails').keys())), [])
+      const held = (await valuesOf(raw.atomic('users'))).flatMap(({ email }) => email ?? [])
+      assert.deepEqual(held.sort(), await all(raw.atomic('emails').keys()))
+    },
   },
   {
     calls: { findByEmail: ['ann'] },
+    isTyped: true,
     prepare: (app) => app.users.create('bob', {}).then(() => app.setEmail('bob', 'Ann')),
     async check(app, _, done) {
       assert.ok(done, 'a search rejects')
@@ -101,39 +88,21 @@ const RECIPES: Recipe[] = [
     },
   },
   {
-    calls: { setUnique: ['ada', { email: 'free', handle: 'h' }] },
-    ...unique(
-      'profiles',
-      (app, id, email) => app.setUnique(id, { email }),
-      async (raw) => (await claimFaults(raw)).filter((fault) => !fault.includes('newer')),
-    ),
+    calls: { saveProfile: ['ada', { email: 'free', handle: 'h' }] },
+    isTyped: true,
+    async prepare(app, raw) {
+      for (const id of ['ada', 'ann']) await app.saveProfile(id, { email: id, handle: id })
+      await addNewer(raw.atomic('profiles'), ['ada'])
+    },
+    async check(_, raw) {
+      await checkNewer(raw.atomic('profiles'), 'ada')
+      assert.deepEqual(await claimFaults(raw), [])
+    },
   },
   {
-    calls: {
-      transfer: ['t', 'a', 'b', 5],
-      move: [
-        'm',
-        [
-          ['a', -5],
-          ['b', 5],
-        ],
-        'ticket',
-      ],
-      openAccount: ['c'],
-    },
-    prepare: (app) => Promise.all(['a', 'b'].map(app.openAccount)).then(() => app.move('5', [['a', 100]])),
-    async check(app, raw, done) {
-      assert.deepEqual(await accountFaults(raw), [])
-      const before = await valuesOf(raw.atomic('accounts'))
-      if (done?.length !== 3)
-        assert.equal(
-          before.reduce((sum, { free }) => sum + free, 0),
-          100,
-        )
-      else if (before[0].free !== 100) assert.deepEqual(await app.orderOf(done[0]), done[2])
-      await app.repairAccounts()
-      assert.deepEqual(await valuesOf(raw.atomic('accounts')), before)
-    },
+    calls: { transfer: ['t', 'a', 'b', 5] },
+    prepare: (app) => Promise.all(['a', 'b'].map((name) => app.accounts.create(name, 10))),
+    check: async (_, raw) => assert.deepEqual(await accountFaults(raw), []),
   },
   {
     calls: { addOrder: ['7', { status: 'new' }], saveOrder: ['1', () => ({ status: 'paid' })] },
@@ -156,7 +125,7 @@ const RECIPES: Recipe[] = [
   {
     calls: { credit: [{ id: 'e', userId: 'a', cents: 5 }] },
     async check(app, _, [event] = []) {
-      assert.equal(await app.balance('a'), event?.userId === 'a' ? +event.cents : 0)
+      assert.equal((await app.balances.get('a')).value, event?.userId === 'a' ? event.cents : undefined)
       assert.ok(!event || (event.id && event.userId))
     },
   },
@@ -188,8 +157,8 @@ const RECIPES: Recipe[] = [
     calls: { addTicket: ['a', 7, { due: 'may' }], saveTicket: ['a', 1, { due: 'may' }] },
     prepare: (app) => app.addTicket('a', 1, {}),
     async check(_, raw) {
-      for await (const [key, { due, open_due }] of raw.documents('tickets@grouped').entries())
-        assert.deepEqual([/^[^/]+\/\d{10}$/.test(key), open_due], [true, due])
+      for await (const [key, { status }] of raw.documents('tickets@grouped').entries())
+        assert.deepEqual([/^[^/]+\/\d{10}$/.test(key), status], [true, 'open'])
     },
   },
   {
@@ -204,10 +173,10 @@ const RECIPES: Recipe[] = [
     },
   },
   {
-    calls: { setAddress: ['ada', { city: 'Ulm' }] },
+    calls: { setAddress: ['ada', { street: 'Ash 3', city: 'Ulm' }] },
     prepare: (_, raw) => raw.documents('customers').set('ada', { addressLine: 'Elm 1, Bonn' }),
     check: async (app, _, done) =>
-      assert.equal(app.addressOf((await app.customers.get('ada')).value).city, done?.[1].city ?? 'Bonn'),
+      assert.equal((await app.customers.get('ada')).value.address.city, done?.[1].city ?? 'Bonn'),
   },
   {
     calls: { addProduct: ['gum', { title: 'Gum', price: 5 }] },
@@ -276,11 +245,12 @@ const RECIPES: Recipe[] = [
       assert.equal((await app.payOnce(done?.[0] ?? 'r', () => 2)).receipt, done ? 1 : 2),
   },
   {
-    calls: { checkOut: ['ada'], putIn: ['ada', 'gum'], takeOut: ['ada', { id: 'gone' }] },
-    prepare: (app) => app.putIn('ada', 'tea'),
-    async check(app) {
-      await app.checkOut('ada').then(() => app.checkOut('ada'))
-      assert.equal((await valuesOf(app.orders)).flat().filter(({ product }) => product === 'tea').length, 1)
+    calls: { checkOut: ['ada', '1'], putIn: ['ada', 'tea'] },
+    isTyped: true,
+    prepare: (app) => app.stock.set('tea', 10).then(() => app.putIn('ada', 'tea')),
+    async check(app, raw) {
+      await app.checkOut('ada', '2').catch((error: Error) => assert.match(error.message, /sold out/))
+      assert.deepEqual(await stockFaults(raw), [])
     },
   },
 ]
@@ -300,11 +270,17 @@ function variants(value: Any): Any[] {
 
 function bucketsOf(prefix: string, schemas: typeof SCHEMAS = {}): Database {
   const open = (kind: keyof Database) => (name: string, options?: object) =>
-    (db as Any)[kind](`${prefix}-${name}`, { ...options, schema: schemas[name] })
-  return { atomic: open('atomic'), bucket: open('bucket'), documents: open('documents') } as Database
+    (db as Any)[kind](`${prefix}-${name}`, { schema: schemas[name], ...options })
+  const transaction = db.transaction.bind(db)
+  return {
+    atomic: open('atomic'),
+    bucket: open('bucket'),
+    documents: open('documents'),
+    transaction,
+  } as Database
 }
 
-for (const { calls, framed, prepare, check } of RECIPES)
+for (const { calls, framed, isTyped, prepare, check } of RECIPES)
   test.serial(`${Object.keys(calls).join(', ')}: no argument breaks the recipe's promise`, async (t) => {
     const [mark, frame] = framed ?? [`function ${Object.keys(calls)[0]}(`]
     const sample = pagesIn('docs/recipes')
@@ -313,7 +289,10 @@ for (const { calls, framed, prepare, check } of RECIPES)
     const code = frame ? frame(sample) : sample
     const faults: string[] = []
     for (const [name, ordinary] of Object.entries(calls))
-      for (const [at, given] of [ordinary, ...variants(ordinary)].entries())
+      for (const [at, given] of [
+        ordinary,
+        ...variants(ordinary).filter((one) => !isTyped || keepsTypes(one, ordinary)),
+      ].entries())
         for (const schemas of IS_FULL || at === 0 ? [{}, SCHEMAS] : [[SCHEMAS], [], [{}], []][at % 4]!) {
           const prefix = await newBucket()
           const [app, raw]: Any[] = [load(bucketsOf(prefix, schemas), code), bucketsOf(prefix)]
@@ -326,62 +305,26 @@ for (const { calls, framed, prepare, check } of RECIPES)
     t.deepEqual(faults, [])
   })
 
-test.serial('a rush of 100 buyers costs 14 requests for each, and sells exactly the stock', async (t) => {
-  const client = await connect(node.url, { timeoutMs: 60_000 })
-  t.teardown(() => client.close())
-  const { openAccount, move } = load(client)
-  const buyers = Array.from({ length: 100 }, (_, at) => `buyer${at}`)
-  await Promise.all(
-    [...buyers, 'seats'].map((name) => openAccount(name).then(() => move(`for-${name}`, [[name, 90]]))),
-  )
-  const call = mock.method(client, 'call')
-  const sold = await Promise.all(
-    buyers.map((name) =>
-      move(name, [
-        [name, -5],
-        ['seats', -1],
-      ]),
-    ),
-  )
-  t.true(call.mock.callCount() <= 1_400, `${call.mock.callCount()}`)
-  t.deepEqual([sold.filter(Boolean).length, await accountFaults(client)], [90, []])
-})
-
-test.serial('transfer takes the usual kinds of id as names of accounts and moves', async (t) => {
-  const ids = [
-    '-Zp4nC8e',
-    '_k3XbQ7t',
-    '+4930123',
-    '/8a+Qw==',
-    '@ann',
-    '#7',
-    '{1b9d6bcd}',
-    '..',
-    'f'.repeat(128),
-  ]
-  for (const schemas of [{}, SCHEMAS]) {
-    const raw = bucketsOf(await newBucket(), schemas)
-    const { openAccount, move, transfer }: Any = load(raw)
-    await openAccount('bank').then(() => move('delivery', [['bank', 100]]))
-    for (const id of ids) t.true(await openAccount(id).then(() => transfer(id, 'bank', id, 5)), id)
+test.serial(
+  'a rush of 100 buyers costs one commit for each piece, and sells exactly the stock',
+  async (t) => {
+    const client = await connect(node.url, { timeoutMs: 60_000 })
+    t.teardown(() => client.close())
+    const { putIn, checkOut } = load(client, CART_CODE)
+    const buyers = Array.from({ length: 100 }, (_, at) => `buyer${at}`)
+    await Promise.all([client.atomic('stock').set('seat', 90), ...buyers.map((name) => putIn(name, 'seat'))])
+    const call = mock.method(client, 'call')
+    const sold = await Promise.allSettled(buyers.map((name) => checkOut(name, '1')))
+    t.is(call.mock.calls.filter(({ arguments: [fields] }) => fields.writes).length, 90)
     t.deepEqual(
-      [(await raw.atomic('accounts').get('bank')).value, await accountFaults(raw)],
-      [{ free: 55, holds: [] }, []],
+      [sold.filter(({ status }) => status === 'fulfilled').length, await stockFaults(client, 90)],
+      [90, []],
     )
-  }
-})
+  },
+)
 
-test.serial('setUnique takes both Unicode forms of a letter as one value', async (t) => {
-  const raw = bucketsOf(await newBucket())
-  for (const id of ['a', 'b']) await raw.atomic('profiles').create(id, {})
-  await load(raw).setUnique('a', { handle: 'zo\u00eb' })
-  t.is(await load(raw).setUnique('b', { handle: 'zoe\u0308' }), 'handle')
-})
-
-test.serial('finishHeldMoves goes on after a move that fails', async (t) => {
-  const raw = bucketsOf(await newBucket())
-  await raw.atomic('moves').set('good', { amounts: { a: 5 }, state: 'open' })
-  await raw.atomic('accounts').set('a', { free: 0, holds: ['lost', 'good'] })
-  t.deepEqual([...(await load(raw).finishHeldMoves()).keys()], ['lost'])
-  t.deepEqual(await valuesOf(raw.atomic('accounts')), [{ free: 5, holds: ['lost'] }])
+test.serial('saveProfile takes both Unicode forms of a letter as one value', async (t) => {
+  const { saveProfile } = load(bucketsOf(await newBucket()))
+  await saveProfile('a', { email: 'a', handle: 'zo\u00eb' })
+  t.is(await saveProfile('b', { email: 'b', handle: 'zoe\u0308' }), 'handle')
 })

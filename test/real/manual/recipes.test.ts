@@ -13,12 +13,13 @@ import { type Database, open, type Page } from '../../../src/client/node.js'
 import { rotunda } from '../../support/processes/run.js'
 import { until } from '../../support/processes/until.js'
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
-import { cluster, db, HOUR_MS, n1, n3, times } from './cluster.js'
+import { cluster, cut, db, HOUR_MS, heal, n1, n3, times } from './cluster.js'
 import {
   type Around,
   accountFaults,
   all,
   blocks,
+  CART_CODE,
   CODE,
   claimFaults,
   emailFaults,
@@ -30,7 +31,9 @@ import {
   orderFaults,
   type Recipes,
   scoped,
+  stockFaults,
   textsOf,
+  withoutTransactions,
 } from './recipes.js'
 
 const NIGHT = '2030-01-31'
@@ -85,120 +88,101 @@ const newAddress = (rival: Race['rival']): Race => ({
     for (const id of ['ada', 'bob']) await store.atomic('users').create(id, {})
     await setEmail('ada', 'old')
   },
-  slow: ({ setEmail }) => setEmail('ada', 'new'),
-  rival,
-  faults: (store) => emailFaults(store, ['old', 'new']),
-})
-
-test.serial('e-mail: two users who ask for one address never both get it', async (t) => {
-  const race = newAddress(({ setEmail }) => setEmail('bob', 'new'))
-  t.deepEqual(await faultsOf(race), [])
-  t.regex(`${await faultsOf(race, naive(/if \(user\.found && .*/g, ''))}`, /new belongs to \[ada,bob\]/)
-})
-
-test.serial('e-mail: a user who changes back to the old address is found by it', async (t) => {
-  const race = newAddress(({ setEmail }) => setEmail('ada', 'old'))
-  t.deepEqual(await faultsOf(race), [])
-  const code = naive(
-    'await freeIfUnused(plainEmail(user.value.email))',
-    'await emails.delete(user.value.email)',
-  )
-  t.regex(`${await faultsOf(race, code)}`, /old belongs to \[ada\], and finds \[\]/)
-})
-
-test.serial('e-mail: an interrupted change blocks no address that its user does not have', async (t) => {
-  const race = newAddress(async ({ setEmail }, store) => {
-    const { value } = await store.atomic<{ email: string }>('users').get('ada')
-    for (const address of ['old', 'new']) t.is(await setEmail('bob', address), value?.email !== address)
-  })
-  t.deepEqual(await faultsOf(race), [])
-})
-
-test.serial(
-  'e-mail: a user who is deleted during a change stays deleted, and leaves no pointer',
-  async (t) => {
-    const race = newAddress(async ({ freeIfUnused }, store) => {
-      await store.atomic('users').delete('ada')
-      for await (const address of store.atomic('emails').keys()) await freeIfUnused(address)
-      t.is(await store.atomic('emails').count(), 0)
-    })
-    const slow: Race['slow'] = (recipes) =>
-      race.slow(recipes).catch((error) => t.regex(error.message, /no user/))
-    t.deepEqual(await faultsOf({ ...race, slow }), [])
-  },
-)
-
-const WANTED = { email: 'e', handle: 'h' }
-const newFields = (rival: Race['rival']): Race => ({
-  async prepare({ setUnique }, store) {
-    for (const id of ['ada', 'bob', 'cy']) await store.atomic('profiles').create(id, {})
-    // This leaves a claim that is no longer used.
-    for (const handle of ['h', 'other']) await setUnique('cy', { handle })
-  },
-  slow: ({ setUnique }) => setUnique('ada', WANTED),
+  slow: ({ setEmail }) => setEmail('ada', 'new').catch((error) => assert.match(error.message, /no user/)),
   rival,
   async faults(store) {
-    const { value } = await store.atomic<object>('profiles').get('ada')
-    return Object.keys(value!).length === 1 ? ['ada has half of her change'] : claimFaults(store)
-  },
-})
-
-test.serial(
-  'unique fields: an interrupted change blocks no value, and gets all of them or none',
-  async (t) => {
-    const race = newFields(async ({ setUnique }) =>
-      t.is(await setUnique('bob', { email: 'b', handle: 'h' }), undefined),
+    const owned = (await all(store.atomic<{ email?: string }>('users').entries())).filter(
+      ([, { email }]) => email,
     )
-    t.deepEqual(await faultsOf(race), [])
-    t.regex(`${await faultsOf(race, naive(/if \(other\?\.found && .*/g, ''))}`, /ada has handle\/h without/)
+    const isOrphaned = (await store.atomic('emails').count()) > owned.length
+    return [...(await emailFaults(store, ['old', 'new'])), ...(isOrphaned ? ['an address has no user'] : [])]
   },
-)
-
-test.serial('unique fields: a profile that takes its old value back keeps it', async (t) => {
-  const race = newFields(({ setUnique }) => setUnique('cy', { handle: 'h' }))
-  t.deepEqual(await faultsOf(race), [])
-  const code = naive('if (claim.written) continue', 'if (claim.written || claim.value === id) continue')
-  t.regex(`${await faultsOf(race, code)}`, /cy has handle\/h without/)
 })
 
-const moving = (amounts: Record<string, number>, rival: Race['rival']): Race => ({
-  async prepare({ openAccount, move }) {
-    await Promise.all(['a', 'b'].map(openAccount))
-    await move('delivery', Object.entries({ a: 10 }))
-  },
-  slow: ({ move }) => move('m', Object.entries(amounts)),
+const sending = (rival: Race['rival']): Race => ({
+  prepare: (_, store) => Promise.all(['a', 'b'].map((name) => store.atomic('accounts').set(name, 10))),
+  slow: ({ transfer }) => transfer('t', 'a', 'b', 7),
   rival,
-  faults: (store) => accountFaults(store, true),
+  faults: (store) => accountFaults(store),
 })
 
-test.serial('moves: a transfer that is repeated meanwhile counts once', async (t) => {
-  const race = moving({ a: -4, b: 4 }, async ({ move }) =>
-    t.true(await move('m', Object.entries({ a: -4, b: 4 }))),
-  )
-  t.deepEqual(await faultsOf(race), [])
-  t.regex(
-    `${await faultsOf(race, naive(" || (await moves.get(id)).value.state !== 'open'", ''))}`,
-    /a has 2 of 6/,
-  )
+/** Ada has two teas in her cart, and Bob the nine that are left beside one. */
+const buying = (rival: Race['rival']): Race => ({
+  async prepare({ putIn }, store) {
+    await store.atomic('stock').set('tea', 10)
+    await store.atomic('carts').set('bob', Array(9).fill('tea'))
+    await times(2, () => putIn('ada', 'tea'))
+  },
+  slow: ({ checkOut }) => checkOut('ada', '1').catch((error) => assert.match(error.message, /sold out/)),
+  rival,
+  async faults(store) {
+    const lists = await Promise.all(
+      ['carts', 'orders'].map((name) => all(store.atomic<string[]>(name).entries())),
+    )
+    const pieces = lists.flat().flatMap(([, products]) => products).length
+    const added = Number((await store.atomic('notes').get('added')).found)
+    return [...(await stockFaults(store)), ...(pieces === 11 + added ? [] : [`${pieces} pieces`])]
+  },
 })
 
-test.serial('moves: two of them never spend the same amount', async (t) => {
-  const race = moving({ a: -7, b: 7 }, ({ move }) => move('rival', [['a', -7]]))
-  const code = `${naive('const { value } = await accounts.update(', 'const { value } = await getAndSet(')}
-    async function getAndSet(name, change) {
-      const value = await change((await accounts.get(name)).value)
-      return value === SKIP ? {} : accounts.set(name, value).then(() => ({ value }))
-    }`
-  t.deepEqual(await faultsOf(race), [])
-  t.regex(`${await faultsOf(race, code)}`, /a has 3 of -4/)
-})
+const PAYMENT = { id: 'e', userId: 'ada', cents: 500 }
 
-test.serial('moves: another process gives back the stock that a refused order holds', async (t) => {
-  const race = moving({ a: -2, b: -1 }, async ({ finishHeldMoves }, store) => {
-    await finishHeldMoves()
-    t.deepEqual((await store.atomic('accounts').get('a')).value, { free: 10, holds: [] })
+const TRANSACTIONS: Record<string, readonly [Race, code?: string]> = {
+  'e-mail: two users who ask for one address never both get it': [
+    newAddress(({ setEmail }) => setEmail('bob', 'new')),
+  ],
+  'e-mail: a user who is deleted during a change leaves no address': [
+    newAddress(({ deleteUser }) => deleteUser('ada')),
+  ],
+  'unique fields: a change gets all its values or none, and frees the old ones': [
+    {
+      prepare: ({ saveProfile }) => saveProfile('ada', { email: 'a', handle: 'old' }),
+      slow: ({ saveProfile }) => saveProfile('ada', { email: 'a', handle: 'H' }),
+      rival: ({ saveProfile }) => saveProfile('bob', { email: 'b', handle: 'h' }),
+      faults: claimFaults,
+    },
+  ],
+  'transfers: one that is repeated meanwhile counts once': [
+    sending(({ transfer }) => transfer('t', 'a', 'b', 7)),
+  ],
+  'transfers: two never spend the same amount': [sending(({ transfer }) => transfer('rival', 'a', 'b', 6))],
+  'checkout: two devices order a cart once': [buying(({ checkOut }) => checkOut('ada', '2')), CART_CODE],
+  'checkout: two users never buy the same piece': [
+    buying(({ checkOut }) => checkOut('bob', '1').catch((error) => assert.match(error.message, /sold out/))),
+    CART_CODE,
+  ],
+  'checkout: a piece that is added meanwhile is ordered or stays': [
+    buying(({ putIn }, store) => putIn('ada', 'tea').then(() => store.atomic('notes').set('added', true))),
+    CART_CODE,
+  ],
+  'webhook: a payment is credited once': [
+    {
+      prepare: async () => {},
+      slow: ({ credit }) => credit(PAYMENT),
+      rival: ({ credit }) => Promise.all([credit(PAYMENT), credit({ ...PAYMENT, id: 'other' })]),
+      async faults(store) {
+        const { value = 0 } = await store.atomic('balances').get('ada')
+        return value === 500 * (await store.atomic('events-credited').count()) ? [] : [`${value} cents`]
+      },
+    },
+  ],
+}
+
+for (const [title, [race, code = CODE]] of Object.entries(TRANSACTIONS))
+  test.serial(title, async (t) => {
+    t.deepEqual(await faultsOf(race, code), [])
+    t.notDeepEqual(await faultsOf(race, withoutTransactions(code)), [])
   })
-  t.deepEqual(await faultsOf({ ...race, slow: async (recipes) => t.false(await race.slow(recipes)) }), [])
+
+test.serial('checkout: a repeat finds its order, and leaves the new cart alone', async (t) => {
+  const [store] = fresh()
+  const { putIn, checkOut } = load(store, CART_CODE)
+  await store.atomic('stock').set('tea', 10)
+  for (const _ of [1, 2]) t.deepEqual(await putIn('ada', 'tea').then(() => checkOut('ada', '1')), ['tea'])
+  t.deepEqual(
+    [await checkOut('ada', '2'), await checkOut('ada', '3'), await stockFaults(store)],
+    [['tea'], undefined, []],
+  )
 })
 
 const moveTo = (status: string) => (recipes: Recipes) =>
@@ -282,25 +266,6 @@ test.serial(
     }
   },
 )
-
-/** The balance after a delivery whose answer is lost, and six more at once. */
-async function balanceAfterRepeats(code: string): Promise<number> {
-  const [first, ...others] = fresh((call) => call().then(() => Promise.reject(LOST)))
-  const event = { id: 'e1', userId: 'ada', cents: 500 }
-  await load(first, code)
-    .credit(event)
-    .catch(() => {})
-  await times(6, (n) => load(others[n % 2]!, code).credit(event))
-  const { credit, balance } = load(others[0], code)
-  await credit({ id: 'e2', userId: 'ada', cents: 1 })
-  await credit({ id: 'e3', userId: 'adam', cents: 20 })
-  return balance('ada')
-}
-
-test.serial('webhook: a payment is credited once', async (t) => {
-  t.is(await balanceAfterRepeats(CODE), 501)
-  t.is(await balanceAfterRepeats(naive('credits.create', 'credits.increment')), 3501)
-})
 
 test.serial('webhook: two deliveries handle an event once, and none gets 200 before that', async (t) => {
   const faultsWith = (code: string) => {
@@ -424,43 +389,25 @@ test.serial('offline page: two devices that sync at once keep the changes of bot
   t.deepEqual(await listWith(naive('{ add: { entries: unsent } }', '{ set: { entries: kept() } }')), ['milk'])
 })
 
-/** The addresses after a backfill, between whose reads and writes customers have moved, ordered or were erased. */
-async function afterBackfill(code: string) {
-  const name = `${++scopes}-customers`
-  const [own, other] = [n1.documents(name), n3.documents(name)]
-  const app = load(scoped(n3, `${scopes}-`), code)
-  const rivals: Record<string, () => Promise<unknown>> = {
-    erased: () => other.deleteMany(['erased', 'gone']),
-    gone: async () => {},
-    moves: () => app.setAddress('moves', { city: 'Ulm' }),
-    orders: () => other.change('orders', { increment: { orders: 1 } }),
-  }
-  for (const id of Object.keys(rivals)) await other.set(id, { addressLine: 'Elm 1, Bonn', orders: 0 })
-  const raced = {
-    entries: () => own.entries(),
-    // It merges, as with a change on the far side of a partition.
-    update: (id: string, change: (old: unknown) => never) =>
-      own.update(id, (old) => rivals[id]!().then(() => change(old)), { rerun: false }),
-  }
-  const { backfill } = load({ atomic: () => ({ index() {} }), documents: () => raced } as never, code)
-  const found = [await backfill(), await backfill()]
-  return {
-    found,
-    left: (await all(other.entries())).map(([id, one]) => [id, app.addressOf(one), one.orders]),
-  }
-}
-
-test.serial('a backfill keeps concurrent changes, and brings no erased customer back', async (t) => {
-  const wanted = {
-    found: [4, 0],
-    left: [
-      ['moves', { city: 'Ulm' }, 0],
-      ['orders', { street: 'Elm 1', city: 'Bonn' }, 1],
-    ],
-  }
-  t.deepEqual(await afterBackfill(CODE), wanted)
-  t.notDeepEqual(await afterBackfill(naive('convertedAddress: parse', 'address: parse')), wanted)
-})
+test.serial(
+  'a backfill converts each customer, and loses to a move on the far side of a partition',
+  async (t) => {
+    const prefix = `${++scopes}-`
+    const [app, stored] = [load(scoped(n1, prefix)), db.documents(`${prefix}customers`)]
+    for (const id of ['moves', 'stays'])
+      await stored.set(id, { addressLine: 'Elm 1, Bonn', orders: 1 }, { w: 'all' })
+    await stored.set('broken', { addressLine: 7 }, { w: 'all' })
+    const address = { street: 'Elm 1', city: 'Ulm' }
+    cut('n3')
+    await n3.documents(`${prefix}customers`).change('moves', { replace: { address } }, { w: 1 })
+    t.deepEqual(await app.backfill(), { written: 2, unchanged: 0, differing: [], invalid: ['broken'] })
+    await heal()
+    t.deepEqual((await stored.page({ start: 'moves', r: 'all' })).entries, [
+      ['moves', { address, orders: 1 }],
+      ['stays', { address: { street: 'Elm 1', city: 'Bonn' }, orders: 1 }],
+    ])
+  },
+)
 
 test.serial('a search index catches up after its feeder dies in any call of the index', async (t) => {
   const [products, feeds] = [db.documents('products'), db.atomic('feeds')]
@@ -509,12 +456,12 @@ test.serial('a search index catches up after its feeder dies in any call of the 
   t.is(await reaches('a2'), generation)
 })
 
-const TICKETS = `tenant,id,status,urgent,due,open_due
-acme,990,open,t,2030-03-03 00:30:00+01,2030-03-03 00:30:00+01
-acme,1000,closed,f,2030-03-02 10:00:00+01,
-acme,1001,open,f,,
-acme,7,open,f,2030-03-03 10:00:00+01,2030-03-03 10:00:00+01
-acme2,8,open,f,2030-03-02 10:00:00+01,2030-03-02 10:00:00+01
+const TICKETS = `tenant,id,status,urgent,due
+acme,990,open,t,2030-03-03 00:30:00+01
+acme,1000,closed,f,2030-03-02 10:00:00+01
+acme,1001,open,f,
+acme,7,open,f,2030-03-03 10:00:00+01
+acme2,8,open,f,2030-03-02 10:00:00+01
 `
 
 test.serial(

@@ -1,6 +1,8 @@
 /** The code of the recipes as functions, and clients that a test can stop between any two of their calls. */
 import { compileFunction } from 'node:vm'
-import { type Database, type Mirror, type Page, SKIP } from '../../../src/client/node.js'
+import { z } from 'zod'
+import { type Database, type Migrated, type Mirror, type Page, SKIP } from '../../../src/client/node.js'
+import type { Any } from '../../generated/client-model/dice.js'
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { pagesIn, textOf } from '../ecosystem/samples/samples.js'
 
@@ -29,22 +31,17 @@ export interface List {
 export interface Recipes {
   findByEmail(email: string): Promise<{ id: string } | undefined>
   setEmail(id: string, email: string): Promise<boolean>
-  freeIfUnused(email: string): Promise<string | undefined>
-  repairEmails(): Promise<string[]>
-  setUnique(id: string, fields: Record<string, string>): Promise<string | undefined>
-  repairClaims(field: string): Promise<string[]>
-  openAccount(name: string): Promise<void>
-  move(id: string, amounts: [string, number][], order?: unknown): Promise<boolean>
-  orderOf(id: string): Promise<unknown>
-  finishHeldMoves(): Promise<Map<string, Error>>
-  repairAccounts(): Promise<string[]>
+  deleteUser(id: string): Promise<void>
+  saveProfile(id: string, profile: { email: string; handle: string }): Promise<string | undefined>
+  transfer(id: string, from: string, to: string, cents: number): Promise<boolean>
+  putIn(user: string, product: string): Promise<void>
+  checkOut(user: string, id: string): Promise<string[] | undefined>
   createIndexes(): Promise<void>
   addOrder(id: string, order: Order): Promise<void>
   saveOrder(id: string, change: (order: Order) => Order): Promise<boolean>
   ordersWithStatus(status: string): AsyncIterable<Order & { id: string }>
   runNightly(name: string, night: string, job: (signal: AbortSignal) => unknown): Promise<boolean>
   credit(event: { id: string; userId: string; cents: number }): Promise<void>
-  balance(userId: string): Promise<number>
   handleWebhook(
     event: { id: string },
     handle: (event: unknown, signal: AbortSignal) => unknown,
@@ -69,9 +66,8 @@ export interface Recipes {
   closeTenant(tenant: string, sessions: object): Promise<void>
   isClosed(tenant: string): Promise<boolean>
   eraseClosedTenants(sessions: object): Promise<string[]>
-  addressOf(customer: unknown): unknown
   setAddress(id: string, address: object): Promise<void>
-  backfill(): Promise<number>
+  backfill(): Promise<Migrated>
   feedIndex(index: object, signal: AbortSignal): Promise<void>
 }
 
@@ -80,6 +76,20 @@ export function blocks(language: string): string[] {
 }
 
 export const CODE = PAGES.flatMap(recipeCodeOf).join('\n')
+
+export const CART_CODE = recipeCodeOf('docs/recipes/cart.md').join('\n')
+
+/** The same code with single calls in place of its transactions. */
+export function withoutTransactions(code: string): string {
+  return `${code.replaceAll('db.transaction(', 'oneByOne(')}
+    async function oneByOne(work) {
+      const writes = []
+      const note = (method) => (bucket, ...given) => writes.push(() => bucket[method](...given))
+      const result = await work({ get: (bucket, key) => bucket.get(key), set: note('set'), delete: note('delete') })
+      for (const write of writes) await write()
+      return result
+    }`
+}
 
 /** The recipes' code with one precaution taken out. */
 export function naive(careful: string | RegExp, careless: string): string {
@@ -112,18 +122,20 @@ export function load(
     'localStorage',
     'setTimeout',
     'SKIP',
+    'z',
   ])
-  return make(db, localStorage, timer, SKIP)
+  return make(db, localStorage, timer, SKIP, z)
 }
 
 /** Decides when a call is made, and what its caller gets. */
 export type Around = (call: () => Promise<unknown>) => Promise<unknown>
 
-/** `db` with a prefix before the name of each bucket. Each call, and each step of a listing, goes through `around`. */
+/** `db` with a prefix before the name of each bucket. Each call, each step of a listing, and each read and commit of a transaction goes through `around`. */
 export function scoped(db: Database, prefix: string, around: Around = (call) => call()): Database {
   const intercepted = <Target extends object>(target: Target): Target =>
     new Proxy(target, {
       get(_, name) {
+        if (name === 'own') return target
         const method = (Reflect.get(target, name) as (...given: unknown[]) => Promise<unknown>).bind(target)
         if (name === 'index') return (field: string) => intercepted(method(field))
         if (name !== 'entries' && name !== 'keys')
@@ -131,10 +143,17 @@ export function scoped(db: Database, prefix: string, around: Around = (call) => 
         return (...given: unknown[]) => ({ [Symbol.asyncIterator]: () => intercepted(method(...given)) })
       },
     })
+  const inside = (tx: Any) => ({
+    get: (bucket: Any, key: string) => around(() => tx.get(bucket.own, key)),
+    set: (bucket: Any, ...given: unknown[]) => tx.set(bucket.own, ...given),
+    delete: (bucket: Any, key: string) => tx.delete(bucket.own, key),
+  })
+  const beforeCommit = (result: unknown) => around(async () => result)
   return {
+    transaction: (work: Any) => db.transaction((tx) => work(inside(tx)).then(beforeCommit)),
     atomic: (name: string) => intercepted(db.atomic(prefix + name)),
     bucket: (name: string) => intercepted(db.bucket(prefix + name)),
-    documents: (name: string) => intercepted(db.documents(prefix + name)),
+    documents: (name: string, options?: object) => intercepted(db.documents(prefix + name, options)),
   } as Database
 }
 
@@ -184,28 +203,31 @@ export async function orderFaults(db: Database, statuses: readonly string[], cod
   return faults
 }
 
-/** The values of profiles that their claims do not protect, while nobody writes. */
+/** How the claims differ from the values of the profiles, while nobody writes. */
 export async function claimFaults(db: Database): Promise<string[]> {
-  const claims = new Map(await all(db.atomic('claims').entries()))
-  return (await all(db.atomic<object>('profiles').entries())).flatMap(([id, profile]) =>
-    Object.entries(profile)
-      .map((pair) => pair.join('/'))
-      .filter((key) => claims.get(key) !== id)
-      .map((key) => `${id} has ${key} without its claim`),
+  const claims = (await all(db.atomic('claims').entries())).map(([key, id]) => `${id} has ${key}`)
+  const held = (await all(db.atomic<Record<string, string>>('profiles').entries())).flatMap(([id, profile]) =>
+    ['email', 'handle'].map((field) => `${id} has ${field}/${profile[field]!.trim().toLowerCase()}`),
   )
+  return [...new Set(claims).symmetricDifference(new Set(held))]
 }
 
-/** The accounts that are not the sum of their moves, while nobody writes. A hold has taken its amount, and given none yet. */
-export async function accountFaults(db: Database, mayHold = false): Promise<string[]> {
-  const moves = await all(db.atomic<{ amounts: Record<string, number>; state: string }>('moves').entries())
-  const accounts = await all(db.atomic<{ free: number; holds: string[] }>('accounts').entries())
-  return accounts.flatMap(([name, { free, holds }]) => {
-    let sum = 0
-    for (const [id, { amounts, state }] of moves)
-      if (holds.includes(id)) sum += Math.min(amounts[name]!, 0)
-      else if (state === 'done') sum += amounts[name] ?? 0
-    return free === sum && free >= 0 && (mayHold || holds.length === 0)
-      ? []
-      : `${name} has ${free} of ${sum}, and holds [${holds}]`
+/** The accounts that are not what their transfers have made of `opening`, while nobody writes. */
+export async function accountFaults(db: Database, opening = 10): Promise<string[]> {
+  const transfers = await all(db.atomic<{ from: string; to: string; cents: number }>('transfers').entries())
+  return (await all(db.atomic<number>('accounts').entries())).flatMap(([name, has]) => {
+    let sum = opening
+    for (const [, { from, to, cents }] of transfers)
+      sum += cents * (Number(to === name) - Number(from === name))
+    return has === sum && has >= 0 ? [] : `${name} has ${has} of ${sum}`
+  })
+}
+
+/** The products whose stock and orders do not add up to `opening`, while nobody writes. */
+export async function stockFaults(db: Database, opening = 10): Promise<string[]> {
+  const ordered = (await all(db.atomic<string[]>('orders').entries())).flatMap(([, products]) => products)
+  return (await all(db.atomic<number>('stock').entries())).flatMap(([product, left]) => {
+    const sold = ordered.filter((one) => one === product).length
+    return left >= 0 && left + sold === opening ? [] : `${sold} × ${product} sold, and ${left} left`
   })
 }

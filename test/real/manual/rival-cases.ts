@@ -5,7 +5,7 @@ import { pagesIn } from '../ecosystem/samples/samples.js'
 /** The pages of each topic. */
 export const PAGES = {
   tutorial: ['docs/start/tutorial.md'],
-  schemas: ['docs/develop/schemas.md', 'docs/reference/schemas.md'],
+  schemas: ['docs/develop/schemas.md'],
   documents: ['docs/develop/documents.md', 'docs/reference/document-merging.md'],
   recipes: pagesIn('docs/recipes'),
 }
@@ -36,14 +36,13 @@ export interface RivalCase {
   readonly naive?: readonly [careful: string | RegExp, careless: string, fault: RegExp]
 }
 
-const GONE = /DOCUMENT_CHANGED/
 const SENSORS = `const sensors = db.documents('sensors', { schema: z.object({
   name: z.string().trim(), unit: z.enum(['C', 'F']).catch('C'), seenAt: z.coerce.date(), site: z.string().default('Bonn') }) })`
 const ADA = `await users.create('ada', { name: 'Ada' }); await setEmail('ada', 'old')`
 const DEVICE = `await addDevice('acme/7', 'hall')`
 const TICKET = `await addTicket('acme', 7, { subject: 'printer', due: 'may' })`
-const CUSTOMER = `await customers.set('ada', { name: 'Ada', addressLine: 'Elm 1, Bonn' })`
-const CART = `await putIn('ada', 'milk'); await putIn('ada', 'tea')`
+const CUSTOMER = `await db.documents('customers').set('ada', { name: 'Ada', addressLine: 'Elm 1, Bonn' })`
+const CART = `await stock.set('tea', 5); await putIn('ada', 'tea')`
 
 const ofTopic = (topic: Topic, cases: Omit<RivalCase, 'topic'>[]): RivalCase[] =>
   cases.map((one) => ({ topic, ...one }))
@@ -65,30 +64,42 @@ export const CASES: readonly RivalCase[] = [
       update: `await vote('friday', 'eve', 'soup')`,
       check: `const { soup = 0, salad = 0 } = await results('friday')
         assert.equal(soup + salad, !rival ? 1 : rival.kind === 'update' ? 2 : 0)`,
-      errors: GONE,
       naive: [/if \(poll === undefined\).*/, 'poll ??= {}', /brings .* back/],
+    },
+    {
+      uses: ['// orders.mjs'],
+      prepare: `await deliver('pizza', 1)`,
+      run: `await deliver('pizza', 1)`,
+      update: `await order('bob', 'pizza')`,
+      check: `assert.equal((await stock.get('pizza')).value, rival ? 1 : 2)`,
+      creates: ['stock'],
+    },
+    {
+      uses: ['// orders.mjs'],
+      prepare: `await deliver('pizza', 1)`,
+      run: `await order('alice', 'pizza')`,
+      update: `await order('bob', 'pizza')`,
+      check: `assert.equal(await orders.count(), rival && rival.kind !== 'update' ? 0 : 1)`,
     },
   ]),
   ...ofTopic('schemas', [
     {
       sample: "sensors.set('s1'",
-      errors: GONE,
       naive: ["sensor ? { ...sensor, name: 'porch' } : SKIP", "{ ...sensor, name: 'porch' }", /CODEC/],
     },
     {
       prepare: `${SENSORS}
         for (const key of ['a', 'b']) await db.bucket('sensors').set(key, { name: ' hall ', unit: 'K', seenAt: null })`,
-      sample: 'normalize: true',
+      sample: 'sensors.migrate(',
       update: `await sensors.change('a', { set: { name: 'porch' } })`,
       check: `for await (const [key, stored] of db.bucket('sensors').entries()) {
           const name = rival?.kind === 'update' && key === 'a' ? 'porch' : 'hall'
           assert.deepEqual(stored, { name, unit: 'K', seenAt: null, site: 'Bonn' })
         }`,
-      naive: [/if \(error\.code.*/, 'throw error', GONE],
     },
     {
       prepare: `${SENSORS}; await sensors.set('a', { name: 'hall', seenAt: new Date() })`,
-      run: `await sensors.change('a', { set: { unit: 'K' } })`,
+      run: `await sensors.change('a', { set: { unit: 'F' } })`,
       check: 'await sensors.page()',
       errors: /CODEC/,
     },
@@ -96,7 +107,6 @@ export const CASES: readonly RivalCase[] = [
       prepare: `${SENSORS}; await db.documents('sensors').set('a', { name: 7, seenAt: 0 })`,
       sample: 'const repaired',
       check: `assert.equal((await sensors.get('a')).value?.name ?? '7', '7')`,
-      errors: GONE,
     },
   ]),
   ...ofTopic('documents', [
@@ -106,16 +116,7 @@ export const CASES: readonly RivalCase[] = [
       sample: 'order.cancelled',
       update: `await db.documents('orders').change('1001', { set: { cancelled: true } })`,
       check: `assert.notDeepEqual((await db.documents('orders').get('1001')).value, { cancelled: true, shipped: true })`,
-      errors: GONE,
       naive: ["documents('orders')", "documents('orders', { rerun: false })", /shipped/],
-    },
-    {
-      prepare: `await db.documents('visits').set('alice', { pages: 5 })`,
-      sample: 'function upsert',
-      check: `const { value, expiresAt } = await db.documents('visits').get('alice')
-        assert.deepEqual([value.pages, !!expiresAt], [rival && rival.kind !== 'update' ? 1 : 6, true])`,
-      creates: ['visits'],
-      naive: [/if \(error\.code.*/, 'throw error', GONE],
     },
   ]),
   ...ofTopic('recipes', [
@@ -123,7 +124,8 @@ export const CASES: readonly RivalCase[] = [
       uses: ['function setEmail'],
       prepare: ADA,
       run: `await setEmail('ada', 'new')`,
-      check: `if (rival?.bucket !== 'emails') assert.deepEqual(await findByEmail('new').then((user) => user?.name), (await users.get('ada')).value?.name)`,
+      check: `if (!rival) assert.equal((await findByEmail('new')).name, 'Ada')`,
+      creates: ['emails'],
       errors: /no user/,
     },
     {
@@ -134,33 +136,22 @@ export const CASES: readonly RivalCase[] = [
     },
     {
       uses: ['function setEmail'],
-      prepare: `${ADA}; await users.create('bob', { email: 'old' })`,
-      run: 'await repairEmails()',
-      check: `if (!rival) assert.deepEqual([result, (await users.get('bob')).value], [['bob'], {}])`,
-      errors: /no user/,
-      creates: ['emails'],
+      prepare: ADA,
+      run: `await deleteUser('ada')`,
+      check: 'assert.equal(await users.count(), 0)',
     },
     {
-      uses: ['function setUnique'],
-      prepare: `for (const id of ['ada', 'bob']) { await profiles.create(id, { handle: 'h' }) }`,
-      run: `await repairClaims('handle')`,
-      check: `if (!rival) assert.deepEqual([result, (await profiles.get('bob')).value], [['bob'], {}])`,
-      errors: /no profile/,
-      creates: ['claims'],
+      uses: ['function saveProfile'],
+      prepare: `await saveProfile('ada', { email: 'a', handle: 'h' })`,
+      run: `await saveProfile('ada', { email: 'a', handle: 'new' })`,
+      check: `assert.equal((await claims.get('handle/new')).value, 'ada')`,
+      creates: ['profiles', 'claims'],
     },
     {
-      uses: ['function finishMove'],
-      prepare: `await openAccount('tea')`,
-      run: `await move('m', Object.entries({ tea: 5 }))`,
-      check: `if (rival?.kind === 'update') assert.equal((await accounts.get('tea')).value.free, 5)
-        if (error) assert.equal(rival.bucket, 'moves')`,
-      // The page forbids deleting a move.
-      errors: /TypeError/,
-    },
-    {
-      uses: ['function finishMove'],
-      run: `await openAccount('tea').then(() => finishHeldMoves()).then(() => repairAccounts())`,
-      creates: ['accounts'],
+      uses: ['function transfer'],
+      prepare: `await Promise.all(['a', 'b'].map((name) => accounts.set(name, 5)))`,
+      run: `await transfer('t', 'a', 'b', 5)`,
+      check: `assert.equal(result, (await accounts.count()) === 2)`,
     },
     {
       uses: ['function saveOrder'],
@@ -184,9 +175,9 @@ export const CASES: readonly RivalCase[] = [
     {
       uses: ['function credit'],
       prepare: `const event = { id: 'e', userId: 'ada', cents: 5 }; await credit(event)`,
-      run: 'await credit(event)',
-      check: `assert.equal(await balance('ada'), 5)`,
-      creates: ['credits'],
+      run: `await credit({ ...event, id: 'next' })`,
+      check: `assert.equal((await balances.get('ada')).value, rival && rival.kind !== 'update' ? 5 : 10)`,
+      creates: ['balances'],
     },
     {
       uses: ['function handleWebhook'],
@@ -237,8 +228,8 @@ export const CASES: readonly RivalCase[] = [
       update: `await saveTicket('acme', 7, { status: 'closed' })`,
       check: `const { found, value } = await tickets.get('acme/0000000007')
         assert.equal(result, found)
-        if (found) assert.deepEqual([value.due, value.open_due], ['june', rival ? null : 'june'])`,
-      naive: [/\(old \? (withOpenDue.*) : SKIP\)/, '$1', /brings .* back/],
+        if (found) assert.deepEqual([value.due, value.status], ['june', rival ? 'closed' : 'open'])`,
+      naive: [/\(old \? ({ \.\.\.old, \.\.\.changes, tenant.*) : SKIP\)/, '($1)', /brings .* back/],
     },
     {
       uses: ['function closeTenant'],
@@ -250,16 +241,16 @@ export const CASES: readonly RivalCase[] = [
     {
       uses: ['function backfill'],
       prepare: CUSTOMER,
-      run: `await setAddress('ada', { city: 'Ulm' })`,
+      run: `await setAddress('ada', { street: 'Ash 3', city: 'Ulm' })`,
       errors: /NOT_FOUND/,
     },
     {
       uses: ['function backfill'],
       prepare: CUSTOMER,
       run: 'await backfill()',
-      update: `await setAddress('ada', { city: 'Ulm' })`,
-      check: `for await (const [, customer] of customers.entries())
-        assert.deepEqual([addressOf(customer).city, customer.addressLine], [rival ? 'Ulm' : 'Bonn', undefined])`,
+      update: `await setAddress('ada', { street: 'Ash 3', city: 'Ulm' })`,
+      check: `for await (const [, customer] of db.documents('customers').entries())
+        assert.deepEqual([customer.address.city, customer.addressLine], [rival ? 'Ulm' : 'Bonn', undefined])`,
     },
     {
       uses: ['function feedIndex'],
@@ -313,22 +304,13 @@ export const CASES: readonly RivalCase[] = [
       creates: ['reports'],
       replaces: ['reports'],
     },
-    {
-      uses: ['function checkOut'],
-      prepare: CART,
-      run: `await takeOut('ada', (await carts.get('ada')).value?.pieces[0] ?? {})`,
-    },
     { uses: ['function checkOut'], prepare: CART, run: `await putIn('ada', 'gum')`, creates: ['carts'] },
     {
       uses: ['function checkOut'],
       prepare: CART,
-      run: `await checkOut('ada')`,
-      update: `await checkOut('ada'); await putIn('ada', 'gum'); await checkOut('ada')`,
-      check: `await putIn('ada', 'egg'); await checkOut('ada')
-        const bought = (await orders.page()).entries.flatMap(([, pieces]) => pieces.map(({ product }) => product))
-        assert.ok(bought.includes('egg') && new Set(bought).size === bought.length, 'bought: ' + bought)`,
-      creates: ['carts'],
-      naive: [/if \(bought\.some.*/, 'return', /bought: /],
+      run: `await checkOut('ada', '1')`,
+      check: `assert.equal(await orders.count(), result ? 1 : 0)`,
+      errors: /sold out/,
     },
   ]),
 ]

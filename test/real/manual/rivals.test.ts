@@ -10,14 +10,14 @@ import { z } from 'zod'
 import { type Bucket, type Client, open, SKIP } from '../../../src/client/node.js'
 import { isFields } from '../../../src/client/schemas/trees.js'
 import type { Fields } from '../../../src/client/transport/target.js'
-import { node } from '../conformance/expiry-world.js'
+import { node } from '../client/expiry-world.js'
 import { recipeCodeOf } from '../ecosystem/samples/recipe-code.js'
 import { textOf } from '../ecosystem/samples/samples.js'
 import { newStorage } from './recipes.js'
 import { CASES, PAGES, type RivalCase, type Topic } from './rival-cases.js'
 
 const WRITE =
-  /(?<!localStorage|index)\.(set|put|update|change|create|replace|delete|take|increment|clear|lock|tryLock)\((?!\))/
+  /(?<!localStorage|index)\.(set|put|update|change|create|replace|delete|take|increment|clear|migrate|lock|tryLock)\((?!\))/
 /** Its only write takes a lock, and it never ends. test/real/ecosystem/hosts/atomic-manual.test.ts deletes that lock. */
 const ENDLESS = "lock('leader'"
 
@@ -77,7 +77,10 @@ let plays = 0
 let beforeRequest: ((fields: Fields) => unknown) | undefined
 for (const client of CLIENTS) {
   const [call, watch] = [client.call.bind(client), client.watch.bind(client)]
-  const scoped = (fields: Fields) => ({ ...fields, bucket: `${plays}-${fields.bucket}` })
+  const own = (fields: Fields) => ({ ...fields, bucket: `${plays}-${fields.bucket}` })
+  const inList = ([name, field]: [string, unknown]) => [name, Array.isArray(field) ? field.map(own) : field]
+  const scoped = (fields: Fields) =>
+    fields.op === 'transaction' ? Object.fromEntries(Object.entries(fields).map(inList)) : own(fields)
   client.watch = (fields, ...rest) => watch(scoped(fields), ...rest)
   client.call = async (fields, ...rest) => {
     if (client === CLIENTS[0]) await beforeRequest?.(fields)

@@ -1,7 +1,7 @@
 /** What docs/develop/client.md, docs/develop/expiry.md and docs/reference/guarantees.md promise of values. */
 import test from 'ava'
 import { type SiblingsError, union } from '../../../src/client/node.js'
-import { all, rejection, until } from '../conformance/client-world.js'
+import { all, rejection, until } from '../client/client-world.js'
 import { cluster, cut, db, HOUR_MS, heal, hoursLeft, n1, n3, pause, sides, times } from './cluster.js'
 
 test.serial('a value that was written through one node is read through another', async (t) => {

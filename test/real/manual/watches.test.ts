@@ -2,7 +2,7 @@
 import { inspect } from 'node:util'
 import test from 'ava'
 import type { ClientEvent, Watch } from '../../../src/client/node.js'
-import { connected, until } from '../conformance/client-world.js'
+import { connected, until } from '../client/client-world.js'
 import { cluster, cut, db, heal, n1, n3, pause, sides, times } from './cluster.js'
 
 /** The events up to the first that `isLast`, which is included. */

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { type Mirror, open, type Page } from '../../../src/client/node.js'
+import { nodePlatform } from '../../../src/client/node-platform.js'
 import { limits } from '../../../src/common/limits.js'
 import { cluster, cut, db, heal, n1, n3, times } from './cluster.js'
 
@@ -82,8 +83,69 @@ test.serial('the next key moves up when one expires', async (t) => {
   const bucket = db.bucket('expiring window')
   await bucket.setMany([...'bc'].map((key) => [key, 1]))
   await bucket.set('a', 1, { ttlMs: 500 })
-  await shows(t, await opened(t, bucket, { limit: 2 }), 'b c')
+  const mirror = await opened(t, bucket, { limit: 2 })
+  const sizes = new Set([mirror.size])
+  mirror.subscribe(() => sizes.add(mirror.size))
+  await shows(t, mirror, 'b c')
+  t.deepEqual([...sizes], [2])
 })
+
+for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) {
+  test.serial(`${name}: a listener never finds a full window short`, async (t) => {
+    const bucket = client.bucket(`full ${name}`)
+    await bucket.setMany([...'bc'].map((key) => [key, 1]))
+    const mirror = await opened(t, bucket, { limit: 1 })
+    const seen = new Set<string>()
+    mirror.subscribe(() => seen.add(keysOf(mirror)))
+    for (const [key, first] of ['aa', 'ba', 'ac', 'c']) {
+      await (key === first ? bucket.set(key!, 1) : bucket.delete(key!))
+      await shows(t, mirror, first ?? '')
+    }
+    t.deepEqual([...seen], ['a', 'c', ''])
+  })
+
+  test.serial(`${name}: a window begins at any cursor that a page takes`, async (t) => {
+    const bucket = client.bucket<{ v: unknown }>(`paged ${name}`)
+    const index = bucket.index('v')
+    await index.create()
+    await bucket.setMany([...'bdfhjl'].map((key, at) => [key, { v: [at, at + 3] }]))
+    const queries: [Source, object][] = []
+    for (const source of [bucket, index])
+      for (const reverse of [false, true]) {
+        const { cursor } = await source.page({ reverse, limit: 3 })
+        const { previous } = await source.page({ reverse, cursor })
+        queries.push(
+          [source, { reverse, limit: 2, cursor }],
+          [source, { reverse, limit: 2, cursor: previous }],
+        )
+      }
+    // Those of a ListError for the keys d and e.
+    queries.push([bucket, { limit: 2, cursor: '.64' }])
+    for (const reverse of [false, true]) queries.push([index, { equals: 4, reverse, cursor: '.65' }])
+    const mirrors = await Promise.all(queries.map(([source, query]) => opened(t, source, query)))
+    t.deepEqual(
+      [0, 1, 8, 9, 10].map((at) => keysOf(mirrors[at]!)),
+      ['h j', 'd f', 'f h', 'j', 'd'],
+    )
+    await bucket.setMany([...'aegm'].map((key, at) => [key, { v: [2 * at, 7 - at] }]))
+    await bucket.deleteMany([...'fh'])
+    for (const [at, [source, query]] of queries.entries()) {
+      const { entries } = await source.page(query as never)
+      await shows(t, mirrors[at]!, entries.map(([key]) => key).join(' '))
+    }
+    await t.throwsAsync(bucket.mirror({ ...queries[0]![1], prefix: 'a' }), {
+      message: /another bucket or prefix/,
+    })
+  })
+
+  test.serial(`${name}: a change that expires has the cluster's time`, async (t) => {
+    const bucket = client[name === 'HTTP' ? 'atomic' : 'bucket'](`timed ${name}`)
+    await bucket.set('a', 1, { ttlMs: 60_000 })
+    t.teardown(() => Object.assign(nodePlatform, { wallMs: () => Date.now() }))
+    Object.assign(nodePlatform, { wallMs: () => Date.now() + 120_000 })
+    t.is(keysOf(await opened(t, bucket, {})), 'a')
+  })
+}
 
 test.serial('a window may need several pages', async (t) => {
   const bucket = db.bucket('long window')
@@ -154,11 +216,7 @@ test.serial('windows are bounded for a caller, by their keys and by their memory
   await bucket.set('c', 1)
   await until(() => first.error)
   t.like(first.error, { code: 'TOO_LARGE' })
-  const second = await opened(t, bucket, { limit: 1 })
-  Object.assign(limits, { windowBytes: 1 })
-  await until(() => !second.isCurrent)
-  t.false(second.isCurrent)
-  Object.assign(limits, before)
-  await until(() => second.isCurrent)
-  t.true(second.isCurrent)
+  Object.assign(limits, before, { windowBytes: 2_500 })
+  await t.throwsAsync(bucket.mirror({ limit: 3 }), { code: 'TOO_LARGE', message: /lower limit/ })
+  t.is(keysOf(await opened(t, bucket, { limit: 1 })), 'a')
 })

@@ -1,10 +1,8 @@
 /** The certificates that docs/reference/certificates.md makes, checked as strictly as by Python from 3.13 on. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { needing } from '../../support/needing.js'
+import { scratchFolder } from '../../support/scratch.js'
 import { MANUAL } from './manual.js'
 
 const version = spawnSync('sh', ['-c', 'openssl version'], { encoding: 'utf8' }).stdout ?? ''
@@ -19,8 +17,7 @@ openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=10.0.0.1 -CA ca.pe
   -keyout 10.0.0.1/node.key -out 10.0.0.1/node.pem`
 
 function shell(t: ExecutionContext): (script: string) => string {
-  const cwd = mkdtempSync(join(tmpdir(), 'rotunda-manual-'))
-  t.teardown(() => rmSync(cwd, { recursive: true, force: true }))
+  const cwd = scratchFolder(t)
   return (script) => execFileSync('sh', ['-ec', script], { cwd, encoding: 'utf8', stdio: 'pipe' })
 }
 

@@ -47,6 +47,17 @@ const ROWS: Record<string, Row> = {
     rest: `$(grep -Eo '"id": "\\w+' invited | cut -c8-) --url https://10.0.0.3:7400`,
     prints: /is revoked\. It has given the secret to n9\.$/,
   },
+  rotate: {
+    rest: '| tee rotation',
+    prints: /^rotunda rotate rotunda-rotation-\S+\n.*Run that command on n2 and n3,/,
+  },
+  'rotate finish': {
+    async before({ first, hosts }) {
+      await Promise.all(hosts.slice(1).map((host) => host.run(first.read('rotation'))))
+    },
+    rest: '',
+    prints: /^The old secret and CA no longer work/m,
+  },
   'token list': { rest: '', prints: /admin-n3 .*\bshop /s },
   'token revoke': { rest: 'shop', prints: /^shop is revoked permanently\.$/ },
   put: { rest: 'carts alice milk --w all', prints: /^$/ },
@@ -96,11 +107,11 @@ const ROWS: Record<string, Row> = {
       )
     },
     rest: 'n3 n4',
-    prints: /^n3 is replaced .*"rotunda invite".*--name n4/,
+    prints: /^n3 is replaced .*"rotunda invite".*--name n4.*"rotunda rotate"$/s,
   },
   remove: { rest: 'n4 --wait', prints: /^n4 is removed .*where they belong\.$/s },
   'ring copies': { rest: '2 --wait', prints: /^The replication factor N is 2/ },
-  leave: { rest: 'n2 --wait', prints: /n2 has left and stopped/ },
+  leave: { rest: 'n2 --one-copy --wait', prints: /n2 has left and stopped/ },
 }
 
 test('every command has a row', (t) => {

@@ -90,9 +90,14 @@ export class Deployment {
     this.hosts.push(host)
     this.copyRelease(host)
     await host.run(`${MANUAL.installPackage}${commands}ln -s /etc/rotunda/ca.pem .`)
+    await this.untilJoined(host)
+    return host
+  }
+
+  /** Waits until the first start after `init` or `join` has made the host's tokens. */
+  async untilJoined(host: Machine): Promise<void> {
     await this.untilHealthy(host, 'ready')
     await host.run('while [ -e /var/lib/rotunda/first-start ]; do [ -e /run/rotunda.pid ]; sleep 0.1; done')
-    return host
   }
 
   /** Follows "Add a host" of the setup by hand. */

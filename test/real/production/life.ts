@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { LAUNCHER } from '../../support/processes/run.js'
 import { checkClosed, checkDoctor, checkJournal, checkShares, checkTlsOnly } from './checks.js'
 import { type Deployment, journalOf } from './deployment.js'
+import { leaveAndReturn, returnOfReplaced } from './hosts.js'
 import { filledIn, MANUAL, manualOfLastRelease } from './manual.js'
 import { CORES, type Machine } from './network.js'
 import type { Settings, Shop } from './shop.js'
@@ -47,11 +48,14 @@ export class Life {
       'found a cluster with init and join': () => this.#init(),
       'replace a token': () => this.#replaceToken(),
       'replace a lost admin token': () => this.#cluster.hosts[2]!.run(MANUAL.newAdminToken),
-      'rotate the secret': () => this.#rotateSecret(),
-      'replace the CA': () => this.#replaceCa(),
+      'replace the secret by hand': () => this.#rotateSecret(),
+      'replace the CA by hand': () => this.#replaceCa(),
+      'rotate the keys': () => this.#rotate(),
       'invite a node': () => this.#cluster.invite(4),
       'replace a dead machine under its name': () =>
         this.#replaceMachine(() => this.#cluster.invite(5, 'n2')),
+      'let the first host leave and return': () => leaveAndReturn(this.#cluster),
+      'switch a replaced machine on': () => returnOfReplaced(this.#cluster, 6),
       'refill a lost disk': () => this.#refill(),
       'change the number of processes': () => this.#changeCores(),
       'undo two mistakes from a backup': () => this.#undoMistakes(),
@@ -68,6 +72,7 @@ export class Life {
       'renew the certificates': () => this.#renewCertificates(),
       'add a node by hand': () => this.#cluster.add(4),
       'change to tls: auto': () => this.#changeToAuto(),
+      'rotate the keys': () => this.#rotate(),
       'replace a dead machine under another name': () =>
         this.#replaceMachine(async () => {
           await this.#cluster.first.run(MANUAL.replace + MANUAL.hurry)
@@ -78,7 +83,7 @@ export class Life {
     },
     open: {
       'found an open cluster on the last release': () => this.#foundOpen(),
-      'upgrade it, and keep it open': () => this.#upgradeOpen(),
+      'upgrade it, and keep it open': () => this.#install(LAUNCHER, this.#cluster.hosts, openUnit),
       'turn TLS on': () => this.#turnTlsOn(),
       'turn tokens on': () => this.#turnTokensOn(),
       'require client certificates': () => this.#requireCertificates(),
@@ -136,7 +141,7 @@ export class Life {
   async #foundByOldManual(): Promise<void> {
     await this.#cluster.found(this.#previous, this.#oldManual)
     await this.#cluster.first.run(this.#oldManual.timer + this.#oldManual.shopToken)
-    await this.#restartShop('shop.token')
+    await this.#restartShop('shop.url')
     this.#isClosed = true
   }
 
@@ -148,17 +153,11 @@ export class Life {
       const config = JSON.parse(host.read('config.json'))
       for (const keys of [MANUAL.tlsKeys, MANUAL.authKeys])
         for (const key of Object.keys(JSON.parse(keys))) delete config[key]
-      host.write('config.json', JSON.stringify({ ...config, url: cluster.urlOf(host) }))
+      host.write('config.json', JSON.stringify({ ...config, requireAuth: false, url: cluster.urlOf(host) }))
       openUnit(host)
     })
     await cluster.first.run(this.#oldManual.timer)
     await this.#restartShop()
-  }
-
-  /** With the setting that the notes of the release ask for. */
-  async #upgradeOpen(): Promise<void> {
-    for (const host of this.#cluster.hosts) this.#cluster.configure(host, '{ "requireAuth": false }')
-    await this.#install(LAUNCHER, this.#cluster.hosts, openUnit)
   }
 
   async #turnTlsOn(): Promise<void> {
@@ -227,13 +226,7 @@ export class Life {
       for (const host of cluster.hosts) await host.run(round)
       await cluster.rollingRestart()
     }
-    for (const host of cluster.hosts) {
-      host.write('former-secret', old)
-      const { stderr } = await host.attempt(
-        'rotunda token create late --scope admin --secret-file former-secret',
-      )
-      assert.match(stderr, /UNAUTHENTICATED/)
-    }
+    for (const host of cluster.hosts) await this.#checkRefused(host, old)
   }
 
   async #replaceCa(): Promise<void> {
@@ -254,8 +247,54 @@ export class Life {
     })
     for (const host of hosts) await host.run(MANUAL.dropOldCa)
     assert.equal(await this.#shop.tryToRead(this.#settings()), 'served')
-    const { stderr } = await first.attempt(
-      `env -u ROTUNDA_CONFIG -u ROTUNDA_TOKEN_FILE ROTUNDA_URL=${old.urls} rotunda status`,
+    await this.#checkNotTrusted(old)
+  }
+
+  /** The last host is off at first, and two commands are killed halfway. */
+  async #rotate(): Promise<void> {
+    const cluster = this.#cluster
+    const { first, hosts } = cluster
+    const [second, last] = [hosts[1]!, hosts.at(-1)!]
+    const old = { settings: this.#settings(), secret: first.read('/etc/rotunda/secret') }
+    const killedWhen = (command: string, condition: string) =>
+      `${command.trim()} &>killed.log & until ${condition}; do kill -0 $!; sleep 0.05; done; kill -9 $! || true`
+    for (const host of hosts) await host.run(`ln -sf ${CA} .`)
+    await last.run('systemctl stop rotunda')
+    const fetchKeys = filledIn(MANUAL.fetchKeys, 'rotunda rotate ROTATION', await first.run(MANUAL.rotate))
+    await second.run(killedWhen(fetchKeys, '[ -e /var/lib/rotunda/rotation ]'))
+    for (const host of hosts.slice(1, -1)) await host.run(fetchKeys)
+    await first.run(killedWhen(MANUAL.finishRotation, `grep -q '${last.name} (unreachable)' killed.log`))
+    await last.run('systemctl start rotunda')
+    await cluster.untilHealthy(last, 'ready')
+    await checkDoctor(cluster, [new RegExp(`^A rotation is not finished.* on ${last.name}$`)])
+    await last.run(fetchKeys)
+    assert.equal(await this.#shop.tryToRead(old.settings), 'served')
+    await first.run(filledIn(MANUAL.secondShopToken, 'shop-2', 'shop-4'))
+    await this.#restartShop('shop-4.url')
+    await second.run(MANUAL.finishRotation)
+    for (const host of hosts) {
+      assert.equal(
+        await host.run(`grep -rlF -e '${old.secret.trim()}' /etc/rotunda /var/lib/rotunda || true`),
+        '',
+      )
+      await this.#checkRefused(host, old.secret)
+      await host.run(MANUAL.renewAdminToken)
+    }
+    assert.match(await first.run('rotunda status'), /^Keys: secret \w+, CA \w+ on all members$/m)
+    await this.#checkNotTrusted(old.settings)
+  }
+
+  async #checkRefused(host: Machine, secret: string): Promise<void> {
+    host.write('former-secret', secret)
+    const { stderr } = await host.attempt(
+      'rotunda token create late --scope admin --secret-file former-secret',
+    )
+    assert.match(stderr, /UNAUTHENTICATED/)
+  }
+
+  async #checkNotTrusted({ urls }: Settings): Promise<void> {
+    const { stderr } = await this.#cluster.first.attempt(
+      `env -u ROTUNDA_CONFIG -u ROTUNDA_TOKEN_FILE ROTUNDA_URL=${urls} rotunda status`,
     )
     assert.match(stderr, /not trusted/)
   }
@@ -371,7 +410,10 @@ export class Life {
     await host.run(MANUAL.leave)
     checkJournal(host)
     await cluster.lose(host)
-    await cluster.first.run(MANUAL.afterLeave)
+    await cluster.untilRight(async () => {
+      const tokens = await cluster.first.run('rotunda token list')
+      return /(admin|status)-n4 /.test(tokens) ? `n4 has left, and still has a token:\n${tokens}` : undefined
+    })
     cluster.updateJoin()
   }
 

@@ -1,9 +1,9 @@
 /**
  * Plays the lives of three production clusters, with the manual's commands and the systemd units' lines.
  *
- *     npm run life                                 all steps
- *     npm run life -- --from last-release          one cluster: init, last-release or open
- *     npm run life -- --skip secret,certificates   without the steps that have these words
+ *     npm run part -- life                                 all steps
+ *     npm run part -- life --from last-release          one cluster: init, last-release or open
+ *     npm run part -- life --skip secret,certificates   without the steps that have these words
  *
  * The journals of a run that fails are kept in target/life. Exit code 77: this machine cannot run it.
  */

@@ -18,6 +18,7 @@ function section<const Name extends string>(page: string, heading: string, ...na
 }
 
 const BY_HAND = '../reference/manual-setup.md'
+const KEYS_BY_HAND = '../reference/manual-rotation.md'
 const CERTIFICATES = '../reference/certificates.md'
 
 export const MANUAL = {
@@ -26,7 +27,9 @@ export const MANUAL = {
   ...section('systemd.md', 'Collect the files', 'collect', 'installPackage'),
   ...section('systemd.md', 'The first host', 'init'),
   ...section('systemd.md', 'Each other host', 'invite', 'join'),
-  ...section('tls.md', 'Replace the CA', 'newCa', 'trustBothCas', 'signWithNewCa', 'dropOldCa'),
+  ...section('keys.md', 'Steps', 'rotate', 'fetchKeys', 'finishRotation'),
+  ...section('keys.md', 'After a host was stolen', 'renewAdminToken'),
+  ...section(KEYS_BY_HAND, 'Replace the CA', 'newCa', 'trustBothCas', 'signWithNewCa', 'dropOldCa'),
   ...section(BY_HAND, 'Install and start', 'makeSecret', 'install', 'start'),
   ...section(BY_HAND, 'Tokens', 'hostTokens'),
   ...section('systemd.md', 'Hourly backups', 'timer', 'offsite'),
@@ -42,8 +45,8 @@ export const MANUAL = {
   ...section('tokens.md', 'A lost admin token', 'newAdminToken'),
   ...section('tokens.md', 'Turning tokens on', 'authKeys'),
   ...section('upgrading.md', 'Steps', 'beforeUpgrade', 'upgrade'),
-  ...section('nodes.md', 'Rotating the secret', 'newSecret', 'addKey', 'signWithKey', 'dropKey'),
-  ...section('scaling.md', 'Removing a node', 'leave', 'afterLeave'),
+  ...section(KEYS_BY_HAND, 'Replace the secret', 'newSecret', 'addKey', 'signWithKey', 'dropKey'),
+  ...section('scaling.md', 'Removing a node', 'leave'),
   ...section('scaling.md', 'How fast data moves', 'hurry'),
   ...section('cores.md', 'Several cores', 'coresKeys'),
   ...section('recovery.md', 'A lost disk', 'emptyDisk'),
@@ -68,14 +71,16 @@ export const BY_HAND_TODAY: HandSetup = { ...MANUAL, root: ROOT, collect: MANUAL
 /** The manual of the last release, from its checkout. A new release needs its own pages and headings here. */
 export function manualOfLastRelease(root: string) {
   const page = (name: string) => join(root, 'docs/operate', name)
+  const { collect } = section(page('systemd.md'), 'Collect the files', 'collect', 'installPackage')
+  const setup = section(page(BY_HAND), 'Install and start', 'makeSecret', 'install', 'start')
   return {
     root,
-    ...section(page('production.md'), 'The configuration file', 'config'),
-    ...section(page('systemd.md'), 'Collect the files', 'collect'),
-    ...section(page('systemd.md'), 'Install and start', 'install', 'start'),
-    ...section(page('systemd.md'), 'Tokens', 'hostTokens'),
+    ...setup,
+    collect: collect + setup.makeSecret,
+    ...section(page(BY_HAND), 'The configuration file', 'config'),
+    ...section(page(BY_HAND), 'Tokens', 'hostTokens'),
     ...section(page('systemd.md'), 'Hourly backups', 'timer', 'offsite'),
-    ...section(page('tls.md'), 'Make the certificates', 'makeCa', 'makeCertificate'),
+    ...section(page(CERTIFICATES), 'Make the certificates', 'makeCa', 'makeCertificate'),
     ...section(page('tokens.md'), 'API tokens', 'shopToken'),
   }
 }

@@ -75,7 +75,8 @@ async function readCounts(db: Client): Promise<void> {
   await tickets.check('the atomic counter', () => db.atomic<number>('shop-tickets').get('next'))
 }
 
-const basketsOf = (db: Client) => db.bucket<number>('shop-baskets', { merge: (all) => Math.max(...all) })
+const basketsOf = (db: Client) =>
+  db.bucket<number>('shop-baskets', { merge: (all) => Math.max(...all), rerun: false })
 
 const CALLS: Record<string, (db: Client, client: number) => Promise<unknown>> = {
   async set(db) {

@@ -1,7 +1,7 @@
 /**
  * A stand-in for systemctl on the machines of network.ts. It runs a unit's own lines, with its user and variables, and
  * appends their output and exit codes to /var/log/UNIT.log. It restarts nothing, has no sandbox, and fires no timer;
- * `npm run platforms -- systemd` has a real systemd for those.
+ * `npm run part -- platforms systemd` has a real systemd for those.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { appendFileSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** `npm run releases`: builds the releases that upgrade tests run, and prints where they are. Exit code 77: one is not in the history. */
+/** `npm run part -- releases`: builds the releases that upgrade tests run, and prints where they are. Exit code 77: one is not in the history. */
 import { buildRelease, checkoutOf } from './build.js'
 import { isInHistory, MIXED, notRun } from './table.js'
 

@@ -225,5 +225,5 @@ function endWith(peer: Process): End {
 }
 
 function newcomer({ host }: Process) {
-  return { name: host.name, peerAddress: host.address, births: true }
+  return { name: host.name, peerAddress: host.address }
 }

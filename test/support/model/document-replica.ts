@@ -16,6 +16,7 @@ import {
   rowObject,
   type Sibling,
   type Write,
+  withExtensionsOf,
 } from '../../../src/kernel/index.js'
 import { DeleteMachine, TouchMachine } from '../../../src/protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite, WritePlan, WriteTask } from '../../../src/protocol/coordinator/write-plan.js'
@@ -26,9 +27,11 @@ import { type DocumentRules, DocumentWrite } from '../../../src/protocol/documen
 import { rowForPut } from '../../../src/protocol/documents/lives.js'
 import { shareExpiry, withTouchOfPut } from '../../../src/protocol/documents/shared-expiry.js'
 import { type Shown, visibleVersions } from '../../../src/protocol/documents/versions.js'
+import type { WriteFields } from '../../../src/protocol/effects.js'
 import { ActorSource } from '../../../src/protocol/replica/actor-source.js'
 import { writeFor } from '../../../src/protocol/replica/derived-write.js'
-import { versionsOf } from '../../../src/server/values.js'
+import { withLineage } from '../../../src/protocol/replica/lineage.js'
+import { latestExpiryMs, versionsOf } from '../../../src/server/values.js'
 
 const NOTHING = new Uint8Array(0)
 export const START_MS = 1_800_000_000_000
@@ -153,7 +156,6 @@ export class DocumentReplica {
       this.row,
       this.#actors.next,
     )
-    if (deriver.bug !== undefined) throw deriver.bug
     if (typeof planned !== 'number') this.#apply(planned.write, planned.context)
     return orders.map((order) => deriver.refusals.get(order))
   }
@@ -166,6 +168,19 @@ export class DocumentReplica {
     const attributes = encodeAttributes({ contentType, contentEncoding: '', meta: [] })
     const write = { ...this.#fields(), attributes, expiryMs, value: Buffer.from(value), wallMs: this.nowMs++ }
     this.#apply(write, isBlind || this.row.length === 0 ? NOTHING : readContext(this.object))
+  }
+
+  /** The put of a plain key's update, after a read of this object. */
+  putKeepingExpiry(value: string, read = this.object): void {
+    const expiryMs = latestExpiryMs(visibleVersions(read, this.nowMs, false)) ?? 0
+    const write = {
+      ...this.#fields(),
+      expiryMs,
+      keepsExpiry: true,
+      value: Buffer.from(value),
+      wallMs: this.nowMs++,
+    }
+    this.#apply(write, readContext(read))
   }
 
   /** What the put of an update takes from a read. */
@@ -241,7 +256,8 @@ export class DocumentReplica {
     return { ...empty, tombstone: false, incomplete: false, wallMs: this.nowMs, operationIsClients: false }
   }
 
-  #apply(write: Write, context: Uint8Array): void {
+  #apply(given: WriteFields, context: Uint8Array): void {
+    const { write, extensions } = withLineage({ write: given, context }, this.object)
     this.row = rowForPut(this.row, write)
     const out = Buffer.allocUnsafe(applyWriteBound(this.row, context, write))
     const caps = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes }
@@ -249,6 +265,9 @@ export class DocumentReplica {
     if (code <= CODES.ALREADY) throw new Error(`the kernel refused the write with ${code}`)
     this.row = out.subarray(0, code)
     this.#actors.used(rowActor(this.row))
+    if (extensions === undefined) return
+    const envelope = this.row.subarray(0, this.row.length - this.object.length)
+    this.row = Buffer.concat([envelope, ...withExtensionsOf(this.object, rowActor(this.row)!, extensions)])
   }
 }
 

@@ -23,7 +23,7 @@ type State = Ticket | undefined
 export interface Call {
   readonly kind: string
   readonly id: string
-  /** An update awaits `meanwhile` in its function. Resolves with the answer. */
+  /** An update awaits `meanwhile` in its function, and a migration in its schema. Resolves with the answer. */
   send(
     tickets: Documents<Ticket>,
     key: string,
@@ -71,8 +71,8 @@ const TOPICS: readonly Record<string, Edit>[] = [
     postpone: (_, due) => ({ due }),
     claim: ({ owner }, id) => (owner ? undefined : { owner: id }),
   },
-  // `writesOf` has the call for `normalize`.
-  { normalize: () => ({}), move: (_, id) => ({ email: `${id}@New` }) },
+  // `writesOf` has the call for `migrate`.
+  { migrate: () => ({}), move: (_, id) => ({ email: `${id}@New` }) },
 ]
 
 function updateBy(
@@ -111,15 +111,9 @@ function writesOf(whole: Ticket): Record<string, Pick<Call, 'send' | 'model'>> {
       send: async (tickets, key) => void (await tickets.change(key, { increment }, { create: false })),
       model: (state) => (state ? [counted(state)] : [state, 'NOT_FOUND']),
     },
-    normalize: {
-      async send(_, key, { tidying, meanwhile }) {
-        const keep = async (ticket?: Ticket) => {
-          await meanwhile()
-          return ticket ?? SKIP
-        }
-        return (await tidying.update(key, keep, { normalize: true })).skipped && 'skipped'
-      },
-      model: (state) => (state ? [tidied(state)] : [state, 'skipped']),
+    migrate: {
+      send: async (_, prefix, { tidying }) => void (await tidying.migrate({ prefix })),
+      model: (state) => [state && tidied(state)],
     },
     expire: {
       async send(tickets, key) {
@@ -176,7 +170,7 @@ function fitsAnOrder(state: State, clients: readonly (readonly Call[])[], last: 
   if (clients.every(({ length }) => length === 0)) return isDeepStrictEqual(state, last)
   return clients.some(([call, ...rest], at) => {
     if (call === undefined) return false
-    const [next, answer] = call.answer === 'DOCUMENT_CHANGED' ? [state, call.answer] : call.model(state)
+    const [next, answer] = call.model(state)
     return isDeepStrictEqual(answer, call.answer) && fitsAnOrder(next, clients.with(at, rest), last)
   })
 }
@@ -190,8 +184,8 @@ export function brokenRule(
   const calls = [update, ...others.flat()]
   const having = (...kinds: string[]) => calls.filter(({ kind }) => kinds.includes(kind))
   const hasEnded = having('delete', 'expire').length > 0
-  if (!hasEnded && calls.some(({ answer }) => answer === 'DOCUMENT_CHANGED'))
-    return 'only the end of a life refuses an update'
+  if ((rerun || !hasEnded) && calls.some(({ answer }) => answer === 'DOCUMENT_CHANGED'))
+    return 'only the end of a life refuses an update, and only without rerun'
   if (isRace && having('put').length > 0) {
     const isKept = having('put', 'set').some(({ id }) => left.some(({ name }) => name === id))
     return isKept || hasEnded ? undefined : 'no update undoes a put'
@@ -201,21 +195,21 @@ export function brokenRule(
   const [first] = begin.model(undefined)
   if (rerun && !fitsAnOrder(first, [[update], ...(isRace ? others : [others.flat()])], left[0]))
     return 'calls with rerun fit an order'
-  if (!hasEnded && having('normalize').length > 0) {
+  if (!hasEnded && having('migrate').length > 0) {
     const [moved, email] = [having('move', 'set', 'put'), left[0]?.email?.toLowerCase()]
     if (moved.length > 0 && !moved.some(({ id }) => email?.startsWith(`${id}@`)))
-      return 'normalize undoes no write'
-    if (left[0]?.plan === 'free') return 'normalize stores no fallback'
-    if (update.kind === 'normalize' && begin.kind !== 'increment' && !isRace && left[0]?.email !== email)
-      return 'normalize stores what reads show'
+      return 'migrate undoes no write'
+    if (left[0]?.plan === 'free') return 'migrate stores no fallback'
+    if (update.kind === 'migrate' && begin.kind !== 'increment' && !isRace && left[0]?.email !== email)
+      return 'migrate stores what reads show'
   }
-  if (isRace || update.answer === 'skipped') return undefined
+  if (isRace || rerun || update.kind === 'migrate' || update.answer === 'skipped') return undefined
   const found = others.flat().reduce((state, call) => call.model(state)[0], first)
   if (hasEnded)
     return update.answer === 'DOCUMENT_CHANGED' && isDeepStrictEqual(left[0], found)
       ? undefined
       : 'an update stays in its life'
-  if (rerun || !first?.list || !['append', 'take'].includes(update.kind)) return undefined
+  if (!first?.list || !['append', 'take'].includes(update.kind)) return undefined
   const list = found?.list ?? []
   const wanted =
     update.kind === 'append' ? [...list, update.id] : list.filter((one) => one !== first.list![0])

@@ -3,6 +3,7 @@
  * and no disk. Like a node, it answers in a later turn, unless `immediate` is set.
  */
 
+import assert from 'node:assert'
 import { randomBytes as bytes } from 'node:crypto'
 import { ERRORS, type ErrorCode } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
@@ -77,6 +78,8 @@ import type {
   Listed,
   ListRequest,
   QuorumChoice,
+  TransactionDone,
+  TransactionRequest,
   WriteRequest,
   Written,
 } from '../../../src/node/1-base/api/requests.js'
@@ -87,7 +90,10 @@ import { decide, idOf } from '../../../src/protocol/atomic/decide.js'
 import { atomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { decodeRegister, encodeAccepted } from '../../../src/protocol/atomic/register.js'
 import { type IndexDefinition, indexName } from '../../../src/protocol/indexes/definitions.js'
+import type { PauseMark } from '../../../src/protocol/liveness/pause-mark.js'
 import { mergeTokens, revoked, TokenSet } from '../../../src/protocol/tokens/tokens.js'
+import { transactionId } from '../../../src/protocol/transactions/record.js'
+import { transact } from '../../../src/protocol/transactions/request.js'
 import type { AtomicKey } from '../../../src/server/atomic.js'
 import type { BucketAmount } from '../../../src/wire/space.js'
 import { SPEAKS } from '../../../src/wire/versions.js'
@@ -114,7 +120,9 @@ export class MemoryDatabase implements Database {
   #actors = 0
   clusterId = 'c0ffee00c0ffee00c0ffee00c0ffee00'
   readonly nodeId = NODE_ID
+  bugs = 0
   readonly locks = new LockWaiters({
+    bugs: { report: (error) => assert.fail(error as Error) },
     clock: systemClock,
     scheduler: eventLoopScheduler,
     random: { bytes },
@@ -144,6 +152,7 @@ export class MemoryDatabase implements Database {
     | DocumentRequest
     | ListRequest
     | AtomicKey
+    | TransactionRequest
     | ExplainRequest
     | BucketRequest
   )[] = []
@@ -153,6 +162,7 @@ export class MemoryDatabase implements Database {
     this.#incarnation = incarnation
   }
 
+  pauseMark: PauseMark | undefined
   /** Requests that may be in progress. */
   requestLimit: number = limits.requestsInFlight
   readonly largestRowBytes = 1
@@ -211,6 +221,25 @@ export class MemoryDatabase implements Database {
     this.#answer(request, undefined, done, () => this.#atomic(request))
   }
 
+  transaction(request: TransactionRequest, done: Done<TransactionDone>): void {
+    this.#answer(request, undefined, done, () => this.#transaction(request))
+  }
+
+  /** The node's machine, with no other request between its steps. */
+  #transaction({ parts, operation, caller, deadlineMs }: TransactionRequest): TransactionDone | Failure {
+    const id = transactionId(operation ?? Buffer.from(`${Math.random()}`), caller)
+    const steps = transact(id, parts, { wallMs: Date.now, floor: () => 0, patienceMs: () => 0 })
+    let outcome!: TransactionDone | Failure
+    for (let next = steps.next(); !next.done;) {
+      const step = next.value
+      if (step.kind === 'answer') outcome = step.outcome
+      next = steps.next(
+        step.kind === 'ask' ? step.asks.map((ask) => this.#atomic({ ...ask, deadlineMs })) : [],
+      )
+    }
+    return outcome
+  }
+
   list(request: ListRequest, done: Done<Listed>): void {
     this.#answer(request, undefined, done, () => this.#list(request))
   }
@@ -256,8 +285,10 @@ export class MemoryDatabase implements Database {
     const { bucket, properties } = request
     this.#answer(request, properties?.r ?? properties?.w, done, () => {
       const name = Buffer.from(bucket).toString('latin1')
+      const before = Object.entries(this.#buckets.get(name) ?? {})
+      const staying = Object.fromEntries(before.filter(([one]) => request.kept?.some((kept) => kept === one)))
       if (properties === undefined) this.#buckets.delete(name)
-      else this.#buckets.set(name, properties)
+      else this.#buckets.set(name, { ...staying, ...properties })
       return { status: 'ok' }
     })
   }
@@ -279,7 +310,7 @@ export class MemoryDatabase implements Database {
     const digests = of === 'digests'
     const shown = digests ? rows.map(({ rowKey, object }) => ({ rowKey, object: digestOf(object) })) : rows
     const head = { incomplete: false, ring: this.cluster().ringDigest, next: NO_ROW, digests }
-    done({ status: 'ok', page: encodePage({ ...head, rows: of === 'kept' ? [] : shown }) })
+    done({ status: 'ok', page: encodePage({ ...head, rows: of === 'rows' || digests ? shown : [] }) })
   }
 
   restore(request: RestoreRequest, done: Done<Restored>): void {
@@ -315,6 +346,8 @@ export class MemoryDatabase implements Database {
     return [...this.#indexes.values()]
   }
 
+  usesTransactions = false
+
   savedBuckets(): [] {
     return []
   }
@@ -332,6 +365,7 @@ export class MemoryDatabase implements Database {
     this.plans.push(request)
     return {
       status: 'ok',
+      basis: '0123456789abcdef',
       partitions: { before: q, after: q },
       copies: { before: n, after: n },
       moving: 0,
@@ -354,6 +388,10 @@ export class MemoryDatabase implements Database {
   }
 
   answered(): void {}
+
+  countBug(): void {
+    this.bugs++
+  }
 
   repair(_request: unknown, done: Done<{ readonly status: 'ok'; readonly tables: number }>): void {
     setImmediate(() => done({ status: 'ok', tables: 0 }))

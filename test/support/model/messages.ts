@@ -1,6 +1,6 @@
 /** Generators for every type of peer message. */
 import * as fc from 'fast-check'
-import { ANY } from '../../../src/common/values/atomic-operation.js'
+import { ABSENT, ANY } from '../../../src/common/values/atomic-operation.js'
 import { FITNESS, SYMPTOMS } from '../../../src/wire/health.js'
 import { type Message, ReplicaStatus } from '../../../src/wire/messages.js'
 import { objectOf } from './objects.js'
@@ -55,7 +55,30 @@ const version = fc.maxSafeNat()
 const condition = { expects: version, name: fc.option(bytes(64, 1), { nil: undefined }) }
 const lease = fc.stringMatching(/^[!-~]{1,64}$/)
 const claim = { lease, attempt: lease, label: shortText, ttlMs: fc.integer({ min: 1 }) }
+const holder = { transaction: bytes(16, 16), attempt: version }
 const atomicOperation = fc.oneof(
+  record({
+    kind: is('put'),
+    ...condition,
+    ttlMs: u32,
+    isRecord: is(true),
+    attributes: bytes(0),
+    value: bytes(60),
+  }),
+  record({
+    kind: is('hold'),
+    ...holder,
+    writes: fc.boolean(),
+    reads: fc.boolean(),
+    waits: fc.boolean(),
+    expects: fc.oneof(is(ANY), version),
+  }),
+  record({
+    kind: is('release'),
+    ...holder,
+    stamp: version,
+    write: fc.option(record({ expiryMs: u32, attributes: bytes(20), value: bytes(60) }), { nil: undefined }),
+  }),
   record({ kind: is('get') }),
   record({ kind: is('put'), ...condition, ttlMs: u32, attributes: bytes(20), value: bytes(60) }),
   record({ kind: is('delete'), ...condition }),
@@ -72,6 +95,15 @@ const atomicOperation = fc.oneof(
     ...condition,
     expects: is(ANY),
     ttlMs: u32,
+    attributes: bytes(20),
+    value: bytes(60),
+  }),
+  record({
+    kind: is('put'),
+    expects: is(ABSENT),
+    name: is(Buffer.from('retry~')),
+    ttlMs: u32,
+    retry: record({ ageMs: fc.maxSafeNat(), firstSentMs: u48 }),
     attributes: bytes(20),
     value: bytes(60),
   }),
@@ -92,6 +124,13 @@ const present = record({ version, expiryMs: u48, attributes: bytes(20), value: b
 const current = fc.option(present, { nil: undefined })
 const ok = is('ok')
 const atomicResult = fc.oneof(
+  record({ status: ok, result: is('held'), stamp: version, current }),
+  record({ status: ok, result: is('released') }),
+  record({
+    status: ok,
+    result: is('blocked'),
+    hold: record({ ...holder, stamp: version, writes: fc.boolean() }),
+  }),
   record({ status: ok, result: is('read'), asOf: version, current }),
   record({ status: ok, result: is('refused'), forgotten: fc.boolean(), current }),
   record({ status: ok, result: is('written'), version, expiryMs: u48 }),
@@ -122,6 +161,7 @@ const ofKey = {
   conflict: fc.boolean(),
   digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
 }
+const pageDigest = fc.option(bytes(16, 16), { nil: undefined })
 const omitsEnded = fc.option(fc.boolean(), { nil: undefined })
 const leftMs = fc.option(u32, { nil: undefined })
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
@@ -201,8 +241,15 @@ export const message = fc.oneof(
         record({ expiryMs }),
         record({ expiryMs, kind: fc.constant('touch') }),
         record({ expiryMs, kind: fc.constant('change') }),
+        record({ content: u32 }),
+        fc.constant({ blind: false, isOrdered: true, isRelayed: true }),
+        fc.constant({ kind: 'put', blind: false, isOrdered: true, isRepeat: true }),
       )
-      .map((more) => ({ ...write, ...more })),
+      .chain((more) =>
+        fc
+          .oneof(fc.constant({}), fc.constant({ isWire20: true }), record({ content: u32, ageMs: u32 }))
+          .map((layout) => ({ ...write, ...more, ...layout })),
+      ),
   ),
   of('forwardWriteDone', { outcome: fc.oneof(failure, written) }),
   of('partitionRead', { ring, maxRows: u32, maxBytes: u32, end: u32, from: bytes(50) }),
@@ -228,6 +275,7 @@ export const message = fc.oneof(
   }),
   of('listKeys', {
     leftMs: u32,
+    digest: pageDigest,
     omitsEnded,
     ring,
     limit: u32,
@@ -244,6 +292,7 @@ export const message = fc.oneof(
   }),
   of('listRange', {
     leftMs: u32,
+    digest: pageDigest,
     omitsEnded,
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
     ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
@@ -254,6 +303,7 @@ export const message = fc.oneof(
   }),
   of('listIndex', {
     leftMs: u32,
+    digest: pageDigest,
     omitsEnded: fc.boolean(),
     spans: fc.option(fc.array(fc.record({ prefix: bytes(9), start: bytes(9), end: bytes(9) })), {
       nil: undefined,
@@ -271,6 +321,10 @@ export const message = fc.oneof(
     ...{ status, incomplete: fc.boolean(), done: fc.boolean(), state: bytes(40), keys: fc.constant([]) },
     index: fc.constantFrom('unknown' as const, 'building' as const),
   }),
+  of('keyPage', {
+    ...{ status, incomplete: fc.boolean(), done: fc.boolean(), state: bytes(40), keys: fc.constant([]) },
+    isSame: fc.constant(true as const),
+  }),
   of('indexesKnown', { register: bytes(200) }),
   of('listFirstKeys', { leftMs, ring, limit: u32, from: bytes(100), to: bytes(100) }),
   of('firstKeys', {
@@ -287,7 +341,7 @@ export const message = fc.oneof(
   of('joinRequest', { ...newcomer, place: fc.constant(undefined) }),
   of('joinRequest', { ...newcomer, place: record({ of: text, weight: fc.boolean(), zone: fc.boolean() }) }),
   of('joinAnswer', {
-    verdict: fc.constantFrom('accepted' as const, 'later' as const, 'refused' as const, 'warned' as const),
+    verdict: fc.constantFrom('accepted' as const, 'later' as const, 'refused' as const),
     reason: text,
     nodeId: shortText,
     bootBase: fc.maxSafeNat(),

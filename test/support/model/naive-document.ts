@@ -19,8 +19,10 @@ interface Write {
   readonly seen: ReadonlySet<Write>
   readonly made: readonly Fact[]
   readonly removed: readonly Fact[]
-  /** Infinity: never. */
-  readonly expiryMs: number
+  /** Infinity: never. Undefined if it names none. */
+  readonly expiryMs: number | undefined
+  /** It has found the document missing. */
+  readonly creates: boolean
 }
 
 /** One operator on one field. An empty path is the whole document. */
@@ -55,6 +57,12 @@ function undeleted(writes: readonly Write[]): Write[] {
   return writes.filter(
     (write) => write.kind === 'change' && !write.mustExist && !deletes.some(({ seen }) => seen.has(write)),
   )
+}
+
+/** True if `later` has seen a delete of the document that `write` has changed, and `write` has not. */
+function missesDelete(write: Write, later: Write): boolean {
+  const deletes = [...later.seen].filter((one) => one.kind === 'delete' && !write.seen.has(one))
+  return deletes.some(({ seen }) => undeleted([write, ...write.seen]).some((change) => seen.has(change)))
 }
 
 function show(facts: readonly Fact[], path: Path): unknown {
@@ -93,9 +101,18 @@ export class NaiveDocument {
     return isDeleted || this.#versions.length === 0 ? undefined : show(visible(this.#facts), [])
   }
 
+  /** The latest that a write has named, of those that no later one has replaced. A new document has none. */
   get expiryMs(): number {
-    const touches = this.#latest('touch', ['change', 'delete'])
-    return Math.max(...[...this.#versions, ...touches].map(({ expiryMs }) => expiryMs))
+    const held = [...new Set(this.#versions.flatMap((version) => [version, ...version.seen]))]
+    const namings = held.filter(({ kind, expiryMs }) => kind === 'change' && expiryMs !== undefined)
+    const isReplaced = (write: Write) =>
+      namings.some(
+        (naming) => naming.seen.has(write) || (write.expiryMs === undefined && !missesDelete(naming, write)),
+      )
+    const sources = [...held, ...this.#latest('touch', ['change', 'delete'])].filter(
+      (write) => (write.creates || write.expiryMs !== undefined) && !isReplaced(write),
+    )
+    return Math.max(...sources.map(({ expiryMs = Number.POSITIVE_INFINITY }) => expiryMs))
   }
 
   /** Without an expiry it keeps that of the document, unless the document is new or replaced. */
@@ -133,12 +150,12 @@ export class NaiveDocument {
       if (edit.does === 'remove') return isAt(fact.path, path) && fact.data === edit.member
       return (edit.does === 'replace' || edit.does === 'unset') && isBelow(fact.path, path)
     })
-    const kept = this.json === undefined || path.length === 0 ? Number.POSITIVE_INFINITY : this.expiryMs
-    this.#add('change', expiryMs ?? kept, made, removed, mustExist)
+    const named = expiryMs ?? (path.length === 0 ? Number.POSITIVE_INFINITY : undefined)
+    this.#add('change', named, made, removed, mustExist)
   }
 
   delete(): void {
-    if (this.#versions.length > 0) this.#add('delete', 0, [], this.#facts)
+    if (this.#versions.length > 0) this.#add('delete', undefined, [], this.#facts)
   }
 
   touch(expiryMs: number): void {
@@ -147,12 +164,13 @@ export class NaiveDocument {
 
   #add(
     kind: Write['kind'],
-    expiryMs: number,
+    expiryMs: number | undefined,
     made: readonly Fact[],
     removed: readonly Fact[],
     mustExist = false,
   ): void {
-    this.#known.add({ kind, mustExist, seen: new Set(this.#known), made, removed, expiryMs })
+    const creates = kind === 'change' && this.json === undefined
+    this.#known.add({ kind, mustExist, creates, seen: new Set(this.#known), made, removed, expiryMs })
   }
 
   get #facts(): Fact[] {

@@ -8,7 +8,7 @@ export const BUILD_VARIABLE = 'TEST_BUILD'
 
 const RANGES = {
   file: 'src/wire/versions.js',
-  find: 'SPEAKS = { wire: { min: 19, max: 20 }, storage: { min: 1, max: 1 } }',
+  find: 'SPEAKS = { wire: { min: 20, max: 21 }, storage: { min: 1, max: 1 } }',
 } as const
 
 function speaking(wire: string, storage: string): Patch {
@@ -27,12 +27,12 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   /** On a host whose clock is a minute ahead. */
   hurried: [{ file: 'src/io/clock.js', find: 'Date.now()', replace: 'Date.now() + 60_000' }],
   /** With a storage version of its own beside the present one. */
-  next: [speaking('min: 19, max: 20', 'min: 1, max: 2')],
+  next: [speaking('min: 20, max: 21', 'min: 1, max: 2')],
   /** With the wire versions of a release that is too old to link with this one. */
-  bygone: [speaking('min: 2, max: 15', 'min: 1, max: 1')],
+  bygone: [speaking('min: 19, max: 19', 'min: 1, max: 1')],
   /** A future build with no wire version in common. */
   alien: [
     speaking('min: 98, max: 99', 'min: 1, max: 1'),
-    { file: RANGES.file, find: "OLDEST_LINKED = '0.10.0'", replace: "OLDEST_LINKED = '9.0.0'" },
+    { file: RANGES.file, find: "OLDEST_LINKED = '0.11.0'", replace: "OLDEST_LINKED = '9.0.0'" },
   ],
 }

@@ -29,7 +29,7 @@ interface MemberView {
   readonly liveness: string
 }
 
-export class TestCluster {
+export class ProcessCluster {
   readonly nodes: readonly TestNode[]
   /** Everything that the nodes write is below. */
   readonly directory: string
@@ -40,7 +40,7 @@ export class TestCluster {
   }
 
   /** Sets up nodes n1, n2 … without starting any. What runs is killed and removed when the test ends, however it ends. */
-  static async prepare(t: ExecutionContext, wish: ClusterWish = {}): Promise<TestCluster> {
+  static async prepare(t: ExecutionContext, wish: ClusterWish = {}): Promise<ProcessCluster> {
     const count = wish.nodes ?? 3
     const directory = mkdtempSync(join(tmpdir(), 'rotunda-test-'))
     const secretFile = join(directory, 'secret')
@@ -61,14 +61,14 @@ export class TestCluster {
         ...(wish.env !== undefined && { env: wish.env }),
       })
     })
-    const cluster = new TestCluster(directory, nodes)
+    const cluster = new ProcessCluster(directory, nodes)
     t.teardown(() => cluster.#end(t))
     return cluster
   }
 
   /** Prepares and starts all nodes, and waits until every one is ready and sees all the others up. */
-  static async start(t: ExecutionContext, wish: ClusterWish = {}): Promise<TestCluster> {
-    const cluster = await TestCluster.prepare(t, wish)
+  static async start(t: ExecutionContext, wish: ClusterWish = {}): Promise<ProcessCluster> {
+    const cluster = await ProcessCluster.prepare(t, wish)
     for (const node of cluster.nodes) node.launch()
     await cluster.untilWhole()
     return cluster

@@ -1,7 +1,7 @@
 /** `rotunda dev` as a real process, which is stopped after the test. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { ExecutionContext } from 'ava'
-import { cleanEnvironment, LAUNCHER } from './run.js'
+import { cleanEnvironment, LAUNCHER, quickLauncher } from './run.js'
 import { until } from './until.js'
 
 export interface Dev {
@@ -23,7 +23,7 @@ export function launch(
 ): Dev {
   const child = spawn(
     process.execPath,
-    [LAUNCHER, 'dev', '--port', String(port), '--stop-with-parent', ...args],
+    [quickLauncher(LAUNCHER, env), 'dev', '--port', String(port), '--stop-with-parent', ...args],
     {
       env: cleanEnvironment(env),
     },

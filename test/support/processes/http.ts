@@ -1,6 +1,7 @@
-/** Plain HTTP for tests: nothing hidden, nothing tried twice. */
+/** Plain HTTP for tests. It tries nothing twice, except a write that was refused because a loaded host had paused the node. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http'
 import { request as requestSecurely } from 'node:https'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface Reply {
   readonly status: number
@@ -20,7 +21,15 @@ export interface Ask {
 }
 
 /** Plain HTTP or TLS, as the URL says. Rejects where no whole answer came: refused, reset, timed out. */
-export function http(method: string, url: string, ask: Ask = {}): Promise<Reply> {
+export async function http(method: string, url: string, ask: Ask = {}): Promise<Reply> {
+  const signal = AbortSignal.timeout(ask.timeoutMs ?? 10_000)
+  for (; ; await sleep(100)) {
+    const reply = await attempt(method, url, ask, signal)
+    if (reply.status !== 503 || !reply.body.includes('The node was paused')) return reply
+  }
+}
+
+function attempt(method: string, url: string, ask: Ask, signal: AbortSignal): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const isSecure = url.startsWith('https:')
     const sent = (isSecure ? requestSecurely : request)(
@@ -34,7 +43,7 @@ export function http(method: string, url: string, ask: Ask = {}): Promise<Reply>
           ...(ask.body !== undefined && { 'Content-Length': Buffer.byteLength(ask.body) }),
           ...ask.headers,
         },
-        signal: AbortSignal.timeout(ask.timeoutMs ?? 10_000),
+        signal,
       },
       (response) => {
         const parts: Buffer[] = []

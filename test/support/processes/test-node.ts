@@ -4,6 +4,7 @@ import { appendFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { V8_FLAGS } from '../../../src/io/v8-flags.js'
 import { type Ask, http, type Reply } from './http.js'
 import { cleanEnvironment, LAUNCHER, quickLauncher } from './run.js'
 import { until } from './until.js'
@@ -121,8 +122,10 @@ export class TestNode {
   #spawn(args: readonly string[]) {
     const { env, openFiles, launcher = LAUNCHER } = this.setup
     const options = { env: cleanEnvironment(env) }
-    if (openFiles === undefined)
-      return spawn(process.execPath, [quickLauncher(launcher, env), ...args], options)
+    const quick = quickLauncher(launcher, env)
+    // Without these flags it would start twice, and the first time without its code cache. A release has its own flags.
+    const flags = launcher === LAUNCHER && quick !== launcher ? V8_FLAGS : []
+    if (openFiles === undefined) return spawn(process.execPath, [...flags, quick, ...args], options)
     // As shipped, because each module that it loads needs one of the few files.
     const limited = `ulimit -n ${openFiles} && exec "$0" "$@"`
     return spawn('/bin/sh', ['-c', limited, process.execPath, launcher, ...args], options)
@@ -131,6 +134,9 @@ export class TestNode {
   #keep(line: string): void {
     this.#spoken = true
     this.#note(line)
+    // The node goes on after a bug, and the test might pass.
+    if (line.includes('"event":"bug"') && this.setup.launcher === undefined)
+      throw new Error(`${this.setup.name} has met a bug: ${line}`)
   }
 
   #note(line: string): void {

@@ -13,6 +13,6 @@ function cpuSeconds() {
 
 if (times !== undefined)
   process.on('exit', () => {
-    const file = test.meta.file.split('/dist/test/').at(-1)
+    const file = test.meta.file.split('/dist/').at(-1)
     appendFileSync(times, `${JSON.stringify({ file, seconds: process.uptime(), cpu: cpuSeconds() })}\n`)
   })

@@ -3,18 +3,18 @@
  *
  *   npm test                                   the quick ones
  *   npm run test:slow                          all others, those in Rust first; `-- --only-rust` and `-- --no-rust` run a half
- *   npm run test:slow -- --no-rust --group=storage   one of the GROUPS below; `--list` only prints the files
+ *   npm run test:slow -- --no-rust --part=slow-storage   one part of folders.mjs; `--list` only prints the files
  *   npm test -- dist/test/unit/wire/frame.test.js   one file, quick or slow
  *   npm test -- --times                        ends with the time of each file, as the slow run always does
  *   npm test -- --linked FILE                  with the linked command (test/support/runner/linked/link.mjs), as in the slow run
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { YOUNG } from '../../../dist/test/generated/sim/pool.js'
-import { VARIANTS } from '../../../dist/test/support/runner/variants.js'
+import { placeOf, TEST_PARTS } from './folders.mjs'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked', '--list']
@@ -22,74 +22,24 @@ const [isSlow, isTimed, isOnlyRust, isNoRust, wantsLinked, isListing] = FLAGS.ma
   process.argv.includes(flag),
 )
 const isFull = process.env.FULL === '1'
-const groups = process.argv.flatMap((argument) => /^--group=(.*)/.exec(argument)?.[1] ?? [])
+const parts = process.argv.flatMap((argument) => /^--part=(.*)/.exec(argument)?.[1] ?? [])
 const given = process.argv
   .slice(2)
-  .filter((argument) => !FLAGS.includes(argument) && !argument.startsWith('--group='))
+  .filter((argument) => !FLAGS.includes(argument) && !argument.startsWith('--part='))
 
-/** Beginnings of paths below test/. They are the README's tests, so together they may take only a few minutes. */
-const QUICK = [
-  'unit/',
-  'generated/property/',
-  'real/manual/',
-  'house/tidy.',
-  'real/conformance/http-values.',
-  'real/conformance/client.',
-  'real/cluster/replication/causality.',
-]
-/** These run with the slow tests, since the README asks for neither openssl nor git. */
-const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
-/** Only the full run has these further engines, the doctor's advice on real processes, and the stolen host. */
-const ONLY_FULL = /\/storage-accidents-(?!rocksdb)|\/advice\/files|\/stolen-host/
-
-/** The full run has a job for each group of slow tests. A file belongs to the first that matches. */
-const GROUPS = {
-  rocksdb: /\/storage-accidents-rocksdb/,
-  log: /\/storage-accidents-log/,
-  lmdb: /\/storage-accidents-lmdb/,
-  mysql: /\/storage-accidents-mysql/,
-  storage: /^real\/cluster\/storage\//,
-  operations: /^real\/cluster\/operations\//,
-  membership: /^real\/cluster\/(membership|replication)\//,
-  clients: /^real\/cluster\//,
-  generated: /^generated\//,
-  rest: /./,
-}
-
-function isInGroups(file) {
-  return groups.length === 0 || groups.includes(Object.keys(GROUPS).find((name) => GROUPS[name].test(file)))
-}
-
-/**
- * Files in real/cluster/ wait for about half of their time, so more of them run side by side than of the others. These do
- * not: they assert on speed or memory, keep a core busy, or start many clusters at once, a browser or a database server.
- */
-const BUSY =
-  /^(browser|buffered|cores|engines|hung-disk|kubernetes|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
 /** More starve each other on a slow host, until nodes suspect their peers and calls time out. */
 const WAITING_AT_ONCE = 4
 /** Clients of the full run never pause (test/support/full-run.ts), so fewer files fill two cores. */
 const OTHERS_AT_ONCE = isFull ? 2 : 3
 
-/** These are long, and late in the alphabet. Begun last, they would run alone while a core is idle. */
-const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation|stored)\.test\.js$/
-
-function mostlyWaits(file) {
-  return file.startsWith('dist/test/real/cluster/') && !BUSY.test(path.basename(file))
-}
-
-function isQuick(file) {
-  const isIn = (starts) => starts.some((start) => file.startsWith(start))
-  return isIn(QUICK) && !isIn(NEED_TOOLS)
-}
-
 function testFiles() {
-  return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
+  return globSync('{test,bench}/**/*.test.js', { cwd: path.join(root, 'dist') })
     .map((file) => file.replaceAll(path.sep, '/'))
-    .filter((file) => file.endsWith('.test.js') && !file.startsWith('units/'))
-    .filter((file) => isQuick(file) !== isSlow && (isFull || !ONLY_FULL.test(file)))
-    .filter(isInGroups)
-    .map((file) => `dist/test/${file}`)
+    .sort()
+    .map((file) => ({ file: `dist/${file}`, ...placeOf(file) }))
+    .filter((test) => (test.part === 'test-quick') !== isSlow && (isFull || !test.isFull))
+    .filter(({ part }) => parts.length === 0 || parts.includes(part))
+    .sort((a, b) => a.order - b.order)
 }
 
 function passes(program, args, env = process.env) {
@@ -126,29 +76,25 @@ function printTimes(timesFile) {
     console.log(`${seconds.toFixed(1).padStart(9)}${cpu.toFixed(1).padStart(9)}  ${file}`)
 }
 
-/** Each process optimises the same code again. With still more files in one, the other core would be idle at the end. */
-const FILES_IN_A_PROCESS = 60
-
-/** Synchronous unit tests run one after the other, so none meets what another has changed for its duration. */
-function mayShareProcess(file) {
-  const source = readFileSync(path.join(root, file), 'utf8')
-  return file.startsWith('dist/test/unit/') && !/\b(async|await|teardown)\b/.test(source)
-}
+/**
+ * Each process optimises the same code again. With still more files in one, the other core would be idle at the end.
+ * Slow files of the full run would together outlast the deadline of a file.
+ */
+const FILES_IN_A_PROCESS = isFull && isSlow ? 1 : 60
 
 /**
- * Writes files that each import several test files of one folder of unit/: a process for each costs more than most of
- * their tests. Titles must therefore be unique within such a folder.
+ * Writes files that each import several test files of one topic, such as unit/node: a process for each costs more than
+ * most of their tests. Titles must therefore be unique within a topic.
  */
 function joined(files) {
-  const folderOf = (file) => file.split('/')[3]
-  mkdirSync(path.join(root, 'dist/test/units'), { recursive: true })
-  return [...new Set(files.map(folderOf))].flatMap((folder) => {
-    const imports = files
-      .filter((file) => folderOf(file) === folder)
-      .map((file) => `import '../../../${file}'\n`)
-    return Array.from({ length: Math.ceil(imports.length / FILES_IN_A_PROCESS) }, (_, at) => {
-      const file = `dist/test/units/${folder}-${at + 1}.test.js`
-      writeFileSync(path.join(root, file), imports.splice(0, FILES_IN_A_PROCESS).join(''))
+  mkdirSync(path.join(root, 'dist/joined'), { recursive: true })
+  const topics = Map.groupBy(files, (file) => file.split('/').slice(2, 4).join('-'))
+  return [...topics].flatMap(([topic, some]) => {
+    return Array.from({ length: Math.ceil(some.length / FILES_IN_A_PROCESS) }, (_, at) => {
+      const file = `dist/joined/${topic}-${at + 1}.test.js`
+      const code = `import { importSerially } from '../../test/support/runner/serial-tests.mjs'
+await importSerially(${JSON.stringify(some.splice(0, FILES_IN_A_PROCESS))})`
+      writeFileSync(path.join(root, file), code)
       return file
     })
   })
@@ -157,42 +103,42 @@ function joined(files) {
 /** The arguments of each run of ava. */
 function runs() {
   if (given.length > 0) return [given]
-  const files = testFiles()
-  if (!isSlow) {
-    const single = files.filter((file) => !mayShareProcess(file))
-    // Most of their time goes to scripted clusters, which gain from the simulator's flags.
-    const flags = [`--node-arguments=${YOUNG.join(' ')}`]
-    // Synchronous tests report only when all of their process have ended, which ava would take for a hang.
-    flags.push(`--timeout=${process.env.TEST_DEADLINE_SECONDS}s`)
-    return [[...flags, ...joined(files.filter(mayShareProcess)), ...single]]
-  }
-  files.sort((a, b) => BEGUN_FIRST.test(b) - BEGUN_FIRST.test(a))
-  const leftOut = isFull
-    ? []
-    : Object.values(VARIANTS)
-        .flat()
-        .map((title) => `--match=!${title}*`)
+  const filesThat = (kind) => testFiles().flatMap(({ file, runs }) => (runs === kind ? file : []))
   // Given no files, ava would run all.
-  const run = (atOnce, some) => (some.length === 0 ? [] : [[`--concurrency=${atOnce}`, ...leftOut, ...some]])
-  const others = files.filter((file) => !mostlyWaits(file))
-  return [...run(WAITING_AT_ONCE, files.filter(mostlyWaits)), ...run(OTHERS_AT_ONCE, others)]
+  const run = (files, ...flags) => (files.length === 0 ? [] : [[...flags, ...files]])
+  const computing = [
+    // Most of their time goes to scripted clusters, which gain from the simulator's flags.
+    `--node-arguments=${YOUNG.join(' ')}`,
+    // Synchronous tests report only when all of their process have ended, which ava would take for a hang.
+    `--timeout=${process.env.TEST_DEADLINE_SECONDS}s`,
+  ]
+  return [
+    ...run(joined(filesThat('shared')), ...computing),
+    ...run(filesThat('waiting'), `--concurrency=${WAITING_AT_ONCE}`),
+    ...run(filesThat('busy'), ...(isSlow ? [`--concurrency=${OTHERS_AT_ONCE}`] : computing)),
+  ]
 }
 
-if (groups.some((name) => !Object.hasOwn(GROUPS, name))) {
-  console.error(`--group takes one of: ${Object.keys(GROUPS).join(', ')}`)
+if (parts.some((name) => !TEST_PARTS.includes(name))) {
+  console.error(`--part takes one of: ${TEST_PARTS.join(', ')}`)
   process.exit(2)
 }
-if (groups.length > 0 && testFiles().length === 0) {
-  console.error(`There are no files in ${groups.join(', ')}. Further engines need FULL=1.`)
+if (parts.length > 0 && testFiles().length === 0) {
+  console.error(`There are no files in ${parts.join(', ')}. Further engines need FULL=1.`)
   process.exit(2)
 }
 if (isListing) {
-  console.log(testFiles().join('\n'))
+  console.log(
+    testFiles()
+      .map(({ file }) => file)
+      .join('\n'),
+  )
   process.exit(0)
 }
 
 // Many times what the longest file takes, so that a loaded host does not reach it.
 process.env.TEST_DEADLINE_SECONDS ??= String(60 * (isFull ? 60 : 20))
+if (given.length === 0 && !isFull) process.env.TEST_WITHOUT_VARIANTS = '1'
 // Link-time optimisation of each test program takes minutes, and saves seconds.
 process.env.CARGO_PROFILE_RELEASE_LTO ??= 'false'
 // As in native/prepare/kernel.mjs.
@@ -210,6 +156,8 @@ if (wantsLinked || (isSlow && given.length === 0 && !isFull && process.platform 
 
 const scratch = mkdtempSync(path.join(tmpdir(), 'rotunda-times-'))
 const timesFile = path.join(scratch, 'times')
+// Hundreds of processes load the same modules.
+if (given.length === 0) process.env.NODE_COMPILE_CACHE ??= path.join(scratch, 'code')
 const results = runs().map((args) => ava(args, timesFile))
 if (isSlow || isTimed) printTimes(timesFile)
 rmSync(scratch, { recursive: true })

@@ -3,7 +3,9 @@
  * what the service does. A test changes any fact, and completes each write, scan and conversation itself.
  */
 
+import assert from 'node:assert'
 import { makeRowKey } from '../../../src/kernel/index.js'
+import { Bugs } from '../../../src/node/1-base/bugs.js'
 import { InFlightTracker } from '../../../src/node/1-base/in-flight-tracker.js'
 import type { Service } from '../../../src/node/1-base/service.js'
 import { Slices } from '../../../src/node/1-base/slices.js'
@@ -33,6 +35,7 @@ import type { KeyMerge } from '../../../src/protocol/replica/key-operation.js'
 import { ReadGate } from '../../../src/protocol/replica/read-gate.js'
 import { ReplicaStatus } from '../../../src/wire/fields.js'
 import type { Message } from '../../../src/wire/messages.js'
+import { SPEAKS } from '../../../src/wire/versions.js'
 import { Timeline } from '../../unit/node/storage/scripted-engine.js'
 
 export const [A, B, C, D, E] = [...'abcde'].map((letter) => letter.repeat(32)) as [
@@ -185,6 +188,8 @@ export class FakeNode {
   readonly nextId = () => ++this.#lastId
   readonly #note = (event: string) => void this.logged.push(event)
   readonly log = { debug() {}, info: this.#note, warn: this.#note, error: this.#note }
+  /** Its reports throw, so that no test passes over a bug. */
+  readonly bugs = new Bugs({ ...this, log: { error: (_, fields) => assert.fail(String(fields?.error)) } })
   readonly admission = { limit: 2, isFlooded: () => this.isFlooded }
   readonly outbox = { isCongested: () => this.isCongested }
 
@@ -194,6 +199,7 @@ export class FakeNode {
     isConnected: (id: string) => id !== A && !this.down.has(id),
     isFresh: () => true,
     isStopping: (_: string) => false,
+    isSilent: () => false,
     owesRoundTrip: () => false,
     isStranger: () => false,
     near: (ids: string[]) => ids,
@@ -264,7 +270,8 @@ export class FakeNode {
 
   /** Fits any service that uses no other parts than these and `more`. */
   deps(more: object = {}): never {
-    return { ...this, ...more } as never
+    const idle = { peerMonitor: {}, freshMark() {}, awaitsHold: () => false }
+    return { ...this, ...idle, versions: { wireWith: () => SPEAKS.wire.max }, ...more } as never
   }
 
   /** The messages since the last call, such as `b:gcAsk`. */

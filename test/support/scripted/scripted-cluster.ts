@@ -46,6 +46,8 @@ export class ScriptedCluster {
   readonly unmerged: string[] = []
   /** True from the end of a node until its start on an empty directory. */
   isSettingAside = false
+  /** Unless it is set, a bug that a node has contained fails the test. */
+  expectsBugs = false
   readonly ended: StartFailure[] = []
   /** By host name. Read at each start. */
   readonly zones = new Map<string, string>()
@@ -54,7 +56,7 @@ export class ScriptedCluster {
   readonly #lines: LogLine[] = []
   readonly #timeline: Timeline
   readonly #fabric: Fabric
-  readonly #makeHost: (name: string, machine?: string) => SimHost
+  readonly #makeHost: (name: string, machine?: string, draws?: string) => SimHost
 
   /** The hosts are n1, n2 and so on. None runs yet. */
   constructor(size: number, options: Partial<NodeOptions> = {}, seed = 'scripted') {
@@ -71,7 +73,10 @@ export class ScriptedCluster {
       },
     })
     const watcher = {
-      log: (line: LogLine) => void this.#lines.push(line),
+      log: (line: LogLine) => {
+        this.#lines.push(line)
+        if (line.event === 'bug' && !this.expectsBugs) throw new Error(`${line.node}: ${line.fields?.error}`)
+      },
       ended: (host: SimHost, failure: StartFailure) => this.#ended(host, failure),
       crashed: ({ name }: SimHost, reason: string) => {
         throw new Error(`${name}: ${reason}`)
@@ -80,13 +85,13 @@ export class ScriptedCluster {
       dataLost: () => {},
       disk: () => ({ written: () => {} }),
     }
-    this.#makeHost = (name, machine = name) => {
+    this.#makeHost = (name, machine = name, draws = machine) => {
       const where = machine.replace('/', '-core')
       const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
       const host: SimHost = new SimHost(
         identity,
         this.#fabric,
-        prng.split(machine),
+        prng.split(draws),
         watcher,
         (ports, current, join) => {
           const zone = this.zones.get(name) ?? ''
@@ -137,6 +142,11 @@ export class ScriptedCluster {
   /** A further process of a member. It is not among `hosts`, and does not run yet. */
   makeCore({ name }: SimHost, number: number): SimHost {
     return this.#makeHost(`${name}/${number}`)
+  }
+
+  /** A machine with an empty disk. It is not among `hosts`, and does not run yet. */
+  makeMachine(name: string, machine: string): SimHost {
+    return this.#makeHost(name, machine, `another ${machine}`)
   }
 
   /** A machine at another address, with a snapshot of this one's disk. It is not among `hosts`, and does not run yet. */

@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { coreConfig, withCores } from '../../../src/assembly/core-processes.js'
 import type { NodeConfig } from '../../../src/config/node-config.js'
 import { usableCores } from '../../../src/io/resources.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const OUTSIDE = { host: '10.0.0.1', port: 7500 }
 const LOOPBACK = { host: '127.0.0.1', port: 7500 }
@@ -27,16 +27,14 @@ function configOf(dataDirectory: string, more: Partial<NodeConfig> = {}): NodeCo
 }
 
 test('a new member takes all cores, unless it was told otherwise or shares its machine with the others', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-cores-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   t.is(withCores(configOf(directory)).cores, usableCores())
   t.is(withCores(configOf(directory, { peerListen: LOOPBACK })).cores, undefined)
   t.is(withCores(configOf(directory, { place: 'n2' as never })).cores, usableCores())
 })
 
 test('started again it goes on with these, also if it was no member yet, until it is told a number', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-cores-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   withCores(configOf(directory))
   mkdirSync(join(directory, 'rows'))
   t.is(withCores(configOf(directory)).cores, usableCores())
@@ -45,8 +43,7 @@ test('started again it goes on with these, also if it was no member yet, until i
 })
 
 test('a member stays as it is, also where the first released build made its directory', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-cores-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   mkdirSync(join(directory, 'rows'))
   t.is(withCores(configOf(directory)).cores, undefined)
 })

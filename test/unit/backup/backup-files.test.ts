@@ -2,21 +2,16 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
 import * as fc from 'fast-check'
 import * as manifests from '../../../src/backup/files/manifest.js'
 import { RangeFileWriter, rangeName, readRangeFile } from '../../../src/backup/files/range-file.js'
 import { type CopiedRow, decodeRows } from '../../../src/formats/backup-rows.js'
 import { rowsByRange } from '../../support/model/backup-objects.js'
 import { makeBackup } from '../../support/model/made-backup.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const HEAD = { backup: 'b'.repeat(32), cluster: 'c'.repeat(32), range: 0x7f }
-
-function directoryOf(t: ExecutionContext): string {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-backup-'))
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
-  return directory
-}
 
 /** Large objects fill a block with about two rows. */
 async function written(directory: string, rows: readonly CopiedRow[]) {
@@ -67,7 +62,7 @@ test('a range file returns any rows in the order in which they were written', as
 })
 
 test('a flipped bit anywhere in a range file is detected', async (t) => {
-  const directory = directoryOf(t)
+  const directory = scratchFolder(t)
   const rows = rowsByRange(600)[0x11]!.map((row) => ({ ...row, rowKey: Buffer.from(row.rowKey) }))
   const { path } = await written(directory, rows)
   const bytes = readFileSync(path)
@@ -82,7 +77,7 @@ test('a flipped bit anywhere in a range file is detected', async (t) => {
 })
 
 test('a range file that is truncated or has trailing bytes is damaged', async (t) => {
-  const { path } = await written(directoryOf(t), rowsByRange(600)[0x11]!)
+  const { path } = await written(scratchFolder(t), rowsByRange(600)[0x11]!)
   const bytes = readFileSync(path)
   for (let length = 0; length < bytes.length; length++) {
     writeFileSync(path, bytes.subarray(0, length))
@@ -94,7 +89,7 @@ test('a range file that is truncated or has trailing bytes is damaged', async (t
 
 test('the intact blocks of a damaged file can still be read', async (t) => {
   const rows = largeRows(10)
-  const { path } = await written(directoryOf(t), rows)
+  const { path } = await written(scratchFolder(t), rows)
   const bytes = readFileSync(path)
   // Within the rows of the third of five blocks.
   bytes[Math.floor(bytes.length / 2)]! ^= 1
@@ -110,7 +105,7 @@ test('the intact blocks of a damaged file can still be read', async (t) => {
 })
 
 test('a block from another file fails its checksum', async (t) => {
-  const [one, other] = [directoryOf(t), directoryOf(t)]
+  const [one, other] = [scratchFolder(t), scratchFolder(t)]
   const { path } = await written(one, largeRows(4))
   const writer = await RangeFileWriter.create(other, { ...HEAD, backup: 'd'.repeat(32) })
   await writer.add(largeRows(4))
@@ -123,7 +118,7 @@ test('a block from another file fails its checksum', async (t) => {
 })
 
 test('an abandoned file is deleted, and a file gets its name only when it is complete', async (t) => {
-  const directory = directoryOf(t)
+  const directory = scratchFolder(t)
   const writer = await RangeFileWriter.create(directory, HEAD)
   await writer.add(largeRows(4))
   t.false(readdirSync(directory).includes(rangeName(HEAD.range)))
@@ -132,7 +127,7 @@ test('an abandoned file is deleted, and a file gets its name only when it is com
 })
 
 test('a manifest is loaded as it was saved, and an altered one is refused', async (t) => {
-  const directory = directoryOf(t)
+  const directory = scratchFolder(t)
   t.is(await manifests.load(directory), undefined)
   const manifest = await makeBackup(directory, rowsByRange(100))
   t.deepEqual(await manifests.load(directory), manifest)
@@ -146,14 +141,14 @@ test('a manifest is loaded as it was saved, and an altered one is refused', asyn
 })
 
 test('a file in the place of a backup is not taken for a missing one', async (t) => {
-  const file = join(directoryOf(t), 'export.jsonl')
+  const file = join(scratchFolder(t), 'export.jsonl')
   t.is(await manifests.load(file), undefined)
   writeFileSync(file, '')
   await t.throwsAsync(manifests.load(file), { message: /is a file, but a backup is a directory/ })
 })
 
 test('two backups of the same rows have the same content hash, whatever their block boundaries', async (t) => {
-  const [one, other] = [directoryOf(t), directoryOf(t)]
+  const [one, other] = [scratchFolder(t), scratchFolder(t)]
   const first = await makeBackup(one, rowsByRange(300))
   const second = await makeBackup(other, rowsByRange(300))
   t.is(first.content, second.content)

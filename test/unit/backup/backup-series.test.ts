@@ -1,16 +1,6 @@
 /** A series of backups: what a point stores and moves, and that every listed point stays whole. */
-import fs, {
-  chownSync,
-  cpSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import fs, { chownSync, cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import * as fc from 'fast-check'
@@ -27,6 +17,7 @@ import { FakeMembers, type Rows } from '../../support/model/fake-members.js'
 import { objectOf } from '../../support/model/objects.js'
 import { rotunda } from '../../support/processes/run.js'
 import { canMount, fill, smallDisk } from '../../support/processes/small-disk.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 /** Keeps only the newest point. */
 const KEEP_NONE = -1
@@ -36,8 +27,7 @@ const KEYS = RANGES.flatMap((range) =>
 )
 
 function world(t: ExecutionContext) {
-  const scratch = mkdtempSync(join(tmpdir(), 'rotunda-series-'))
-  t.teardown(() => rmSync(scratch, { recursive: true, force: true }))
+  const scratch = scratchFolder(t)
   const cluster = new FakeMembers()
   for (const key of KEYS) cluster.set(key, objectOf('a', { value: key.repeat(10) }))
   const directory = join(scratch, 'series')

@@ -87,7 +87,7 @@ async function cluster(t: ExecutionContext, build: Build = {}) {
   const json = (path: string, index: number): unknown =>
     path === '/v1/cluster'
       ? {
-          ...{ clusterId: 'c'.repeat(32), self: ids[index], versions: { wire: 19 } },
+          ...{ clusterId: 'c'.repeat(32), self: ids[index], versions: { wire: 20 } },
           ...{ n: 3, q, ringDigest: world.ring, members: members() },
         }
       : {

@@ -60,7 +60,12 @@ test('a key that is no text is reached as list shows it', async (t) => {
   t.is((await rotunda(['delete', '--url', url, 'b', '--key64', '--', '--8'])).code, 0)
   t.deepEqual(
     asked.map((one) => one.url),
-    ['/v1/kv64/Yg/_w', '/v1/kv64/Yg/_w', '/v1/kv64/Yg/--8', '/v1/atomic64/Yg/--8?timeout=2000'],
+    [
+      '/v1/atomic64/Yg/_w?timeout=2000',
+      '/v1/kv64/Yg/_w?replace=true',
+      '/v1/atomic64/Yg/--8?timeout=2000',
+      '/v1/kv64/Yg/--8',
+    ],
   )
   isOneLine(
     t,

@@ -6,7 +6,7 @@ import { rotunda } from '../../support/processes/run.js'
 
 const member = {
   ...{ id: 'a', name: 'n1', address: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500', zone: '', weight: 1 },
-  ...{ status: 'member', liveness: 'self', incomplete: false, speaks: { wire: [19, 20], storage: [1, 1] } },
+  ...{ status: 'member', liveness: 'self', incomplete: false, speaks: { wire: [20, 21], storage: [1, 1] } },
 }
 const older = {
   ...member,
@@ -14,7 +14,7 @@ const older = {
   name: 'n2',
   liveness: 'up',
   address: '127.0.0.1:7401',
-  speaks: { wire: [2, 19], storage: [1, 1] },
+  speaks: { wire: [2, 20], storage: [1, 1] },
 }
 /** A removed member is listed but not counted. */
 const gone = { ...older, id: 'c', name: 'n3', status: 'removed', liveness: 'down' }
@@ -22,8 +22,8 @@ const pages: Record<string, object> = {
   '/v1/cluster': {
     ...{ clusterId: 'c', self: 'a', n: 2, r: 2, w: 2, q: 1, ringDigest: 'd', pendingHints: 0, tombstones: 0 },
     ...{ reapingStoppedBy: [], transfers: 0, toHandOver: 0, move: null, members: [member, older, gone] },
-    versions: { wire: 19, storage: 1 },
-    refused: [{ reason: 'n9 speaks wire version 27 and n1 19 to 20: n9 is too new for n1' }],
+    versions: { wire: 20, storage: 1 },
+    refused: [{ reason: 'n9 speaks wire version 27 and n1 20 to 21: n9 is too new for n1' }],
   },
   '/v1/cluster/ring': { q: 1, n: 2, ringDigest: 'd', members: [member, older], partitions: [[0, 1]] },
 }
@@ -43,9 +43,9 @@ async function statusOf(t: ExecutionContext, shown: Readonly<Record<string, obje
 
 test('status: the versions in use, who keeps all from a higher one, and who was refused', async (t) => {
   t.deepEqual(await statusOf(t, pages), [
-    '2 members as n1 sees them; N 2, R 2, W 2, 1 partitions, wire 19, storage 1',
-    'wire version 20 waits for n2, which speaks 19 at most',
-    'refused: n9 speaks wire version 27 and n1 19 to 20: n9 is too new for n1',
+    '2 members as n1 sees them; N 2, R 2, W 2, 1 partitions, wire 20, storage 1',
+    'wire version 21 waits for n2, which speaks 20 at most',
+    'refused: n9 speaks wire version 27 and n1 20 to 21: n9 is too new for n1',
   ])
 })
 
@@ -62,7 +62,7 @@ test('status: members that tell clients the same address are named, those that a
     ],
     ...[twin('n5', 'other:7400'), twin('n6', ''), twin('n7', '')],
   ]
-  const cluster = { ...pages['/v1/cluster'], members, versions: { wire: 20, storage: 1 }, refused: [] }
+  const cluster = { ...pages['/v1/cluster'], members, versions: { wire: 21, storage: 1 }, refused: [] }
   const lines = await statusOf(t, { ...pages, '/v1/cluster': cluster })
   t.deepEqual(lines.slice(1), [
     'n1, n2 and n3 tell clients the same address, 127.0.0.1:7400: give each its own with --advertise',
@@ -75,7 +75,7 @@ test('status: one hint and one tombstone are no plural', async (t) => {
     tombstones: 1,
     reapingStoppedBy: [{ id: 'b', name: 'n2', reason: 'away' }],
   }
-  const cluster = { ...pages['/v1/cluster'], ...waits, versions: { wire: 20, storage: 1 }, refused: [] }
+  const cluster = { ...pages['/v1/cluster'], ...waits, versions: { wire: 21, storage: 1 }, refused: [] }
   const lines = await statusOf(t, { ...pages, '/v1/cluster': cluster })
   t.deepEqual(lines.slice(1, 3), [
     '1 hint waiting on n1',

@@ -1,14 +1,13 @@
 /** The commands that ask a node, each as a real process, against a plain HTTP server that answers as a node would. */
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../support/processes/run.js'
+import { scratchFolder } from '../../support/scratch.js'
 import { errorBody, isOneLine, json, node, ofNode } from './answering-server.js'
 
-const directory = mkdtempSync(join(tmpdir(), 'rotunda-cli-'))
-test.after.always(() => rmSync(directory, { recursive: true, force: true }))
+const directory = scratchFolder()
 
 const everyByte = Buffer.from(Array.from({ length: 256 }, (_, index) => index))
 
@@ -112,6 +111,15 @@ test('put sends what the write is to know, and prints the context when asked', a
   t.deepEqual(JSON.parse(forPrograms.stdout.toString()), { context: 'token' })
 })
 
+test('leave sends --one-copy only if it is given', async (t) => {
+  const { url, asked } = await node({ status: 200, headers: json, body: '{"recorded":true,"moving":0}' })
+  for (const flags of [[], ['--one-copy']]) await rotunda(['leave', 'n2', '--url', url, ...flags])
+  t.deepEqual(
+    asked.filter(({ method }) => method === 'POST').map(({ body }) => `${body}`),
+    ['{"member":"n2"}', '{"member":"n2","oneCopy":true}'],
+  )
+})
+
 test('delete asks for it, with and without context', async (t) => {
   const { url, asked } = await node({ status: 204, headers: { 'Rotunda-Context': 'token' } })
   t.is((await rotunda(['delete', 'b', 'k', '--url', url])).code, 0)
@@ -119,17 +127,17 @@ test('delete asks for it, with and without context', async (t) => {
   t.deepEqual(
     asked.map(({ method, headers }) => [method, headers['rotunda-context']]),
     [
-      ['DELETE', undefined],
       ['HEAD', undefined],
+      ['DELETE', undefined],
       ['DELETE', 'seen'],
     ],
   )
 })
 
-const speaks = { wire: [19, 19], storage: [1, 1] }
+const speaks = { wire: [20, 20], storage: [1, 1] }
 const cluster = {
   clusterId: 'c', self: 'b', n: 3, r: 2, w: 2, q: 4, ringDigest: 'd', pendingHints: 0, tombstones: 2, transfers: 0,
-  versions: { wire: 19, storage: 1 }, refused: [], reapingStoppedBy: [{ id: 'a', name: 'n1', reason: 'away' }],
+  versions: { wire: 20, storage: 1 }, refused: [], reapingStoppedBy: [{ id: 'a', name: 'n1', reason: 'away' }],
   members: [
     { id: 'a', name: 'n1', address: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500', zone: 'east', weight: 1, status: 'member', liveness: 'down', incomplete: false, speaks },
     { id: 'b', name: 'longer-name', address: '127.0.0.1:7401', peerAddress: '127.0.0.1:7501', zone: 'west', weight: 2.5, status: 'member', liveness: 'self', incomplete: true, speaks },
@@ -147,7 +155,7 @@ test('status and ring: aligned tables, or the JSON as it came', async (t) => {
   t.is(
     status.stdout.toString(),
     [
-      '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions, wire 19, storage 1',
+      '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions, wire 20, storage 1',
       'Copies of each key: 0 to 1 in east, 1 in west',
       '2 tombstones; tombstone GC waits for n1 (unreachable)',
       '',
@@ -261,17 +269,6 @@ for (const command of ['remove n3', 'replace n3 n4', 'ring copies 1'])
     isOneLine(t, await rotunda([...command.split(' '), '--url', url]), 1, /OVERLOADED/)
     t.deepEqual([...new Set(asked.map(({ method }) => method))], ['GET'])
   })
-
-test('remove needs --lose-data if a node of 0.10.0 cannot plan it', async (t) => {
-  const { url, asked } = await node((path) =>
-    path.includes('/plan')
-      ? { status: 400, headers: json, body: errorBody('BAD_PARAMETER', { message: 'n3 is leaving already' }) }
-      : { status: 200, headers: json, body: '{"recorded":true,"moving":0}' },
-  )
-  isOneLine(t, await rotunda(['remove', 'n3', '--force', '--url', url]), 1, /Nothing was changed/)
-  t.is(asked.length, 1)
-  t.is((await rotunda(['remove', 'n3', '--lose-data', '--url', url])).code, 0)
-})
 
 test("a node's refusal is one line with its numbers and what to do next", async (t) => {
   const { url } = await node({

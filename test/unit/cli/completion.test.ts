@@ -1,12 +1,10 @@
 /** Shell completion, tested with the real shells that are there. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import test from 'ava'
 import { completion } from '../../../src/cli/commands/completion.js'
 import { needing } from '../../support/needing.js'
 import { rotunda } from '../../support/processes/run.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const hasBash = spawnSync('bash', ['--version']).status === 0
 const inBash = hasBash ? test : test.skip
@@ -28,8 +26,7 @@ inBash('commands, their second words and their flags (needs bash)', async (t) =>
 
 needing('zsh', spawnSync('zsh', ['--version']).status === 0)('zsh needs no compinit before it', async (t) => {
   const { stdout } = await rotunda(['completion', 'zsh'])
-  const folder = mkdtempSync(join(tmpdir(), 'rotunda-zsh-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
+  const folder = scratchFolder(t)
   const env = { ...process.env, ZDOTDIR: folder }
   const ended = spawnSync('zsh', ['-f', '-c', `${stdout}\necho $_comps[rotunda]`], { encoding: 'utf8', env })
   t.is(ended.stderr, '')

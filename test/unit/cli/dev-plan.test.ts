@@ -1,15 +1,14 @@
-import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { accessWarnings, prepareDataDirectory } from '../../../src/assembly/data-directory.js'
 import { leftOut, planNodes } from '../../../src/cli/commands/dev.js'
 import { Fault } from '../../../src/config/errors.js'
 import { freePorts } from '../../support/processes/free-ports.js'
+import { scratchFolder } from '../../support/scratch.js'
 
-const root = mkdtempSync(join(tmpdir(), 'rotunda-plan-'))
-test.after.always(() => rmSync(root, { recursive: true, force: true }))
+const root = scratchFolder()
 const onPosix = process.platform === 'win32' ? test.skip : test
 let directories = 0
 

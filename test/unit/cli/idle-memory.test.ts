@@ -32,27 +32,32 @@ const acts = (...workedMs: number[]) =>
   looks(...workedMs).flatMap((act, poll) => (act ? `${poll} ${act}` : []))
 
 test('after a load, libc gives back at once, and V8 is collected only after ten minutes of rest', (t) => {
-  t.deepEqual(acts(9_000, ...idle(90)), ['1 release', '60 collect', '61 release'])
+  t.deepEqual(acts(9_000, ...idle(90)), ['0 release', '1 release', '60 collect', '61 release'])
 })
 
 test('bursts with pauses of minutes between them are never collected', (t) => {
   const burst = [1_000, ...idle(50)]
-  t.deepEqual(acts(2_000, ...burst, ...burst, ...burst), [])
+  t.deepEqual(acts(2_000, ...burst, ...burst, ...burst), [
+    '0 release',
+    '1 release',
+    '52 release',
+    '103 release',
+  ])
 })
 
 test('what the start has left is given back, however little it has worked', (t) => {
   t.deepEqual(looks(300, 0, 0, 0), ['', 'collect', 'release', ''])
 })
 
-test('a process that is busy is left alone, also between the two', (t) => {
-  t.deepEqual(looks(9_000, 9_000, 600), ['', '', ''])
-  t.deepEqual(looks(300, 100, 2_000, 2_000), ['', 'collect', '', ''])
+test('a process that is busy is never collected, but libc gives back at each poll', (t) => {
+  t.deepEqual(looks(9_000, 9_000, 600), ['release', 'release', 'release'])
+  t.deepEqual(looks(300, 100, 2_000, 2_000), ['', 'collect', 'release', 'release'])
 })
 
 test('a node that serves a few requests is never collected, and gives back once after a heavy load', (t) => {
   const few = new Array<number>(90).fill(300)
   t.deepEqual(acts(...few), [])
-  t.deepEqual(acts(9_000, ...few), ['1 release'])
+  t.deepEqual(acts(9_000, ...few), ['0 release', '1 release'])
   t.deepEqual(looks(...few, 50, 50).slice(-2), ['collect', 'release'])
 })
 

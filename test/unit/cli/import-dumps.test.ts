@@ -18,6 +18,7 @@ const TABLE = [
 ]
 const types = fieldTypes('id:number,done:boolean,price:number,at:time,meta:json')
 const columns = ['id', 'body', 'done', 'price', 'at', 'meta']
+const COMMENTED = `${'# id: what it means\n'.repeat(70)}id,a\nz,y\n`
 const timeZone = 'Europe/Berlin'
 
 const DUMPS: [file: string, writtenBy: string, flags: Flags, advice: RegExp][] = [
@@ -252,6 +253,23 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
   ],
   ['a decimal comma is advised a type', 'id;v\na;3,5\nb;4', /^to convert text, give --types v:number/],
   ['prices with a comma get a note of their own', 'id;v\na;3,50\nb;4,25', /since 3,50 would read as 3.5;/],
+  [
+    'thousands before a decimal comma are advised a type',
+    'id;v\na;1.234,5\nb;4',
+    /^to convert text, give --types v:number/,
+  ],
+  [
+    'thousands before a decimal point are advised a type',
+    'id;v\na;1,234.5\nb;4.25',
+    /^to convert text, give --types v:number/,
+  ],
+  [
+    'prices with thousands get a note of their own',
+    'id;v\na;1.234,50\nb;4,25',
+    /since 1.234,50 would read as 1234.5;/,
+  ],
+  ['addresses are advised no type', 'id;v\na;192.168.100.200\nb;192.168.100.201', /^a /],
+  ['codes with a comma are advised no type', 'id;v\na;01,5\nb;02,5', /^a /],
   ['a comma that may mark thousands is advised no type', 'id;v\na;1,234\nb;15', /^a /],
   ['a column with both decimal marks is advised no type', 'id;v\na;1,5\nb;2.5', /^a /],
   ['a comma in a dump is no decimal mark', 'id,v\na,"1,5"', /^a /, { dialect: 'postgres-csv' }],
@@ -327,6 +345,25 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     'Saved,May,,,\nid,a,b,c,d\nz,v,w,x,y\n',
     /^line 2 of f is the header[^|]*\|z /,
   ],
+  [
+    'a header below long comments is named',
+    COMMENTED,
+    /^f has no header.*line 71 is the header, give --header-line 71\./,
+  ],
+  [
+    'the column of the expiry is no field, in any case',
+    'id,ROTUNDA:EXPIRESAT\na,never\nb,3/4/31',
+    /^a {"id":"a"}\|line 3: its expiresAt wants/,
+  ],
+  [
+    'the expiry is read in --time-zone',
+    'id,rotunda:expiresAt\na,2130-07-01\nb,2130-07-01 12:00\nc,2130-07-01T12:00Z\nd,never\ne,\nf,infinity',
+    /^a \S+ until 2130-06-30T22:00:00.000Z.b \S+ until \S+T10:00:00.000Z.c \S+ until \S+T12:00:00.000Z.d {"id":"d"}.e {"id":"e"}.line 7: its expiresAt wants/,
+    { timeZone },
+  ],
+  ['--time-zone needs a time in a table', 'id,a\nz,y', /^--time-zone needs --types/, { timeZone }],
+  ['--time-zone needs a time in JSON', '{"id":"z"}', /^--time-zone needs --types/, { timeZone }],
+  ['--header-line reads it', COMMENTED, 'z {"id":"z","a":"y"}', { headerLine: 71 }],
   ['--header-line must name a header', SORTED, /^f has no header.*line 1 has "b", "x"/, { headerLine: 1 }],
   [
     'a stray quote beyond the sample ends the import',
@@ -345,6 +382,18 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     'id,t\n1,2030-03-31 02:30\n2,2030-03-31 03:00\n3,2030-10-27 02:30',
     /^line 2: .*skipped.*T01:00:00.000Z.*line 4: .*shown twice/,
     { timeZone, ...typed('t:time') },
+  ],
+  [
+    'a day is its midnight in --time-zone',
+    'id,t\n1,2030-07-01\n2,2030-07-01 00:00\n3,2030-07-01T00:00Z',
+    /^1 .*06-30T22:00:00.000Z.*2 .*06-30T22:00:00.000Z.*3 .*07-01T00:00:00.000Z/,
+    { timeZone, ...typed('t:time') },
+  ],
+  [
+    'a day whose midnight is skipped or repeated begins with its first moment',
+    'id,t\n1,2024-03-10\n2,2024-11-03',
+    /^1 .*03-10T05:00:00.000Z.*2 .*11-03T04:00:00.000Z/,
+    { timeZone: 'America/Havana', ...typed('t:time') },
   ],
   [
     'a repeated hour can be the earlier one',

@@ -1,14 +1,5 @@
 /** Import reads files as people save them, and export never writes outside its directory. */
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { gzipSync } from 'node:zlib'
@@ -20,6 +11,7 @@ import { oldestFirst } from '../../../src/cli/commands/import-export/siblings.js
 import { partsOf, toDirectory } from '../../../src/cli/commands/import-export/sinks.js'
 import type { Client } from '../../../src/client/client.js'
 import { RotundaError } from '../../../src/client/errors.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const bytes = (text: string) => Buffer.from(text)
 const textIn = (line: string) => Buffer.from(entryIn(line).versions[0]!.value).toString()
@@ -150,8 +142,7 @@ test('which keys are paths below a directory', (t) => {
 const onPosix = process.platform === 'win32' ? test.skip : test
 
 onPosix('no link leads an export out of its directory, and no key takes the place of another', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-export-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   const [to, outside] = [join(directory, 'to'), join(directory, 'outside')]
   mkdirSync(to)
   mkdirSync(outside)
@@ -173,8 +164,7 @@ onPosix('no link leads an export out of its directory, and no key takes the plac
 })
 
 test('keys that differ only in case get a file each, or the later one is reported', async (t) => {
-  const to = mkdtempSync(join(tmpdir(), 'rotunda-export-'))
-  t.teardown(() => rmSync(to, { recursive: true }))
+  const to = scratchFolder(t)
   // The second export finds the files of the first.
   for (const round of [1, 2]) {
     const sink = await toDirectory(to)

@@ -214,34 +214,6 @@ test('the pending owners of a moving partition must keep a majority that takes w
   t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
 })
 
-test('the command checks the yes of an earlier release', async (t) => {
-  t.timeout(120_000)
-  const member = { status: 'member', liveness: 'up', address: '', speaks: { wire: [2, SPEAKS.wire.max - 1] } }
-  const members = [...'abc'].map((id) => ({ id, name: id, ...member }))
-  const { url } = await node((path) => {
-    const self = /member=(.)/.exec(path)?.[1] ?? 'a'
-    const view = {
-      self,
-      n: 3,
-      members,
-      versions: { wire: SPEAKS.wire.max },
-      partitions: [[0, 1, 2]],
-      condition: { ...HEALTHY, ...(self === 'c' && FULL.condition) },
-    }
-    return {
-      status: 200,
-      headers: json,
-      body: JSON.stringify(path.includes('ok-to-stop') ? { okToStop: true } : view),
-    }
-  })
-  const said = async (name: string) => {
-    const { code, stdout } = await rotunda(['ok-to-stop', name, '--url', url])
-    return `${code} ${stdout}`
-  }
-  t.regex(await said('b'), /^1 Not ok to stop: .*the disk of c is full/)
-  t.regex(await said('c'), /^0 Ok to stop c.*\n$/)
-})
-
 test('--wait asks again after a node or its proxy was unavailable', async (t) => {
   t.timeout(120_000)
   const stopping = { status: 503, headers: json, body: errorBody('NOT_READY') }

@@ -26,7 +26,8 @@ export async function read(
       notes: new Notes(() => {}),
       ...options,
     }))
-      if (one.reason === undefined) lines.push(`${one.key} ${one.json}`)
+      if (one.reason === undefined)
+        lines.push(`${one.key} ${one.json}${one.expiresAt ? ` until ${one.expiresAt}` : ''}`)
       else lines.push(`${placeText(one)}: ${one.reason}${withAdvice && one.advice ? `; ${one.advice}` : ''}`)
   } catch (error) {
     lines.push((error as Error).message)

@@ -68,7 +68,7 @@ async function serving(t: ExecutionContext, answer: (path: string) => unknown): 
 }
 
 test('--wait adds up what has arrived at the members that can be asked', async (t) => {
-  const versions = { wire: 19 }
+  const versions = { wire: 20 }
   const n2 = await serving(t, () => ({
     self: 'n2',
     members: [],

@@ -1,6 +1,6 @@
 /** Untrusted text must not control the terminal or break a line. */
 import test from 'ava'
-import { jsonText, oneLine, table } from '../../../src/cli/terminal.js'
+import { hideSecrets, jsonText, oneLine, table } from '../../../src/cli/terminal.js'
 import { shownKey } from '../../../src/io/plain-json.js'
 
 /** Colours, a C1 clear-screen, a bidi override, all kinds of line ends, and DEL. */
@@ -20,4 +20,15 @@ test('sentences, tables and keys have them neither', (t) => {
   const lines = table(['NAME', 'SIZE'], [[HOSTILE, 1]]).split('\n')
   t.is(lines.length, 2)
   for (const line of lines) t.notRegex(line, ODD)
+})
+
+test('an error quotes no invitation, secret or private key', (t) => {
+  const bits = Buffer.alloc(32, 0xfb)
+  const key = `-----BEGIN PRIVATE KEY-----\n${bits.toString('base64')}\n-----END PRIVATE KEY-----`
+  const [standard, ofUrls] = [bits.toString('base64'), bits.toString('base64url')]
+  for (const secret of [`rotunda-invitation-${ofUrls}${ofUrls}`, standard, ofUrls, key])
+    for (const message of [`the file ${secret} is missing`, `unknown command "${secret}"`])
+      t.notRegex(hideSecrets(message), /v7/)
+  const harmless = `the file /${'a'.repeat(43)} of ${'0'.repeat(32)} and ${'0'.repeat(64)}`
+  t.is(hideSecrets(harmless), harmless)
 })

@@ -217,15 +217,6 @@ test('a connection with a watch finds a silent node within seconds, and stops pi
   t.like(replies, [{ status: 'lost', reason: 'it has stopped answering' }])
 })
 
-test('only a node that knows it is asked for a brief watch', (t) => {
-  for (const features of [['watch'], ['watch', 'brief-watches']]) {
-    const { time, socket, connection } = opened({ features })
-    connection.watch({ op: 'watch', brief: true }, () => {})
-    time.run()
-    t.is('brief' in socket.frames[0]![0]!, features.length === 2)
-  }
-})
-
 test('a retired connection ends when its last request is answered', (t) => {
   const { time, socket, connection, replies, ask } = opened()
   ask()

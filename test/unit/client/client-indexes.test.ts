@@ -1,8 +1,11 @@
 /** How long the creation of an index waits, by what the nodes say of its build. */
 import test from 'ava'
 import { Closing } from '../../../src/client/closing.js'
+import { CODECS } from '../../../src/client/codecs.js'
+import { RotundaError } from '../../../src/client/errors.js'
 import { openIndex } from '../../../src/client/many-keys/indexes.js'
 
+const BUCKET = { fields: { bucket: 'b' }, coder: { codec: CODECS.json } } as never
 const BUILDING = { field: 'v', ready: false, queriesWork: false }
 
 /** How `create` ends, and in which second. `stateAt` gives what the node lists. */
@@ -17,7 +20,7 @@ async function created(stateAt: (ms: number) => object | undefined, timeoutMs = 
     deadline: () => ({ pause }),
     closing: new Closing({} as never),
   }
-  const index = openIndex(caller as never, { fields: { bucket: 'b' } } as never, 'v')
+  const index = openIndex(caller as never, BUCKET, 'v')
   const end = await index.create({ timeoutMs }).then(
     () => 'built',
     ({ reason }) => reason,
@@ -39,4 +42,18 @@ test('once queries work, create waits only a little for the last members', async
   const stateAt = (ms: number) => ({ ...BUILDING, queriesWork: ms > 10_000 })
   t.is(await created(stateAt), 'built at 14 s')
   t.is(await created(stateAt, 12_000), 'built at 12 s')
+})
+
+test('a node of 0.11.0 refuses several fields with the release that they need', async (t) => {
+  const message =
+    'The field of an index is names joined by dots, such as address.city, with at most 255 bytes'
+  const caller = {
+    platform: {},
+    call: () => Promise.reject(new RotundaError({ code: 'BAD_PARAM', message })),
+    deadline: () => ({}),
+    closing: new Closing({} as never),
+  }
+  const index = openIndex(caller as never, BUCKET, ['a', 'b'])
+  for (const call of [index.create, index.page])
+    await t.throwsAsync(call, { code: 'BAD_PARAM', message: /run 0\.12\.0 or later/ })
 })

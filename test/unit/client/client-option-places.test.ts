@@ -27,7 +27,15 @@ const schema = schemaOf((value) => ({ value: { filled: true, ...value } }))
 /** For each option, a value that is not its default. */
 const OPTIONS: Fields = {
   ...{ token: 't', tls: {}, direct: false, zone: 'east', transport: 'http', maxPending: 1, onEvent: spy },
-  ...{ timeoutMs: 4_321, signal: AbortSignal.abort('aborted'), r: 3, w: 3, rerun: false, normalize: true },
+  ...{
+    timeoutMs: 4_321,
+    signal: AbortSignal.abort('aborted'),
+    r: 3,
+    w: 3,
+    rerun: false,
+    overwrite: true,
+    takes: 'input',
+  },
   ...{ codec: 'msgpack', schema: schemaOf((value) => ({ value: spy(value) })), merge: spy, grouped: true },
   ...{
     ttlMs: 7_000,
@@ -136,7 +144,6 @@ const METHODS: Record<string, [unknown[], object?]> = {
   put: [['k', { n: 2 }], { context: null }],
   replace: [['k', { n: 2 }], { version: 1 }],
   update: [['k', (old: object) => ({ ...old, n: 2 })]],
-  change: [['k', { increment: { n: 1 } }]],
   touch: [['k'], { ttlMs: 1_000 }],
   setMany: [[[['k', { n: 2 }]]]],
   deleteMany: [[['k']]],
@@ -168,6 +175,10 @@ for (const kind of ['bucket', 'documents', 'atomic', 'index']) {
       if (method === 'index') return opened(db).index('n', options).count()
       // Through a schema it is an update, and the stored value is no number.
       if (method === 'increment') return db.atomic('b').increment('k', 1, options)
+      // Through a schema, `create` only matters if the read finds nothing.
+      if (method === 'change') return db.documents('b').change('k', { increment: { n: 1 } }, options)
+      if (method === 'migrate')
+        return db[kind]('b', { schema: schemaOf(() => ({ value: { n: 2 } })) }).migrate(options)
       const [given, required] = kind === 'index' ? [[]] : METHODS[method]!
       return opened(db, method === 'clear' ? 'cleared' : 'b')[method](...given, { ...required, ...options })
     }

@@ -17,6 +17,7 @@ import { Client } from '../../../src/client/client.js'
 import type { AtomicBucket, Bucket, Documents, Index, NodeClientOptions } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { OPTION_TABLE } from '../../../src/client/options/option-table.js'
+import type { Transaction } from '../../../src/client/transactions/types.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 
 type Words<Text> = Text extends `${infer First} ${infer Rest}` ? First | Words<Rest> : Text
@@ -46,9 +47,10 @@ type _NoDrift<
   Found extends never =
     | Drift<Table['client'], { connect: NodeClientOptions }>
     | Drift<Table['db'], OptionsOf<Pick<Client, keyof Table['db']>>>
-    | Drift<Table['bucket'], OptionsOf<Omit<Bucket<unknown>, 'closing'>>>
-    | Drift<Table['bucket'] & Table['documents'], OptionsOf<Omit<Documents<object>, 'closing'>>>
-    | Drift<Table['atomic'], OptionsOf<Omit<AtomicBucket<unknown>, 'closing'>>>
+    | Drift<Table['bucket'], OptionsOf<Omit<Bucket<unknown>, 'closing' | symbol>>>
+    | Drift<Table['bucket'] & Table['documents'], OptionsOf<Omit<Documents<object>, 'closing' | symbol>>>
+    | Drift<Table['atomic'], OptionsOf<Omit<AtomicBucket<unknown>, 'closing' | symbol>>>
+    | Drift<Table['tx'], OptionsOf<Pick<Transaction, 'set'>>>
     | Drift<Table['index'], OptionsOf<Index<unknown>>>
     | Drift<
         typeof STORE_OPTION_TABLE,
@@ -89,8 +91,10 @@ test('a refused option is named with its way out, and nothing is sent', async (t
     [(how) => db.atomic('b', how), { keyPrefix: 'a/' }, /name of the bucket/],
     [(how) => atomic.increment('k', 1, how), { max: 10 }, /use update/],
     [(how) => documents.change('k', {}, how), { when: {} }, /use update/],
-    [(how) => plain.update('k', () => 1, how), { normalize: true }, /without a schema/],
-    [(how) => atomic.update('k', () => 1, how), { normalize: true }, /without a schema/],
+    [(how) => plain.update('k', () => 1, how), { normalize: true }, /use migrate/],
+    [(how) => atomic.update('k', () => 1, how), { normalize: true }, /use migrate/],
+    [(how) => plain.migrate(how), {}, /needs a bucket with a schema/],
+    [(how) => db.atomic('b', how), { takes: 'input' }, /beside a schema/],
     [(how) => plain.mirror(how), ['a'], /mirror takes { key, /],
     [(how) => atomic.watch(how), new Set(['a']), /watch takes { key, /],
     [(how) => plain.get('k', how), new AbortController().signal, /get takes { r, /],

@@ -94,14 +94,12 @@ test('an exact update asks to be ordered, and other writes only with rerun: true
   }
 })
 
-test('the update of a plain key has a condition, unless rerun: false or a merge says otherwise', async (t) => {
+test('the update of a plain key has a condition, unless it has rerun: false', async (t) => {
   const merge = () => 0
   const cases = [
     [{}, {}, {}, true],
-    [{}, { merge }, {}, undefined],
-    [{ rerun: true }, { merge }, {}, undefined],
-    [{}, { merge, rerun: true }, {}, true],
-    [{}, { merge }, { rerun: true }, true],
+    [{}, { merge }, {}, true],
+    [{}, { merge, rerun: false }, { rerun: true }, true],
     [{ rerun: false }, {}, {}, undefined],
     [{ rerun: false }, { rerun: true }, {}, true],
     [{}, { rerun: false }, {}, undefined],
@@ -165,4 +163,48 @@ test('every write has an idempotency key of its own, and its retry has the same'
       kind,
     )
   }
+})
+
+test('an option that selects keys or terms refuses undefined and null, and nothing is sent', async (t) => {
+  const { db, sent } = recording(t)
+  const range = ['prefix', 'start', 'end']
+  const listings = { keys: range, entries: range, page: range, count: range }
+  const ofBucket = { ...listings, clear: ['prefix'], watch: ['key', 'prefix'], mirror: ['key', ...range] }
+  const query = [...range, 'equals', 'oneOf', 'from', 'below', 'startsWith']
+  const ofIndex = { keys: query, entries: query, page: query, count: query, mirror: query }
+  const places: [object, Record<string, string[]>][] = [
+    [db, { buckets: ['prefix'] }],
+    ...[db.bucket('b'), db.documents('b'), db.atomic('b')].map((bucket) => [bucket, ofBucket] as never),
+    [db.documents('b').index('status'), ofIndex],
+  ]
+  for (const [place, methods] of places)
+    for (const [method, names] of Object.entries(methods))
+      for (const name of names)
+        for (const value of name === 'equals' ? [undefined] : [undefined, null]) {
+          const call = async () => (await Reflect.get(place, method).call(place, { [name]: value })).next?.()
+          await t.throwsAsync(call, naming(name), `${method} ${name} ${value}`)
+        }
+  t.deepEqual(sent, [])
+})
+
+test('narrowToken refuses an empty prefix, and asks a node of 0.11.0 for all keys with one', async (t) => {
+  const sent: unknown[] = []
+  const oldNode = new LocalTargets(({ allow }, answer) => {
+    sent.push(allow)
+    const message =
+      'allow[1] needs a bucket, and either a key or a prefix ("" for all keys); no token was made.'
+    const isKnown = (allow as Fields[]).every(({ key, prefix }) => (key ?? prefix) !== undefined)
+    answer(
+      isKnown ? { status: 'ok', token: 't', expiresAt: 0 } : { status: 'error', code: 'BAD_PARAM', message },
+    )
+  })
+  await using db = new Client(nodePlatform, oldNode, {})
+  await t.throwsAsync(db.narrowToken({ allow: [{ bucket: 'b', prefix: '' }] }), { message: /all: true/ })
+  t.deepEqual(sent, [])
+  const own = { bucket: 'a', key: 'k' }
+  t.like(await db.narrowToken({ allow: [own, { bucket: 'b', all: true }] }), { token: 't' })
+  t.deepEqual(sent.at(-1), [own, { bucket: 'b', prefix: '' }])
+  await t.throwsAsync(db.narrowToken({ allow: [{ bucket: 'b', prefix: undefined as never }] }), {
+    code: 'BAD_PARAM',
+  })
 })

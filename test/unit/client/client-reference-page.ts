@@ -23,6 +23,7 @@ const OBJECTS = [
     'atomic',
     '`db.atomic(name)` returns a bucket of [atomic keys](../develop/atomic-keys.md).',
   ],
+  ['Transaction', 'tx', 'The function of `db.transaction` gets a [transaction](../develop/transactions.md).'],
   [
     'Index',
     'index',
@@ -37,11 +38,13 @@ const COMPILER_ONLY = [
   'NotJson',
   'AnyFields',
   'Declared',
+  'Primitive',
   'Mixed',
   'SchemaResult',
   'Indexable',
   'Scalars',
   'TermsOf',
+  'Heads',
 ]
 
 /** Their members are described once. A type that inherits them only names them. */

@@ -26,6 +26,8 @@ test('a node gets short attempts only after a quick write', (t) => {
   const { attempts, target, begins } = afterQuickWrite()
   t.false(attempts.begin(PUT, {} as Target))
   attempts.took(PUT, target, 100)
+  t.true(begins(), 'one slow write may be the onset of a fault')
+  attempts.took(PUT, target, 100)
   attempts.took({ op: 'delete' }, target, 1)
   attempts.took(PUT, target, 1, false)
   t.false(begins())
@@ -42,6 +44,15 @@ test('a quick write says nothing about another bucket or another w', (t) => {
   t.deepEqual([...others, PUT].map(begins), [true, true, true])
 })
 
+test('a quick delete speaks only for the deletes of its bucket, until one takes too long', (t) => {
+  const { attempts, target, begins } = afterQuickWrite()
+  const writes = ['delete', 'put'].map((op) => ({ op, bucket: 'far' }))
+  attempts.took(writes[0]!, target, 1)
+  t.deepEqual(writes.map(begins), [true, false])
+  for (const ms of [400, 1]) attempts.took(writes[0]!, target, ms)
+  t.deepEqual(writes.map(begins), [false, false])
+})
+
 test('the write of an exact update is short, until it has met a rival', (t) => {
   const { begins } = afterQuickWrite()
   const change = { ...PUT, op: 'change', ordered: true }
@@ -55,6 +66,16 @@ test('a node that has turned slow alone gets short attempts, and one that was ne
   for (const slow of [target, far]) attempts.took(PUT, slow, 100)
   attempts.took(PUT, near, 5)
   t.deepEqual([begins(), attempts.begin(PUT, far)], [true, false])
+})
+
+test('a node that a hedge has overtaken is avoided, unless the writes are slow too', (t) => {
+  const isAvoided = (writeMs: number) => {
+    const { attempts, target } = afterQuickWrite()
+    for (const ms of [writeMs, writeMs]) attempts.took(PUT, target, ms)
+    attempts.overtaken(target, 0)
+    return target.standing!.isDoubted
+  }
+  t.deepEqual([5, 100].map(isAvoided), [true, false])
 })
 
 test('no attempt is short beside two sick nodes, or for a minute after a sloppy answer', (t) => {

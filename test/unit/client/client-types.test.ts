@@ -1,5 +1,7 @@
 /** The types of the client. The compiler is the test: these functions never run, and an expected error that is missing fails the build. */
 import test from 'ava'
+import * as v from 'valibot'
+import { z } from 'zod'
 import {
   type AtomicOutcome,
   type Bucket,
@@ -146,3 +148,70 @@ compiles('generic, recursive and branded types of documents stay as they are', (
   (): Documents<{ id: string & { brand: 1 }; at: readonly [number, number] }> => db.documents('branded'),
   (): Documents<Cart> => db.documents<Cart>('carts'),
 ])
+
+compiles('a field that may be a long integer is a number or a bigint', async (db) => {
+  const users = db.documents<{ id: number | bigint }>('users')
+  await users.change('k', { set: { id: 2n ** 60n } })
+  return (await users.get('k')).value?.id satisfies number | bigint | undefined
+})
+
+const [Cents, Euros, Email] = [
+  z.int().brand<'Cents'>(),
+  z.int().brand<'Euros'>(),
+  z.string().brand<'Email'>(),
+]
+const Priced = z.object({
+  total: Cents,
+  email: Email.optional(),
+  paid: z.object({ parts: z.array(Cents), range: z.tuple([Cents, Euros]) }).optional(),
+  more: z.json().optional(),
+})
+
+compiles('a branded field takes only its own brand', async (db) => {
+  const [cents, euros] = [Cents.parse(5), Euros.parse(5)]
+  const checked = db.documents('orders', { schema: Priced })
+  const unchecked = db.documents<z.output<typeof Priced>>('orders')
+  await checked.set('k', {
+    total: 5,
+    email: 'a@b',
+    paid: { parts: [5, cents], range: [5, euros] },
+    more: [{ a: 1 }],
+  })
+  await checked.change('k', { set: { total: 5 }, increment: { total: 1 }, add: { paid: { parts: [5] } } })
+  await checked.update('k', (order) => ({ ...order, total: order!.total + 1 }))
+  await unchecked.change('k', { set: { total: cents }, increment: { total: 1 } })
+  // @ts-expect-error: a text
+  await checked.change('k', { set: { total: 'free' } })
+  // @ts-expect-error: a text
+  await unchecked.change('k', { set: { total: 'free' } })
+  // @ts-expect-error: a number
+  await unchecked.change('k', { set: { email: 5 } })
+  // @ts-expect-error: a text is no counter
+  await unchecked.change('k', { increment: { email: 1 } })
+  // @ts-expect-error: a number is no set
+  await unchecked.change('k', { add: { total: [1] } })
+  // @ts-expect-error: another brand
+  await unchecked.change('k', { set: { total: euros } })
+  // @ts-expect-error: another brand
+  await checked.change('k', { set: { total: euros } })
+  // @ts-expect-error: another brand
+  await checked.change('k', { add: { paid: { parts: [euros] } } })
+  // @ts-expect-error: another brand
+  await checked.set('k', { total: euros })
+  // @ts-expect-error: another brand
+  await checked.set('k', { total: 5, paid: { parts: [], range: [euros, cents] } })
+  // @ts-expect-error: another brand
+  await checked.update('k', (order) => ({ ...order, total: euros }))
+  // @ts-expect-error: another brand
+  await db.bucket('prices', { schema: Cents }).set('k', euros)
+  // @ts-expect-error: another brand
+  await db.atomic('orders', { schema: Priced }).create('k', { total: euros })
+  return checked satisfies Documents<z.output<typeof Priced>, z.input<typeof Priced>>
+})
+
+compiles('brands of Valibot are told apart too', async (db) => {
+  const prices = db.bucket('prices', { schema: v.object({ total: v.pipe(v.number(), v.brand('Cents')) }) })
+  await prices.set('k', { total: 5 })
+  // @ts-expect-error: another brand
+  await prices.set('k', { total: v.parse(v.pipe(v.number(), v.brand('Euros')), 5) })
+})

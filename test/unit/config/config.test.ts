@@ -1,5 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
@@ -27,6 +26,7 @@ import {
 import { environmentVariable, setting, settingKeys } from '../../../src/config/settings.js'
 import { newAuthority, newKey } from '../../../src/io/x509.js'
 import { cases } from '../../support/full-run.js'
+import { scratchFolder } from '../../support/scratch.js'
 import { commandsPage, settingsPage } from './settings-pages.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
@@ -75,7 +75,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     operation: 'op', ttl: '30m', contentType: 'text/plain', meta: 'a=b', file: 'f', versions: 'true', watch: 'true', json: 'true',
     forceKeep: 'true', adopt: 'true', loseData: 'true', revive: 'true', noRevive: 'true', noCreate: 'true',
     series: 'true', keep: '7d', upload: 'true', waitForMembers: '2m', overdueAfter: '3h', verify: 'true', from: 'b', at: '2030-01-31', bucket: 'b', overwrite: 'true',
-    writtenAfter: '2030-01-31', prune: 'true', into: 'c', restoreAtomic: 'true', dryRun: 'true',
+    writtenAfter: '2030-01-31', prune: 'true', into: 'c', restoreAtomic: 'true', allBuckets: 'true', allowTorn: 'true', dryRun: 'true',
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', majorityOnly: 'true', transferRate: '1MiB', transfers: '5',
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
@@ -392,8 +392,7 @@ test('a key that is in the file twice is refused', (t) => {
 const onPosix = process.platform === 'win32' ? test.skip : test
 
 onPosix('a directory whose name has the quotes in it is named: it may hold data', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-config-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   const quoted = join(directory, '"')
   mkdirSync(quoted)
   const around = `"${directory}"`

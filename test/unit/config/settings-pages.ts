@@ -109,7 +109,7 @@ const COMMANDS_PAGE = `# Commands
 
 \`rotunda COMMAND --help\` explains each flag, with examples. The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments. A closed pipe, as after \`| head -1\`, does not change it: the command finishes without output. Only \`list\`, \`watch\`, \`status --watch\` and \`export BUCKET -\` stop there, with 0.
 
-The commands need nodes of 0.10.0 or later. While a member runs an older release, \`backup\`, \`restore\`, \`export\`, \`import\`, \`ok-to-stop\`, \`doctor\` and some others name it and exit with 1, if their token has the scope \`status\`. \`status\` names it too, and shows only the table of members. Use the command of that release, or [upgrade](../operate/upgrading.md).
+The commands need nodes of 0.11.0 or later. While a member runs an older release, \`backup\`, \`restore\`, \`export\`, \`import\`, \`ok-to-stop\`, \`doctor\` and some others name it and exit with 1, if their token has the scope \`status\`. \`status\` names it too, and shows only the table of members. Use the command of that release, or [upgrade](../operate/upgrading.md).
 
 TABLE
 

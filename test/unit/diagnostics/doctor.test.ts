@@ -18,6 +18,7 @@ import {
   links,
   refusedNodes,
 } from '../../../src/diagnostics/cluster/configuration.js'
+import { keys, keysLines } from '../../../src/diagnostics/cluster/keys.js'
 import {
   away,
   cutOff,
@@ -92,7 +93,7 @@ test("the end of the cluster's CA is reported as that, with the way to replace i
   const ending = { wallMs: 0, certificateEndsMs: 80_000, certificateWarningMs: 90_000, hasClusterCa: true }
   const [finding] = certificates(survey(well('n1', ending)))
   t.regex(finding!.problem, /^n1's CA expires in/)
-  t.regex(finding!.remedy, /#replace-the-ca$/)
+  t.regex(finding!.remedy, /keys\.md$/)
 })
 
 test('where all is well nothing is found', (t) => {
@@ -405,6 +406,14 @@ test('a newcomer is no alarm while its links come up, but is one once it is lost
     t.like(found({}, isReached), [
       { urgency: 'later', problem: 'n3 has just joined, and not all links are up yet' },
     ])
+    t.deepEqual(
+      found({ address: '' }, isReached).map(({ problem }) => problem),
+      [
+        isReached
+          ? 'n3 has just joined, and not all links are up yet'
+          : 'n3 is to replace a dead member, and has not joined yet',
+      ],
+    )
     t.is(found({ isNew: false }, isReached)[0]!.urgency, 'now')
     t.is(found({ silentSeconds: 6 }, isReached)[0]!.urgency, 'now')
   }
@@ -865,4 +874,46 @@ test('a member with another secret is told once, and not as away', (t) => {
     { id: 'id-n3', why: 'other-secret' as const, reason: 'n1 refuses n3: their secrets differ' },
   ]
   t.deepEqual(problems(findingsOf(without(['n1', 'n2'], ['n3'], {}, { refused }))), [refused[0]!.reason])
+})
+
+test("a stranger at a member's address is told, and the member as away", (t) => {
+  const refused = [{ id: 'id-n3', why: 'stranger' as const, reason: 'A node of another cluster answers' }]
+  const found = problems(findingsOf(without(['n1', 'n2'], ['n3'], {}, { refused })))
+  t.is(found[0], refused[0]!.reason)
+  t.regex(found[1]!, /^n3 /)
+})
+
+/** Members n1, n2, … with these keys. */
+function withKeys(...all: NonNullable<ConditionJson['keys']>[]): Survey {
+  const survey = without(
+    all.map((_, at) => `n${at + 1}`),
+    [],
+  )
+  const members = survey.members.map((one, at) => ({
+    ...one,
+    report: { ...one.report!, condition: { ...HEALTHY, keys: all[at]! } },
+  }))
+  return { ...survey, members }
+}
+
+test('a member whose secrets or CAs differ is named', (t) => {
+  const usual = { secrets: ['b'], cas: ['y'] }
+  t.deepEqual(keys(withKeys(usual, usual)), [])
+  t.deepEqual(keysLines(withKeys(usual, usual)), ['Keys: secret b, CA y on all members'])
+  t.deepEqual(keysLines(withKeys({ secrets: ['b'], cas: [] })), [])
+  t.deepEqual(keys(withKeys({ secrets: ['a', 'b'], cas: [] }, { secrets: ['b', 'a'], cas: [] })), [])
+  const missed = withKeys({ secrets: ['b', 'a'], cas: ['x'] }, usual, usual)
+  t.deepEqual(problems(keys(missed)), [
+    'n1 has the secrets a + b, unlike n2 and n3 with the secret b',
+    'n1 has the CA x, unlike n2 and n3 with the CA y',
+  ])
+  t.deepEqual(keysLines(missed), ['Keys: secret b, CA y on n2 and n3; secrets a + b, CA x on n1'])
+})
+
+test('an unfinished rotation names each member that lacks a part of the new keys', (t) => {
+  const rotating = (...cas: string[]) => ({ secrets: ['a', 'b'], cas, rotatesTo: 'y' })
+  const halfway = withKeys(rotating('y'), rotating('y', 'x'), rotating('x'), { secrets: ['a'], cas: ['x'] })
+  t.like(keys(halfway), [{ members: ['n2', 'n3', 'n4'] }])
+  const [last] = keys(withKeys(rotating('y'), { secrets: ['b'], cas: ['y'] }))
+  t.regex(last!.remedy, /finish it/)
 })

@@ -1,4 +1,4 @@
-/** The tools' verdicts against the truth, in a few simulated states. `npm run verdicts` draws fresh ones. */
+/** The tools' verdicts against the truth, in a few simulated states. `npm run part -- verdicts` draws fresh ones. */
 import test from 'ava'
 import { judge } from '../../generated/verdicts/judge.js'
 import { sized } from '../../support/full-run.js'

@@ -1,21 +1,12 @@
 /** The file of the audit log: what a line is, what becomes of it when the file goes away or takes nothing, and that refusals cannot fill a disk. */
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { AuditLog, AuditLogError, checkAuditLog } from '../../../src/io/audit-log.js'
 import type { AuditEntry } from '../../../src/ports/audit.js'
 import { until } from '../../support/processes/until.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const DONE: AuditEntry = {
   act: 'POST /v1/x',
@@ -33,8 +24,7 @@ interface World {
 }
 
 function world(t: ExecutionContext, options: { path?: string; countedMs?: number } = {}): World {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-audit-'))
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = scratchFolder(t)
   const path = join(directory, options.path ?? 'audit.log')
   const told: [string, Record<string, unknown>][] = []
   const tell = (event: string, fields: Record<string, unknown> = {}) => void told.push([event, fields])

@@ -1,13 +1,12 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { createDurablyNow, writeDurably, writeDurablyNow } from '../../../src/io/durable-file.js'
 import { canTrace } from '../../support/processes/tracer.js'
+import { scratchFolder } from '../../support/scratch.js'
 
-const root = mkdtempSync(join(tmpdir(), 'rotunda-durable-'))
-test.after.always(() => rmSync(root, { recursive: true, force: true }))
+const root = scratchFolder()
 
 const underTracer = canTrace() ? test : test.skip
 
@@ -27,7 +26,9 @@ underTracer('a file is synced before it gets its name, and its directory after t
     await sink.end()`
   const tracer = ['-f', '-qq', '-y', '-e', 'trace=/^(fsync|rename|link)']
   const node = [process.execPath, '--input-type=module', '-e', script]
-  const { stderr, status } = spawnSync('strace', [...tracer, ...node], { cwd, encoding: 'utf8' })
+  // Node's compile cache renames files too.
+  const env = { ...process.env, NODE_DISABLE_COMPILE_CACHE: '1' }
+  const { stderr, status } = spawnSync('strace', [...tracer, ...node], { cwd, env, encoding: 'utf8' })
   t.is(status, 0, stderr)
   const calls = [...stderr.matchAll(/(fsync|rename|link)\w*\(.*["<]([^ ]*)[">]/g)].map(
     ([, call, path]) => `${call} ${path!.replace(cwd, '.').replace(/\.\w{8}\./, '.')}`,

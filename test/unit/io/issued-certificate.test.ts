@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { certificateOf, EVERY_ADDRESS, RenewedCertificate } from '../../../src/io/certificate.js'
+import { certificateOf, EVERY_ADDRESS, RenewedCertificate, whyNoSigner } from '../../../src/io/certificate.js'
 import { keyPem, newAuthority, newKey } from '../../../src/io/x509.js'
 import { Certificates, type Pair } from '../../support/model/certificates.js'
 
@@ -80,6 +80,35 @@ test.serial('a CA of openssl signs too: RSA, and an intermediate one', (t) => {
   for (const ca of [made.authority, intermediate])
     t.notThrows(() => verify(made.authority, issued(ca).options.cert as string))
 })
+
+/** A CA of openssl. Its file also has the CAs above it. */
+function caBelow(above: Pair | undefined, name: string, constraints?: string): Pair {
+  const files = { certificate: made.path(`${name}.pem`), key: made.path(`${name}.key`) }
+  made.openssl(
+    ...'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 30'.split(' '),
+    ...['-subj', `/CN=${name}`, '-keyout', files.key, '-out', files.certificate],
+    ...(above ? ['-CA', above.certificate, '-CAkey', above.key] : []),
+    ...(constraints ? ['-addext', `nameConstraints=critical,${constraints}`] : []),
+  )
+  if (above) writeFileSync(files.certificate, readFileSync(above.certificate), { flag: 'a' })
+  return files
+}
+
+test.serial(
+  'an issued certificate comes with all intermediates, and keeps to their name constraints',
+  (t) => {
+    const root = caBelow(undefined, 'top')
+    const limited = 'permitted;DNS:example,permitted;IP:10.0.0.0/255.255.255.0,excluded;DNS:no.example'
+    const ca = caBelow(caBelow(root, 'policy', limited), 'issuing')
+    const { options, chain } = issued(ca, Date.now(), [...HOSTS, 'a.no.example', 'anexample'])
+    verify(root, options.cert as string)
+    t.is(chain[0]!.subjectAltName, 'IP Address:10.0.0.1, DNS:db.example')
+    t.throws(() => issued(ca, Date.now(), ['10.0.1.1']), { message: /do not permit 10\.0\.1\.1/ })
+    const pem = readFileSync(ca.certificate, 'utf8')
+    t.is(whyNoSigner(pem, ['10.0.0.9', 'DB.example.']), undefined)
+    t.regex(whyNoSigner(pem.replaceAll('-\n-', '--'), ['10.0.0.9', '127.0.0.1'])!, /do not permit 127/)
+  },
+)
 
 test.serial('files that cannot sign are refused by name', (t) => {
   const ca = ownCa('refused')

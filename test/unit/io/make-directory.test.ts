@@ -1,13 +1,12 @@
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, existsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { makeDirectory, syncDirectory, syncDirectoryNow } from '../../../src/io/files.js'
 import { canTrace } from '../../support/processes/tracer.js'
+import { scratchFolder } from '../../support/scratch.js'
 
-const root = mkdtempSync(join(tmpdir(), 'rotunda-directory-'))
-test.after.always(() => rmSync(root, { recursive: true, force: true }))
+const root = scratchFolder()
 
 test('what is missing above it is made too, for this user alone; what is there stays as it is', (t) => {
   chmodSync(root, 0o755)

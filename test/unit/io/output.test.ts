@@ -1,10 +1,10 @@
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { Output } from '../../../src/io/output.js'
 import { NEVER_MS } from '../../support/processes/until.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 const gap = (lines: number): string => `${lines} lost\n`
 
@@ -15,8 +15,7 @@ function output(t: ExecutionContext, path: string): Output {
 }
 
 function freshFile(t: ExecutionContext): string {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-output-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
+  const directory = scratchFolder(t)
   return join(directory, 'log')
 }
 

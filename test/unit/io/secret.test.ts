@@ -1,13 +1,12 @@
 import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { ensureSecret, findSecret, readSecret, SecretError, userSecretPath } from '../../../src/io/secret.js'
+import { scratchFolder } from '../../support/scratch.js'
 
-const root = mkdtempSync(join(tmpdir(), 'rotunda-secret-'))
-test.after.always(() => rmSync(root, { recursive: true, force: true }))
+const root = scratchFolder()
 
 const onPosix = process.platform === 'win32' ? test.skip : test
 let files = 0

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs'
 import { open, statfs } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +8,7 @@ import { DiskSideFile } from '../../../src/io/side-file.js'
 import { DiskSpace } from '../../../src/io/space.js'
 import { allocateBlocks, fragmentBytes } from '../../../src/kernel/index.js'
 import type { Completion } from '../../../src/ports/engine.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 type Slots = readonly [Uint8Array | undefined, Uint8Array | undefined]
 
@@ -141,7 +142,6 @@ function asked<T>(call: (done: Completion<T>) => void): Promise<T> {
 }
 
 function temporary(t: ExecutionContext): string {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-side-'))
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = scratchFolder(t)
   return directory
 }

@@ -73,7 +73,7 @@ test('a member that last ran an unsupported release does not lower the wire vers
 
 const OLD = { build: '0.5.0', speaks: speaks([2, 15]) }
 const WAY_FORWARD =
-  'runs Rotunda 0.5.0, and this release links with 0.10.0 or later. Upgrade every member to 0.10.0 first, or stop all members and start them with this release'
+  'runs Rotunda 0.5.0, and this release links with 0.11.0 or later. Upgrade every member to 0.11.0 first, or stop all members and start them with this release'
 
 test('a node ends its start if one running member has an unsupported release, and that release starts again', (t) => {
   const cluster = ScriptedCluster.formed(3, OLD)

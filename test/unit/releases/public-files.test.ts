@@ -1,9 +1,9 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { publicFiles } from '../../real/releases/compatibility/public-files.js'
 import { ROOT } from '../../real/releases/table.js'
+import { scratchFolder } from '../../support/scratch.js'
 
 test('the next release will find the public tests of this one', (t) => {
   const files = publicFiles(ROOT)
@@ -12,8 +12,7 @@ test('the next release will find the public tests of this one', (t) => {
 })
 
 test('publicFiles throws if the tests have moved', (t) => {
-  const checkout = mkdtempSync(join(tmpdir(), 'rotunda-public-files-'))
-  t.teardown(() => rmSync(checkout, { recursive: true }))
+  const checkout = scratchFolder(t)
   mkdirSync(join(checkout, 'test'))
-  t.throws(() => publicFiles(checkout), { message: /No test file .* matches .*conformance/ })
+  t.throws(() => publicFiles(checkout), { message: /No test file .* matches .*client/ })
 })

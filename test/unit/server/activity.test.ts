@@ -37,6 +37,24 @@ function recording(nodeName = 'n1') {
   return { time, recorder, get, shown }
 }
 
+test('each key of a transaction counts, with the bytes that it wrote or read', (t) => {
+  const { recorder, shown } = recording()
+  const [bucket, value] = [Buffer.from('b'), Buffer.alloc(10)]
+  const partOf = (key: string) => ({ bucket, key: Buffer.from(key), expects: 0 })
+  const request = { caller: undefined, from: '10.0.0.1', startMs: 0 }
+  const parts = [{ ...partOf('stock'), write: { value, attributes: value, ttlMs: 0 } }, partOf('order')]
+  recorder.answered({ ...request, operation: 'transaction', given: { parts }, result: {} }, undefined, 200)
+  const read = { given: { parts: [partOf('stock')] }, result: { values: [{ value }] } }
+  recorder.answered({ ...request, operation: 'snapshot', ...read }, undefined, 0)
+  const { callers, keys } = recorder.lastMinute()
+  t.like(callers[0], { requests: 2, rows: 3, bytes: 20 })
+  t.deepEqual(keys, [
+    { bucket: 'b', atomic: true, key: 'stock', requests: 2, bytes: 20 },
+    { bucket: 'b', atomic: true, key: 'order', requests: 1, bytes: 0 },
+  ])
+  t.like(shown().slow[0], { operation: 'transaction', key: 'stock', atomic: true })
+})
+
 test('HeavyHitters stays small, and finds a late key that only slowly overtakes the early ones', (t) => {
   const keys = heavyKeys()
   const add = (key: string, bytes: number) =>
@@ -82,13 +100,12 @@ test('the tables name no key of an even load, but one with a fiftieth of the req
   t.deepEqual(named(100_000, 50, 1_000), ['hot'])
 })
 
-test('the total counts all callers, and the listed ones of a member that sends no total', (t) => {
+test('the total counts all callers of all members, listed or not', (t) => {
   const { recorder, get } = recording()
   for (let at = 0; at < 1_000; at++) get(`t${at}`, 'k')
   const report = { ...recorder.lastMinute(), hotSpot: undefined }
-  const { total: _, ...older } = report
-  const requests = 1_000 + older.callers.length
-  t.deepEqual(activityOf([report, older], []).total, { requests, bytes: 10 * requests })
+  t.true(report.callers.length < 1_000)
+  t.deepEqual(activityOf([report, report], []).total, { requests: 2_000, bytes: 20_000 })
 })
 
 test('a token is shown with the address that sends most, and binary keys stay apart', (t) => {

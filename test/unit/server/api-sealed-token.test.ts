@@ -243,3 +243,27 @@ test('any text at all is opened or refused', async (t) => {
     ),
   )
 })
+
+test('a dropped secret still opens contexts, but no narrow token', (t) => {
+  const [old, fresh] = [
+    Buffer.from('the old secret of the cluster'),
+    Buffer.from('the new secret of the cluster'),
+  ]
+  const sealer = new TokenSealer([old], () => 'cluster')
+  const name = Buffer.from('name')
+  const seal = () =>
+    (['context', 'narrow'] as const).map((purpose) => ({
+      purpose,
+      token: sealer.seal(purpose, name, name, '', Buffer.of(1)),
+    }))
+  const opens = (sealed: ReturnType<typeof seal>) =>
+    sealed.map(({ purpose, token }) => sealer.open(purpose, name, name, token) !== undefined)
+  const before = seal()
+  sealer.setSecrets([fresh, old], [])
+  t.deepEqual(opens(before), [true, true])
+  const during = seal()
+  sealer.setSecrets([fresh], [old])
+  t.deepEqual(opens([...before, ...during]), [true, false, true, true])
+  sealer.setSecrets([fresh], [])
+  t.deepEqual(opens([...before, ...during]), [false, false, true, true])
+})

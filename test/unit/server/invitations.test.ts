@@ -117,3 +117,22 @@ test('a member holds a bounded number of invitations, and expired ones make room
   member.nowMs = 1_000
   t.notThrows(() => member.invite('more'))
 })
+
+test('two hosts cannot use an invitation under one name', (t) => {
+  const member = new Member()
+  member.invite('code', 2)
+  t.is(member.redeem('code', 'n2'), 'admitted')
+  t.throws(() => member.invitations.redeem('code', 'key of a clone', 'n2', () => {}), {
+    message: /needs a new one, or another --name/,
+  })
+  t.is(member.redeem('code', 'n3'), 'admitted')
+})
+
+test('an invitation that a new secret has ended is not listed', async (t) => {
+  const member = new Member()
+  member.invite('code')
+  await member.restart('secret')
+  t.is(member.invitations.valid.length, 1)
+  await member.restart('new secret')
+  t.deepEqual(member.invitations.valid, [])
+})

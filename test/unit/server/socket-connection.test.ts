@@ -31,6 +31,7 @@ test('an unexpected error is logged under the name that the client is told', (t)
   const server = {
     clock: { monotonicMs: () => 0 },
     requestId: () => 'n1-7',
+    database: { countBug() {} },
     unfinishedFrames: new UnfinishedFrames(0),
     watchSlices: new WatchSlices(),
     log: { error: (...line: unknown[]) => logged.push(line) },

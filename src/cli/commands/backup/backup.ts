@@ -3,9 +3,10 @@
 import * as manifests from '../../../backup/files/manifest.js'
 import { type AddedPoint, addPoint } from '../../../backup/take/add-point.js'
 import { copyCluster } from '../../../backup/take/copy-cluster.js'
+import type { StoppedNode } from '../../../backup/take/from-directory.js'
 import { UsageError } from '../../../config/errors.js'
 import { durationWords } from '../../../config/quantities.js'
-import type { Invocation, Settings } from '../../../config/settings.js'
+import { type Invocation, type Settings, setting } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
 import { lossText } from '../../../diagnostics/storage/losses.js'
 import { HttpMembers } from '../../remote/http-members.js'
@@ -14,12 +15,15 @@ import { overdueSecondsOf, recordBackup, recordFailure } from './cluster-record.
 import { untilMembersAreUp, upload } from './job-steps.js'
 import { keysOf, size, TERMINAL } from './progress-bar.js'
 
-export async function backup({ settings, operands }: Invocation): Promise<number> {
+const NODE_FLAGS = ['data', 'name', 'mysqlUrl', 'mysqlPasswordFile', 'mysqlCa'] as const
+
+export async function backup(invocation: Invocation): Promise<number> {
+  const { settings, operands } = invocation
   const [directory] = operands as [string]
   if (settings.keep !== undefined && !settings.series) throw new UsageError('--keep needs --series')
   if (settings.forceKeep && settings.keep === undefined) throw new UsageError('--force needs --keep')
   if (settings.adopt && !settings.series) throw new UsageError('--adopt needs --series')
-  if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
+  if (settings.data !== undefined) return await ofDataDirectories(directory, invocation)
   const members = await HttpMembers.find(await untilMembersAreUp(settings))
   try {
     const overdueSeconds = overdueSecondsOf(settings)
@@ -68,15 +72,33 @@ async function report(directory: string, taken: AddedPoint, settings: Settings):
   return absent.length === 0 && isKeepApplied ? 0 : 1
 }
 
-async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {
+async function ofDataDirectories(directory: string, invocation: Invocation): Promise<number> {
+  const { settings } = invocation
   if (settings.series) throw new UsageError('--series is for a running cluster, and is not given with --data')
-  const { backupDirectory } = await import('../../../backup/take/from-directory.js')
-  const manifest = await backupDirectory(data, directory, settings, TERMINAL)
+  const { backupDirectories } = await import('../../../backup/take/from-directory.js')
+  const manifest = await backupDirectories(stoppedNodes(invocation), directory, TERMINAL)
   if (settings.json) await printJson(manifest)
   else await printLine(summary(directory, manifest))
   for (const damaged of manifest.absent)
     printError(`${damaged} is damaged: the backup holds what could be read of it, and can be restored`)
+  if (manifest.transactions === 'partial')
+    printError(
+      "warning: this backup may hold parts of transactions, since it lacks a majority of the owners of some keys, or has an outdated directory. For whole ones, give --data once for each of the cluster's stopped members",
+    )
   return (await upload(settings)) && manifest.absent.length === 0 ? 0 : 1
+}
+
+/** A flag that is given once is for all nodes. */
+function stoppedNodes({ settings, texts }: Invocation): StoppedNode[] {
+  const nodes = texts('data').length
+  return Array.from({ length: nodes }, (_, at) => {
+    const own = NODE_FLAGS.filter((key) => texts(key).length > 1).map((key) => {
+      const { flag, parse } = setting(key)
+      if (texts(key).length !== nodes) throw new UsageError(`give --${flag} once, or once for each --data`)
+      return [key, parse(texts(key)[at]!)]
+    })
+    return { ...settings, ...Object.fromEntries(own) }
+  })
 }
 
 function summary(

@@ -3,11 +3,14 @@
 import { RANGES } from '../../../backup/files/range-file.js'
 import { rowsOfBucket, StoredBackup } from '../../../backup/files/stored-backup.js'
 import { isRewrite, Restore, type RestoreOutcome } from '../../../backup/restore/restore.js'
+import { tornNote, whyMayTear } from '../../../backup/restore/torn-transactions.js'
+import { committedIn, usesTransactions } from '../../../backup/transactions.js'
 import { limits } from '../../../common/limits.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import type { CopiedRow } from '../../../formats/backup-rows.js'
 import { shownIn } from '../../../server/restore-effects.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
 import { propertiesCommand, propertiesOf, setAmong, tokenNotes } from '../../remote/bucket-setup.js'
 import { HttpMembers } from '../../remote/http-members.js'
 import { printError } from '../../terminal.js'
@@ -26,9 +29,13 @@ export async function restore(invocation: Invocation): Promise<number> {
   let mayContinue = false
   try {
     members = await HttpMembers.find(settings.url)
-    const begunMs = members.nowMs
-    checkTimes(backup, settings, begunMs)
+    checkTimes(backup, settings, members.nowMs)
     await checkBackup(backup, settings)
+    const hasTransactions = backup.manifest.transactions !== undefined || (await usesTransactions(members))
+    const risk = hasTransactions && !settings.allowTorn ? await whyMayTear(backup, settings) : undefined
+    if (risk !== undefined && !settings.dryRun) throw new Fault(`nothing was restored: ${risk}`)
+    if (settings.allBuckets) await prepareOverwrite(members, settings)
+    const begunMs = members.nowMs
     if (leavesUndatedOpen(settings) && !settings.dryRun) {
       const preview = new Restore(backup, members, { ...settings, dryRun: true, prune: false }, TERMINAL)
       const { undated } = (await preview.run(begunMs)).tally.counts
@@ -38,16 +45,26 @@ export async function restore(invocation: Invocation): Promise<number> {
     const outcome = await new Restore(backup, members, settings, TERMINAL).run(begunMs)
     mayContinue = false
     const warnings = [...outcome.warnings, ...(await setupNotes(outcome, settings))]
+    if (hasTransactions && !settings.allowTorn)
+      warnings.push(...[risk ?? tornNote(outcome, settings) ?? []].flat())
     const code = await report({ ...outcome, warnings }, invocation)
     const { manifest } = backup
     const isOfAnother = manifest.cluster !== members.clusterId && manifest.directory === undefined
-    if (isOfAnother && settings.bucket === undefined && !settings.dryRun)
+    const isOfAll = settings.bucket === undefined && (!settings.overwrite || settings.restoreAtomic)
+    if (isOfAnother && isOfAll && !settings.dryRun)
       await recordRecovery(members, manifest, settings, code === 0)
     return code
   } finally {
     members?.close()
     if (!mayContinue) backup.close()
   }
+}
+
+/** Finishes committed transactions, whose new keys no listing of --prune would show yet. Throws Fault. */
+async function prepareOverwrite(members: HttpMembers, { restoreAtomic, dryRun }: Settings): Promise<void> {
+  if (members.wire < WIRE_NEEDED.transactions)
+    throw new Fault('nothing was restored: --all-buckets works only once all members run 0.12.0 or later')
+  if (restoreAtomic && !dryRun) for await (const _finished of committedIn(members));
 }
 
 /** A bucket that has properties keeps them, and tokens go by its name. */
@@ -76,7 +93,11 @@ function checkFlags(settings: Settings): void {
   if (!overwrite) needs('overwrite', { prune, 'written-after': writtenAfter })
   if (writtenAfter === undefined) needs('written-after', { revive, 'no-revive': noRevive })
   if (revive && noRevive) throw new UsageError('give only one of --revive and --no-revive')
-  if (bucket === undefined) needs('bucket', { overwrite, into, prefix })
+  const { allBuckets } = settings
+  if (allBuckets && bucket !== undefined) throw new UsageError('give only one of --bucket and --all-buckets')
+  if (!overwrite) needs('overwrite', { 'all-buckets': allBuckets })
+  if (bucket === undefined && !allBuckets) needs('bucket or --all-buckets', { overwrite })
+  if (bucket === undefined) needs('bucket', { into, prefix })
   if (into !== undefined && into === bucket) throw new UsageError('--into names another bucket than --bucket')
   // An unset shell variable must not choose the whole bucket.
   if (prefix === '') throw new UsageError('--prefix is empty; leave it out to restore all keys of the bucket')
@@ -114,7 +135,7 @@ async function checkBackup(backup: StoredBackup, settings: Settings): Promise<vo
   const { directory, manifest } = backup
   if (prune && manifest.directory !== undefined)
     throw new Fault(
-      `${directory} has the keys of one member only, so --prune would delete those of the others`,
+      `${directory} has only the keys of the members that it was read from, so --prune would delete those of the others`,
     )
   if (bucket === undefined) return
   // --prune has work under a prefix that the backup lacks, and a merge may be meant for properties or indexes alone.

@@ -76,7 +76,7 @@ async function fill(load: Load, { keys, keyOf, reads }: Workload, isStopped: () 
   await load.write(keyOf(0))
   const wanted = reads === 0 ? 1 : keys
   let written = 1
-  const line = new LiveLine(() => `first it writes ${count(wanted, 'key')}: ${written}`)
+  using _line = new LiveLine(() => `first it writes ${count(wanted, 'key')}: ${written}`)
   await forEachConcurrently(
     (function* () {
       for (let number = 1; number < wanted && !isStopped(); number++) yield keyOf(number)
@@ -86,12 +86,12 @@ async function fill(load: Load, { keys, keyOf, reads }: Workload, isStopped: () 
       await load.write(key)
       written++
     },
-  ).finally(() => line.end())
+  )
 }
 
 async function cleanUp(client: Client, run: string): Promise<void> {
   let deleted = 0
-  const line = new LiveLine(() => `last it deletes its keys: ${deleted}`)
+  using _line = new LiveLine(() => `last it deletes its keys: ${deleted}`)
   const decoder = new TextDecoder()
   async function* own() {
     for await (const bytes of listKeys(client, BUCKET)) {
@@ -108,8 +108,6 @@ async function cleanUp(client: Client, run: string): Promise<void> {
     })
   } catch (error) {
     printError(`keys stay in the bucket ${BUCKET}; a later bench deletes them: ${(error as Error).message}`)
-  } finally {
-    line.end()
   }
 }
 

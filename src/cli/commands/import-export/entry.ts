@@ -110,16 +110,14 @@ function documentIn(value: Uint8Array): string | undefined {
   return isJson(json) && unescaped(plainJson(json), escapableIn(json)) === json ? json : undefined
 }
 
-/** True if the version has more than its value and this content type. */
-export function hasMoreThan(
-  type: string,
-  { contentType, contentEncoding, meta = {}, expiresAt }: Version,
-): boolean {
-  return (
-    (contentType ?? USUAL_TYPE) !== type ||
-    Boolean(contentEncoding || expiresAt) ||
-    Object.keys(meta).length > 0
-  )
+/** True if the version has more than its value, its expiry and this content type. */
+export function hasMoreThan(type: string, { contentType, contentEncoding, meta = {} }: Version): boolean {
+  return (contentType ?? USUAL_TYPE) !== type || Boolean(contentEncoding) || Object.keys(meta).length > 0
+}
+
+/** True if a copy must be told the expiry: it is a time, or never although the bucket has a time to live. */
+export function hasOwnExpiry({ expiresAt }: Version, bucketHasTtl: boolean): boolean {
+  return expiresAt === null ? bucketHasTtl : expiresAt !== undefined
 }
 
 const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta', 'expiresAt']
@@ -227,7 +225,8 @@ function versionIn(fields: Fields, source: () => string): Version {
   return { value, contentType, contentEncoding, meta, ...expiryIn(fields) } as Version
 }
 
-function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
+/** Throws InvalidEntry. */
+export function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
   if (expiresAt === undefined || expiresAt === null) return { expiresAt }
   try {
     return { expiresAt: time(typeof expiresAt === 'string' ? expiresAt : JSON.stringify(expiresAt)) }

@@ -19,7 +19,7 @@ import {
 } from '../../remote/bucket-setup.js'
 import { connectClient, faultOf, type KeyRange, listPages } from '../../remote/client.js'
 import { rangeText } from '../../remote/keys.js'
-import { warnOfOtherKind } from '../../remote/other-kind.js'
+import { hasOtherKind, otherKindText, refuseOtherKind, warnOfOtherKind } from '../../remote/other-kind.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
 import { InvalidEntry, type Read, SkippedEntries, type Version } from './entry.js'
 import { oldestFirst } from './siblings.js'
@@ -44,8 +44,8 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
     )
   const source = await sourceOf(bucket, settings)
   const begunMs = performance.now()
-  const sink = await sinkFor(to, source.entries)
-  const reader = new Reader(sink)
+  const sink = await sinkFor(to, source, settings)
+  const reader = new Reader(sink, settings.dropExpiry)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(reader, seconds()))
   const stopped = () => {
@@ -57,6 +57,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   process.once('SIGINT', stopped)
   try {
     await reader.read(source.entries())
+    if (reader.keys + reader.leftOut.count === 0) await refuseOtherKind(bucket, settings, source.hasOtherKind)
     await sink.end()
   } catch (error) {
     sink.abandon()
@@ -72,7 +73,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   if (settings.from === undefined) await warnOfOtherKind(bucket, settings)
   if (reader.flattened > 0)
     printError(
-      `${count(reader.flattened, 'key')} had an expiry, metadata or a content type that ${to} does not hold; export to a .ndjson file for an exact copy`,
+      `${count(reader.flattened, 'key')} had metadata or a content type that ${to} does not hold; export to a .ndjson file for an exact copy`,
     )
   if (reader.withTombstones > 0)
     printError(
@@ -118,12 +119,17 @@ interface PendingEntry {
   readonly read: Read | Promise<Read>
 }
 
-async function sinkFor(to: string, entries: () => AsyncIterable<PendingEntry>): Promise<Sink> {
-  if (await isDirectoryMeant(to)) return toDirectory(to)
+async function sinkFor(
+  to: string,
+  { entries, properties }: { entries: () => AsyncIterable<PendingEntry>; properties: Properties | undefined },
+  { atomic, dropExpiry }: Invocation['settings'],
+): Promise<Sink> {
+  const hasTtl = !atomic && properties?.ttlSeconds !== undefined
+  if (await isDirectoryMeant(to)) return toDirectory(to, hasTtl)
   const delimiter = delimiterFor(to)
   if (delimiter === undefined) return toLines(to)
   const columns = new Set<Column>()
-  const reader = new Reader(toColumns(columns))
+  const reader = new Reader(toColumns(columns, hasTtl), dropExpiry)
   const line = new LiveLine(() => `finding the columns: ${reader.keys.toLocaleString('en-US')} keys`)
   try {
     await reader.read(entries())
@@ -151,22 +157,25 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
     const own = indexes.filter((one) => one.bucket === bucket && one.atomic === settings.atomic)
     const notes = new Set(setupNotes(bucket, properties, own, settings))
     const entries = () => entriesOfBackup(backup, bucket, settings, notes)
-    return { entries, notes: async () => notes, close: async () => {} }
+    const hasOtherKind = async () => notes.has(otherKindText(bucket, settings.atomic))
+    return { entries, properties, hasOtherKind, notes: async () => notes, close: async () => {} }
   }
   if (settings.at !== undefined) throw new UsageError('--at needs --from')
   const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
+  const properties = await propertiesOf(bucket, settings.url)
   const notes = async () => [
-    ...setupNotes(
-      bucket,
-      await propertiesOf(bucket, settings.url),
-      await indexesOf(bucket, settings),
-      settings,
-    ),
+    ...setupNotes(bucket, properties, await indexesOf(bucket, settings), settings),
     ...(await tokenNotes(bucket, undefined, settings)),
   ]
   // Gets must see what the listing has seen. It raises a low `r`, and keeps a high one or `local`.
   const r = !settings.atomic && (await readsMinority(bucket, settings.url)) ? 'quorum' : undefined
-  return { entries: () => liveEntries(client, bucket, settings, r), notes, close: () => client.close() }
+  return {
+    entries: () => liveEntries(client, bucket, settings, r),
+    properties,
+    hasOtherKind: () => hasOtherKind(bucket, settings),
+    notes,
+    close: () => client.close(),
+  }
 }
 
 /** Values come with the listing. Hundreds of gets at once would read each row again, and hold up those of users. */
@@ -209,6 +218,7 @@ const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
 class Reader {
   readonly #sink: Sink
+  readonly #dropsExpiry: boolean
   readonly leftOut = new SkippedEntries()
   keys = 0
   bytes = 0
@@ -218,7 +228,8 @@ class Reader {
   /** Assumes large values until some have been seen. */
   #largestBytes: number = limits.valueBytes
 
-  constructor(sink: Sink) {
+  constructor(sink: Sink, dropsExpiry: boolean) {
+    this.#dropsExpiry = dropsExpiry
     this.#sink = sink
   }
 
@@ -238,7 +249,9 @@ class Reader {
     try {
       const { versions: shown, tombstones, sloppy } = await read
       // Without `expiresAt`, a version would get the time to live of the bucket that it is imported into.
-      const versions = oldestFirst(shown.map((one) => ({ ...one, expiresAt: one.expiresAt ?? null })))
+      const versions = oldestFirst(
+        shown.map((one) => ({ ...one, expiresAt: this.#dropsExpiry ? undefined : (one.expiresAt ?? null) })),
+      )
       if (versions.length === 0 && sloppy) throw new InvalidEntry(OWNERS_AWAY)
       // Deleted since it was listed.
       if (versions.length === 0) return async () => {}

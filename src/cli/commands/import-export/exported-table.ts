@@ -9,6 +9,12 @@
  */
 import { isJson } from '../../../common/encoding/json-scan.js'
 
+/** This column is no field. Its name, unlike quotes, outlasts a spreadsheet. */
+export const EXPIRY_COLUMN = 'rotunda:expiresAt'
+export const isExpiryColumn = (name: string): boolean => /^\s*rotunda:expiresAt\s*$/i.test(name)
+/** In that column. An empty cell, as in a row that somebody has added, leaves the expiry to the bucket. */
+export const NEVER = 'never'
+
 const FORMULA = /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/
 const NEGATIVE_NUMBER = /^-\d+([.,]\d+)?(e[-+]?\d+)?$/i
 const NEEDS_QUOTES = /[",;\t\r\n]/

@@ -48,30 +48,26 @@ export async function* entriesOfBackup(
     (start === undefined || start.compare(key) <= 0) && (end === undefined || end.compare(key) > 0)
   const newest = resolvesNewest(backup.manifest.buckets, bucket)
   // A backup is in the order of hashes.
-  const sorter = new RowSorter(range.reverse)
-  try {
-    for (let first = 0; first < RANGES; first++)
-      for await (const page of backup.rows(first)) {
-        if (
-          page.some(
-            (row) => isOfOtherKind(row) && readOf(row.object, !range.atomic, newest).versions.length > 0,
-          )
+  await using sorter = new RowSorter(range.reverse)
+  for (let first = 0; first < RANGES; first++)
+    for await (const page of backup.rows(first)) {
+      if (
+        page.some(
+          (row) => isOfOtherKind(row) && readOf(row.object, !range.atomic, newest).versions.length > 0,
         )
-          notes.add(otherKindText(bucket, range.atomic))
-        const rows = page
-          .filter(isOfBucket)
-          .map(({ rowKey, object }) => ({ rowKey: splitRowKey(rowKey).key, object }))
-        await sorter.add(rows.filter(({ rowKey }) => isInRange(rowKey)))
-      }
-    let left = range.limit ?? Number.POSITIVE_INFINITY
-    for await (const page of sorter.sorted())
-      for (const { rowKey: key, object } of page) {
-        const read = readOf(object, range.atomic, newest)
-        if (read.versions.length === 0) continue
-        yield { key, read }
-        if (--left <= 0) return
-      }
-  } finally {
-    await sorter.close()
-  }
+      )
+        notes.add(otherKindText(bucket, range.atomic))
+      const rows = page
+        .filter(isOfBucket)
+        .map(({ rowKey, object }) => ({ rowKey: splitRowKey(rowKey).key, object }))
+      await sorter.add(rows.filter(({ rowKey }) => isInRange(rowKey)))
+    }
+  let left = range.limit ?? Number.POSITIVE_INFINITY
+  for await (const page of sorter.sorted())
+    for (const { rowKey: key, object } of page) {
+      const read = readOf(object, range.atomic, newest)
+      if (read.versions.length === 0) continue
+      yield { key, read }
+      if (--left <= 0) return
+    }
 }

@@ -22,6 +22,7 @@ import { DOCUMENT_TYPE } from '../../../protocol/documents/origins.js'
 import { splitDocument } from '../../../protocol/documents/split.js'
 import { commandText, type Properties, propertiesCommand, propertiesOf } from '../../remote/bucket-setup.js'
 import { connectClient, faultOf } from '../../remote/client.js'
+import { hasOtherKind, refuseOtherKind } from '../../remote/other-kind.js'
 import { LiveLine, oneLine, printError, printJson, printLine, shellWord } from '../../terminal.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { typeOf } from './file-types.js'
@@ -56,9 +57,8 @@ export async function importEntries(invocation: Invocation): Promise<number> {
   const source = await sourceOf(from, settings)
   const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
   const begunMs = performance.now()
-  // Only the lines of an export have siblings and expiry times, and properties do not apply to atomic keys.
-  const isExport = source.hasLines && !settings.atomic
-  const properties = isExport ? await propertiesOf(bucket, settings.url) : undefined
+  // Properties do not apply to atomic keys.
+  const properties = settings.atomic ? undefined : await propertiesOf(bucket, settings.url)
   const writer = new Writer(client, bucket, settings.atomic)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(writer, source.share(), seconds()))
@@ -70,11 +70,12 @@ export async function importEntries(invocation: Invocation): Promise<number> {
   process.once('SIGINT', stopped)
   let othersNote: string | undefined
   try {
+    await checkKind(client, bucket, settings)
     const mayHaveOthers =
       source.hasLines && (await otherKeysNote(client, bucket, 0, invocation)) !== undefined
     await writer.store(settings.prefix || settings.under ? placed(source.items, settings) : source.items)
     if (mayHaveOthers && writer.leftOut.count === 0)
-      othersNote = await otherKeysNote(client, bucket, writer.keys - writer.expired, invocation)
+      othersNote = await otherKeysNote(client, bucket, writer.keys, invocation)
   } catch (error) {
     line.end()
     // After an error of the cluster, the list would only repeat that error.
@@ -97,14 +98,40 @@ export async function importEntries(invocation: Invocation): Promise<number> {
   )
     printError(RECORDS_ADVICE)
   if (writer.expired > 0)
-    printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
+    printError(`${count(writer.expired, 'key')} had expired already, and changed nothing`)
   for (const note of copyNotes(bucket, writer, properties ?? {}, settings.url)) printError(note)
   if (othersNote) printError(othersNote)
-  if (keys + leftOut.count === 0) printError(`${from} has no entries${settings.prefix ? PREFIX_ADVICE : ''}`)
-  const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
+  if (keys + leftOut.count + writer.expired === 0)
+    printError(`${from} has no entries${settings.prefix ? PREFIX_ADVICE : ''}`)
+  const summary = {
+    bucket,
+    stored: keys,
+    bytes,
+    expired: writer.expired,
+    notStored: leftOut.count,
+    reasons: leftOut.told,
+  }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
   else await printLine(summaryText(bucket, writer, seconds()))
   return leftOut.count === 0 ? 0 : 1
+}
+
+/** Throws Fault if the keys would go where only atomic ones are. */
+function checkKind(client: Client, bucket: string, settings: Settings): Promise<void> {
+  const prefix = (settings.under ?? '') + (settings.prefix ?? '')
+  const hasNoPlain = () =>
+    client
+      .bucket(bucket)
+      .count({ prefix, limit: 1, timeoutMs: COUNT_MS })
+      .then(
+        (found) => found === 0,
+        () => false,
+      )
+  return refuseOtherKind(
+    bucket,
+    settings,
+    async () => (await hasOtherKind(bucket, { ...settings, prefix })) && hasNoPlain(),
+  )
 }
 
 /** Undefined unless the bucket may have more keys than the `stored` ones. A token that may only write is told nothing. */
@@ -156,10 +183,8 @@ function refuseIdleFlags(settings: Settings): void {
   const { keyField, numbers, types } = settings
   const given = RECORD_SETTINGS.find((key) => [settings[key] ?? []].flat().some((value) => value !== false))
   if (given && keyField.length === 0) throw new UsageError(`--${setting(given).flag} needs --key-field`)
-  const hasType = (wanted: string) => types.some(([, type]) => type.startsWith(wanted))
-  if (settings.decimal && numbers.length === 0 && !hasType('number'))
+  if (settings.decimal && numbers.length === 0 && !types.some(([, type]) => type.startsWith('number')))
     throw new UsageError('--decimal needs --numbers, or --types NAME:number')
-  if (settings.timeZone && !hasType('time')) throw new UsageError('--time-zone needs --types NAME:time')
   if (settings.repeatedHour && !settings.timeZone) throw new UsageError('--repeated-hour needs --time-zone')
 }
 
@@ -213,7 +238,10 @@ async function* itemsOfRecords(
     if (record.reason !== undefined) yield { place, reason: record.reason, advice: record.advice }
     else {
       const [key, value] = [Buffer.from(record.key), Buffer.from(record.json)]
-      const entry = () => ({ key, versions: [{ value, contentType: 'application/json' }] })
+      const entry = () => ({
+        key,
+        versions: [{ value, contentType: 'application/json', expiresAt: record.expiresAt }],
+      })
       yield { place, key, bytes: value.length, entry }
     }
   }
@@ -310,7 +338,7 @@ export class Writer {
   readonly leftOut = new SkippedEntries()
   keys = 0
   bytes = 0
-  /** Stored keys whose expiry has passed: no read shows them. */
+  /** Keys that were left out because they have expired. Storing one would delete the key's present value. */
   expired = 0
   /** Stored keys with siblings, and those of them whose order may be that of an older export. */
   withSiblings = 0
@@ -359,7 +387,9 @@ export class Writer {
 
   async #store({ place, entry }: Exclude<Item, { reason: string }>): Promise<void> {
     try {
-      const { key, versions } = await entry()
+      const { key, versions: all } = await entry()
+      const versions = all.filter(({ expiresAt }) => !expiresAt || Date.parse(expiresAt) > Date.now())
+      if (versions.length === 0) return void this.expired++
       if (this.#isAtomic && versions.length > 1)
         return this.leftOut.add(
           place,
@@ -372,7 +402,6 @@ export class Writer {
           'its siblings did not keep their order, for the clocks of the nodes differ: see "rotunda doctor", and import again',
         )
       this.keys++
-      if (versions.every(({ expiresAt }) => expiresAt && Date.parse(expiresAt) <= Date.now())) this.expired++
       if (versions.some(({ expiresAt }) => expiresAt === undefined)) this.withoutExpiry++
       this.bytes += versions.reduce((sum, { value }) => sum + value.length, 0)
       this.#failedInARow = 0

@@ -9,14 +9,22 @@ import { Fault, withPath } from '../../../config/errors.js'
 import { Draft } from '../../../io/durable-file.js'
 import { makeDirectory, syncDirectory } from '../../../io/files.js'
 import { printOrExit } from '../../terminal.js'
-import { type Entry, hasMoreThan, InvalidEntry, lineOf, USUAL_TYPE, type Version } from './entry.js'
+import {
+  type Entry,
+  hasMoreThan,
+  hasOwnExpiry,
+  InvalidEntry,
+  lineOf,
+  USUAL_TYPE,
+  type Version,
+} from './entry.js'
 import { typeOf } from './file-types.js'
 
 /** Where the entries of an export go. */
 export interface Sink {
   /** Runs concurrently; the results go to `take` in key order. Throws InvalidEntry if the sink cannot hold the entry. */
   readonly make: (entry: Entry) => Promise<string>
-  /** True if the output lacks the version's expiry, metadata or content type. */
+  /** True if the output lacks the version's metadata or content type. */
   readonly drops?: (key: Uint8Array, version: Version) => boolean
   readonly take: (made: string) => Promise<void>
   readonly end: () => Promise<void>
@@ -126,11 +134,16 @@ export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.pla
   )
 }
 
-export async function toDirectory(to: string): Promise<Sink> {
+export async function toDirectory(to: string, bucketHasTtl = false): Promise<Sink> {
   makeDirectory(to, DIRECTORY_MODE)
   const files = new Files(await realpath(to))
   return {
     async make({ key, versions }) {
+      const timed = versions.find((version) => hasOwnExpiry(version, bucketHasTtl))
+      if (timed)
+        throw new InvalidEntry(
+          `it ${timed.expiresAt ? 'expires' : 'never expires although its bucket has ttlSeconds'}, and a file cannot hold that; export to a FILE instead of a directory, or give --drop-expiry`,
+        )
       await files.write(partsOf(key), versions)
       return ''
     },

@@ -4,8 +4,8 @@ import { isUtf8 } from 'node:buffer'
 import { isJson, membersOf } from '../../../common/encoding/json-scan.js'
 import { limits } from '../../../common/limits.js'
 import { Fault } from '../../../config/errors.js'
-import { type Entry, hasMoreThan, InvalidEntry, JSON_TYPE } from './entry.js'
-import { fieldCell, headerCells, keyCell } from './exported-table.js'
+import { type Entry, hasMoreThan, hasOwnExpiry, InvalidEntry, JSON_TYPE } from './entry.js'
+import { EXPIRY_COLUMN, fieldCell, headerCells, isExpiryColumn, keyCell, NEVER } from './exported-table.js'
 import { type Sink, toLines } from './sinks.js'
 
 const ADVICE = 'export to a .ndjson file to get every key'
@@ -20,9 +20,9 @@ export function delimiterFor(to: string): string | undefined {
 export type Column = string | null
 
 /** The sink of the first pass. It adds the name of each field to `columns`. */
-export function toColumns(columns: Set<Column>): Sink {
+export function toColumns(columns: Set<Column>, bucketHasTtl = false): Sink {
   return {
-    make: async (entry) => JSON.stringify([...cellsOf(entry).keys()]),
+    make: async (entry) => JSON.stringify([...cellsOf(entry, bucketHasTtl).keys()]),
     async take(names) {
       for (const name of JSON.parse(names)) columns.add(name)
       if (columns.size >= limits.exportColumns)
@@ -46,7 +46,10 @@ export async function toTable(to: string, delimiter: string, columns: ReadonlySe
     async make(entry) {
       const cells = cellsOf(entry)
       if ([...cells.keys()].some((name) => !columns.has(name)))
-        throw new InvalidEntry('it has got a new field since the header was written; export again')
+        throw new InvalidEntry(
+          'it has got a new field or an expiry since the header was written; export again',
+        )
+      if (!cells.has(EXPIRY_COLUMN)) cells.set(EXPIRY_COLUMN, JSON.stringify(NEVER))
       const row = rowOf([
         keyCell(Buffer.from(entry.key).toString()),
         ...ordered.map((name) => fieldCell(cells.get(name))),
@@ -58,12 +61,16 @@ export async function toTable(to: string, delimiter: string, columns: ReadonlySe
 }
 
 /** The JSON for each column. Throws InvalidEntry. */
-function cellsOf({ key, versions }: Entry): Map<Column, string> {
+function cellsOf({ key, versions }: Entry, bucketHasTtl = false): Map<Column, string> {
   if (versions.length > 1)
     throw new InvalidEntry(`it has ${versions.length} siblings, and a row holds one; ${ADVICE}`)
-  const { value } = versions[0]!
+  const { value, expiresAt } = versions[0]!
   if (!isUtf8(key) || !isUtf8(value)) throw new InvalidEntry(`its key or value is not text; ${ADVICE}`)
   const text = Buffer.from(value).toString()
-  if (!isJson(text)) return new Map([[null, JSON.stringify(text)]])
-  return new Map<Column, string>(/^\s*\{/.test(text) ? membersOf(text) : [[null, text.trim()]])
+  const json = isJson(text) ? text.trim() : JSON.stringify(text)
+  const cells = new Map<Column, string>(json[0] === '{' ? membersOf(json) : [[null, json]])
+  if (cells.keys().some((name) => name !== null && isExpiryColumn(name)))
+    throw new InvalidEntry(`it has a field ${EXPIRY_COLUMN}, which in a table means its expiry; ${ADVICE}`)
+  if (hasOwnExpiry(versions[0]!, bucketHasTtl)) cells.set(EXPIRY_COLUMN, JSON.stringify(expiresAt ?? NEVER))
+  return cells
 }

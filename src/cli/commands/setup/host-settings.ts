@@ -1,7 +1,6 @@
 /** Turns the flags of `init` and `join` into a host's configuration file, and checks that a node could start with it. */
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
-import { hostTokenName } from '../../../assembly/first-start.js'
 import { cannotListen, listenError } from '../../../assembly/listen.js'
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
 import { UsageError } from '../../../config/errors.js'
@@ -10,7 +9,10 @@ import { type NodeConfig, nodeConfig, onlyAddress } from '../../../config/node-c
 import { START_SETTINGS } from '../../../config/node-settings.js'
 import { type HostPort, hostPortText, isWildcard, path } from '../../../config/parsers.js'
 import { type Invocation, type SettingKey, setting } from '../../../config/settings.js'
+import { whyNoSigner } from '../../../io/certificate.js'
 import { configurationDirectory } from '../../../io/secret.js'
+import { hostTokenName } from '../../../protocol/tokens/host-token-names.js'
+import { whyUnmatched } from '../../remote/ipv6.js'
 
 export const SYSTEM_DIRECTORY = '/etc/rotunda'
 export const SYSTEM_DATA = '/var/lib/rotunda'
@@ -47,7 +49,7 @@ export async function hostSettings(invocation: Invocation): Promise<HostSettings
     joinOnly: true,
     secretFile: own('secret'),
     tls: 'auto',
-    url: `https://${hostPortText(isWildcard(listen.host) ? { ...advertise, port: listen.port } : listen)}`,
+    url: `https://${hostPortText(ownAddress(listen))}`,
     ca: own('ca.pem'),
     tokenFile: own('admin.token'),
   }
@@ -58,10 +60,24 @@ export async function hostSettings(invocation: Invocation): Promise<HostSettings
   ] as const) {
     const flag = invocation.given.has(key) ? setting(key).flag : 'address'
     if (address.port === 0) throw new UsageError(`--${flag} needs a fixed port, which others can be told`)
-    const why = await listenError(address.host, 0)
-    if (why !== undefined) throw cannotListen(flag, address, why)
+    // The host's own node may run already.
+    const why = await listenError(address.host, address.port)
+    if (why !== undefined && why.code !== 'EADDRINUSE') throw cannotListen(flag, address, why)
   }
+  const unmatched = whyUnmatched(advertise.host)
+  if (unmatched !== undefined) throw new UsageError(unmatched)
   return { directory, file, node }
+}
+
+/** Where the host's commands reach its node. Behind NAT, they may not reach the address that it advertises. */
+function ownAddress(listen: HostPort): HostPort {
+  return isWildcard(listen.host) ? { ...listen, host: '127.0.0.1' } : listen
+}
+
+/** Throws UsageError if clients or the host's commands would refuse the certificate that the node issues. */
+export function refuseConstrainedCa(pem: string, { advertise, listen }: NodeConfig): void {
+  const why = whyNoSigner(pem, [advertise.host, ownAddress(listen).host])
+  if (why !== undefined) throw new UsageError(`the cluster's CA ${why}`)
 }
 
 /** Throws UsageError. */

@@ -8,7 +8,7 @@ import { checkCertificate } from '../../../io/certificate.js'
 import { readSecret } from '../../../io/secret.js'
 import { canSign, keyPem, newAuthority, newKey } from '../../../io/x509.js'
 import { HostFiles, randomText } from './host-files.js'
-import { hostSettings } from './host-settings.js'
+import { hostSettings, refuseConstrainedCa } from './host-settings.js'
 
 const THEN = `Invite each other host:
   rotunda invite
@@ -32,7 +32,7 @@ export async function init(invocation: Invocation): Promise<number> {
   if (!files.has('secret')) files.refuseForeign('status.token', 'admin.token')
   if (!files.has('ca.key')) files.refuseForeign('ca.pem')
   const founds = files.has('secret') ? 'unless-called' : 'at-once'
-  files.prepare()
+  await files.prepare()
   files.keep('secret', () => `${randomText()}\n`)
   const key = files.keep('ca.key', () => keyPem(newKey()))
   const validity = {
@@ -42,6 +42,7 @@ export async function init(invocation: Invocation): Promise<number> {
   files.keep('ca.pem', () => String(newAuthority(signingKey(key, files.path('ca.key')), validity)))
   readSecret(files.path('secret'))
   await checkCertificate(tls!)
+  refuseConstrainedCa(files.read('ca.pem'), host.node)
   files.commit(host.file, { founds })
   await files.finish(`${name} is set up as the first host of a new cluster.`, THEN)
   return 0

@@ -8,11 +8,7 @@ import { createDurablyNow } from '../../../io/durable-file.js'
 import { makeDirectory } from '../../../io/files.js'
 import { printError } from '../../terminal.js'
 import { type HostSettings, SYSTEM_DATA, SYSTEM_DIRECTORY } from './host-settings.js'
-
-interface ServiceUser {
-  readonly uid: number
-  readonly gid: number
-}
+import { dropIns, refuseHiddenPaths, type ServiceUser } from './unit-access.js'
 
 const USER = 'rotunda'
 const UNITS = '/etc/systemd/system'
@@ -28,6 +24,7 @@ export function usesSystemd({ directory }: HostSettings): boolean {
 export function serviceUser(host: HostSettings): ServiceUser {
   if (host.node.requireAuth !== true)
     throw new UsageError('the systemd unit starts no open node: leave out --require-auth=false')
+  refuseHiddenPaths(host)
   const [path, text] = variablesOf(host)
   if (existsSync(path) && readFileSync(path, 'utf8') !== text)
     throw new UsageError(`${path} exists, with other settings: move it aside`)
@@ -40,27 +37,20 @@ export function serviceUser(host: HostSettings): ServiceUser {
       )
   }
   const id = (flag: string) => Number(execFileSync('id', [flag, USER]))
-  return { uid: id('-u'), gid: id('-g') }
+  return { name: USER, uid: id('-u'), gid: id('-g') }
 }
 
-/** Returns the commands that start the node, and that give a running shell its settings. */
-export function installUnit(host: HostSettings): string[] {
-  const { dataDirectory, auditLog } = host.node
-  const written = [dataDirectory, ...(auditLog === undefined ? [] : [dirname(auditLog)])].filter(
-    (path) => path !== SYSTEM_DATA,
-  )
+/** Returns the commands that start the node, and that give a running shell its settings. `mayRun`: with older orders. */
+export function installUnit(host: HostSettings, mayRun: boolean): string[] {
   install(...variablesOf(host))
-  if (written.length > 0) {
-    const paths = written.map((path) => JSON.stringify(path).replaceAll('%', '%%')).join(' ')
-    install(
-      `${UNITS}/rotunda.service.d/paths.conf`,
-      `[Unit]\nRequiresMountsFor=${paths}\n\n[Service]\nReadWritePaths=${paths}\n`,
-    )
-  }
+  for (const [name, text] of dropIns(host)) install(`${UNITS}/rotunda.service.d/${name}`, text)
   install(`${UNITS}/rotunda.service`, readFileSync(UNIT_FILE, 'utf8'))
   const own = (name: string) => join(SYSTEM_DIRECTORY, name)
   install(PROFILE, `[ ! -r ${own('config.json')} ] || export ROTUNDA_CONFIG=${own('config.json')}\n`)
-  return ['systemctl enable --now rotunda', `. ${PROFILE}`]
+  const start = mayRun
+    ? 'systemctl enable rotunda && systemctl restart rotunda'
+    : 'systemctl enable --now rotunda'
+  return [start, `. ${PROFILE}`]
 }
 
 /** The unit's EnvironmentFile. Its token may only read the status. */

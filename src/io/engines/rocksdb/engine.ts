@@ -483,14 +483,19 @@ function collect(iterator: RocksIterator, range: ScanRange, done: Completion<Sca
   const rows: ScanRow[] = []
   let bytes = 0
   const take = (error: Error | null | undefined, key?: Buffer, value?: Buffer): void => {
-    const ended = key === undefined || value === undefined
-    if (error || ended || rows.length === range.maxRows || bytes >= range.maxBytes) {
-      done(failure(error), { rows, done: !error && ended })
-    } else {
+    if (error || key === undefined || value === undefined) return done(failure(error), { rows, done: !error })
+    // `next` would take a tick for each row that the iterator has read ahead.
+    for (
+      ;
+      key !== undefined && value !== undefined;
+      key = iterator.cache.pop(), value = iterator.cache.pop()
+    ) {
+      if (rows.length === range.maxRows || bytes >= range.maxBytes)
+        return done(undefined, { rows, done: false })
       rows.push({ key, value })
       bytes += key.length + value.length
-      iterator.next(take)
     }
+    iterator.next(take)
   }
   iterator.next(take)
 }
@@ -572,6 +577,8 @@ function isBusy(file: string): boolean {
 type Callback<T> = (error: Error | null | undefined, result: T) => void
 
 interface RocksIterator {
+  /** After a `next` that gave a row: the keys and values that follow it, the next key last. */
+  readonly cache: Buffer[]
   next(callback: (error: Error | null | undefined, key?: Buffer, value?: Buffer) => void): void
   end(callback: Callback<void>): void
 }

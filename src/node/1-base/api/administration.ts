@@ -42,6 +42,8 @@ export interface BucketRequest {
   readonly bucket: Uint8Array
   /** Omitted properties keep the cluster's default. Undefined removes all of the bucket's properties. */
   readonly properties: Partial<BucketView> | undefined
+  /** These stay as they are. */
+  readonly kept?: readonly (keyof BucketView)[]
   readonly deadlineMs: number
 }
 
@@ -81,8 +83,14 @@ export type TokenChanged = Recorded
 /** Whether the cluster has ever had a token. `unknown` until a starting node has asked the members. */
 export type TokenHistory = 'some' | 'none' | 'unknown'
 
+interface PlannedChange {
+  /** That of a plan. The change is refused unless it still holds. */
+  readonly basis?: string | undefined
+  readonly deadlineMs: number
+}
+
 /** A change to one member. */
-export interface ChangeRequest {
+export interface ChangeRequest extends PlannedChange {
   readonly kind: 'leave' | 'remove' | 'replace' | 'weight' | 'zone'
   /** Its name or its id. For `leave` and `zone` there may be several, with commas: their data then moves only once. */
   readonly member: string
@@ -94,22 +102,20 @@ export interface ChangeRequest {
   readonly force?: boolean | undefined
   /** For `remove` and `replace`: go ahead although partitions are left without a copy within reach. */
   readonly loseData?: boolean | undefined
+  /** For `leave`: go ahead although a single member remains. */
+  readonly oneCopy?: boolean | undefined
   /** For `leave`: take it back. */
   readonly cancel?: boolean | undefined
-  readonly deadlineMs: number
 }
 
 /** A change to the whole cluster. */
-export type ClusterChangeRequest =
+export type ClusterChangeRequest = PlannedChange &
   /** The new number of partitions, a power of two. Default: double the present one. */
-  | { readonly kind: 'split'; readonly partitions?: number | undefined; readonly deadlineMs: number }
-  /** The new replication factor, N. */
-  | {
-      readonly kind: 'copies'
-      readonly copies: number
-      readonly force?: boolean | undefined
-      readonly deadlineMs: number
-    }
+  (
+    | { readonly kind: 'split'; readonly partitions?: number | undefined }
+    /** The new replication factor, N. */
+    | { readonly kind: 'copies'; readonly copies: number; readonly force?: boolean | undefined }
+  )
 
 /** A dry run of a change. Members are given by name or id; a future member by name. */
 export type PlanRequest =
@@ -156,6 +162,8 @@ export interface PlannedShare {
 
 export interface Planned {
   readonly status: 'ok'
+  /** The name of the table that it starts from. Every recorded change gives another; the progress of a move does not. */
+  readonly basis: string
   readonly partitions: { readonly before: number; readonly after: number }
   readonly copies: { readonly before: number; readonly after: number }
   /** Partitions that are moving already. The plan assumes that they have arrived. */
@@ -245,8 +253,11 @@ export interface Compacting extends Pick<UsageJson, 'members'> {
 export interface CopyRequest {
   /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
-  /** `rows`: the node's own rows. `digests`: the digests of their objects. `kept`: its hints. */
-  readonly of: 'rows' | 'digests' | 'kept'
+  /**
+   * `rows`: the node's own rows. `digests`: the digests of their objects. `kept`: its hints. `transactions`: the committed
+   * ones of the whole cluster (backups/committed-page.ts), whichever member is named.
+   */
+  readonly of: 'rows' | 'digests' | 'kept' | 'transactions'
   /** First row key, included. */
   readonly from: Uint8Array
   /** Where to stop, excluded; undefined = the end. */
@@ -377,6 +388,8 @@ export interface Administration {
   recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void
   /** The buckets that have properties. Undefined for a node that has no cluster yet. */
   savedBuckets(): readonly SavedBucket[] | undefined
+  /** True once this node has heard of the cluster's first transaction. */
+  readonly usesTransactions: boolean
   /** Records an operator's change. */
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void
   /** Ends the reports of a loss of data, on all members. */

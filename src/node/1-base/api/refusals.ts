@@ -16,6 +16,7 @@ const NOT_BEGUN: readonly string[] = [
 ]
 
 export function isBegun(failure: Failure): boolean {
+  if (failure.written === 'maybe') return true
   return failure.begun !== false && !NOT_BEGUN.includes(failure.code)
 }
 

@@ -8,9 +8,11 @@ import type { ErrorCode, Failure } from '../../../common/errors.js'
 import type { RequestKind, ShortageJson } from '../../../common/status/cluster-json.js'
 import type { AtomicOperation, AtomicResult, AtomicValue } from '../../../common/values/atomic-operation.js'
 import type { LockClaim, LockValue } from '../../../common/values/lock-value.js'
+import type { TransactionPart, TransactionResult } from '../../../common/values/transaction.js'
 import type { QuorumChoice } from '../../../protocol/coordinator/quorum.js'
 import type { Change } from '../../../protocol/documents/change.js'
 import type { IndexQuery } from '../../../protocol/indexes/query.js'
+import type { PauseMark } from '../../../protocol/liveness/pause-mark.js'
 import type { BucketRange, KeyRange, WriteKind } from '../../../wire/messages.js'
 
 export type { Failure, QuorumChoice }
@@ -62,6 +64,10 @@ export interface WriteRequest {
   readonly update?: { readonly seen: string; readonly maxValueBytes: number } | undefined
   /** Of a put: it fails with STALE_READ if the key has a version that `context` has not read. */
   readonly ifUnchanged?: boolean | undefined
+  /** With `ifUnchanged`: the read has found a value, so it also fails if that has expired. */
+  readonly mustExist?: boolean | undefined
+  /** Of a put with a context: `expiryMs` is only what was read, and yields to a concurrent touch or put. */
+  readonly keepsExpiry?: boolean | undefined
   /** Of a delete or a change: the key's first reachable owner coordinates it, in turn with the document's changes. */
   readonly isOrdered?: boolean | undefined
   /** Set on a retry: how long ago the client first sent this operation. That attempt may still be on its way. */
@@ -133,10 +139,26 @@ export interface AtomicRequest {
   readonly key: Uint8Array
   readonly operation: AtomicOperation
   readonly deadlineMs: number
+  /** Marks the get of an update, and gives its age. On a contested key it waits for older updates, or is answered `outOfTurn`. */
+  readonly waitedMs?: number | undefined
 }
 
 /** A failure of a write has `begun: false` if the write can never take effect. */
-export type AtomicDone = { readonly status: 'ok' } & AtomicResult
+export type AtomicDone = { readonly status: 'ok'; readonly outOfTurn?: true } & AtomicResult
+
+export interface TransactionRequest {
+  /** Of distinct keys, within the limits of transactions. */
+  readonly parts: readonly TransactionPart[]
+  /** The client's name for it, by which a repeat counts once. */
+  readonly operation: Uint8Array | undefined
+  /** The token and subject, whose chosen names are apart from those of others. Empty if access is open. */
+  readonly caller: string
+  /** Of a repeat: the time since the first attempt. */
+  readonly ageMs?: number | undefined
+  readonly deadlineMs: number
+}
+
+export type TransactionDone = { readonly status: 'ok' } & TransactionResult
 
 export type LockName = Pick<AtomicRequest, 'bucket' | 'key'>
 
@@ -189,7 +211,7 @@ export interface ListRequest {
   readonly goesBack?: boolean | undefined
   /** 1 … limits.listPageKeys */
   readonly limit: number
-  /** The keys will be deleted. A node that was just paused refuses this, as it does a write with an operation id. */
+  /** The keys will be deleted. A node that was just paused refuses this, as it does a write. */
   readonly precedesWrites?: boolean
   /** Of the `limit` keys that are examined, give only those with siblings. */
   readonly conflicts?: boolean
@@ -241,7 +263,13 @@ export interface WindowRequest extends KeyRange, Pick<WatchRequest, 'headroom'> 
   readonly window: Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'query'>> & {
     /** 1 … limits.windowKeys. Without one, it ends with TOO_LARGE when more keys than that match. */
     readonly limit: number | undefined
+    /** Where it begins, as a page would. It leaves out the keys up to the position `behind`. */
+    readonly page?:
+      | (Pick<ListRequest, 'after' | 'goesBack'> & { readonly behind: Uint8Array | undefined })
+      | undefined
   }
+  /** Whose memory it takes: a token, certificate or address, and its subject or host. */
+  readonly holder?: { readonly token: string; readonly part: string }
 }
 
 /** See docs/develop/watches.md. A cursor covers the events before it. */
@@ -270,6 +298,8 @@ export interface Watch {
   readonly status: 'ok'
   /** The next event. Undefined if there is none now: `wake` is then called once, when there may be one. */
   next(): WatchEvent | undefined
+  /** Of a live window that has been ready: the events so far end between two states of its query. */
+  readonly isAmid?: boolean
   close(): void
 }
 
@@ -282,6 +312,8 @@ export interface DataRequests {
   readonly isSick?: boolean
   /** This node's zone, if the cluster has several. */
   readonly zone?: string | undefined
+  /** For a request that begins to arrive now. Undefined unless the node serves. */
+  readonly pauseMark?: PauseMark | undefined
   /** The current concurrency limit for client requests. */
   readonly requestLimit: number
   /** The largest row that this node has read or written since its start. */
@@ -299,10 +331,13 @@ export interface DataRequests {
   retryAfterSeconds(): number
   /** Notes the answer to a client's request for keys, also of one that the server refused by itself. */
   answered(kind: RequestKind, error: ErrorCode | undefined): void
+  /** Counts a bug that the server has logged. */
+  countBug(): void
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void
+  transaction(request: TransactionRequest, done: (outcome: TransactionDone | Failure) => void): void
   readonly locks: Locks
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void

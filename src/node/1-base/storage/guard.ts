@@ -8,7 +8,7 @@
  * - A directory that has lost acknowledged writes reports this when it opens. A guard that finds a loss later is
  *   *spent*: it serves nothing more, so that no state which was derived from the lost rows reaches the disk or a client.
  *
- * For callers: completions never run within the call. Writes take effect in call order, and a read issued after a
+ * For callers: completions never run within the call, unless a scan asks for that. Writes take effect in call order, and a read issued after a
  * write's completion sees it. A row passed to `write` belongs to the guard, which seals it in place (only commit
  * number and checksum change). Returned rows are shared with the cache. Never modify either kind. Do not pass a small
  * view of a large buffer, which the cache would keep alive.
@@ -41,7 +41,7 @@ import { DamageLog, ReadQueue, RecordReads, type RowsRead } from './read-queue.j
 import { ReadThreads } from './read-threads.js'
 import { type CommitState, checkMark, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowBounds } from './row-bounds.js'
-import { RowCache } from './row-cache.js'
+import { type CacheEntry, RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
 import {
   type FirstKey,
@@ -76,6 +76,8 @@ const READ_AGAIN_MS = 100
 /** The caches of ranges, as shares of the row cache. Together they take a sixteenth. */
 const RANGE_CACHE_SHARE = 3 / 64
 const LIVE_KEYS_SHARE = 1 / 64
+/** Packed ranges save far more work for each byte than rows do. But they lie in V8's heap, so they are capped. */
+const PACKED_RANGES = { share: 1 / 8, mostBytes: 32 * 1024 * 1024 }
 
 export class StorageGuard {
   readonly stats: GuardStats
@@ -131,7 +133,8 @@ export class StorageGuard {
     const engine = new OwnedEngine({ engine: ports.engine, clock, turn, scheduler, stuck })
     this.#isUnsynced = options.durability === 'os'
     const cache = new RowCache(options.cacheBytes)
-    const ranges = new RangeCache(options.cacheBytes * RANGE_CACHE_SHARE)
+    const packedBytes = Math.min(options.cacheBytes * PACKED_RANGES.share, PACKED_RANGES.mostBytes)
+    const ranges = new RangeCache(options.cacheBytes * RANGE_CACHE_SHARE, packedBytes)
     const isBuffered = options.durability === 'buffered' || options.durability === 'memory'
     const buffer = isBuffered ? new WriteBuffer(stats) : undefined
     const mayRead = () => this.#mayRead()
@@ -322,6 +325,13 @@ export class StorageGuard {
     const row = this.#buffer?.get(rowKey) ?? this.#cache.get(rowKey, isLeaving)
     if (row !== undefined) this.stats.cacheHits++
     return row
+  }
+
+  /** Like `readCached`, without the cost of a row key. It finds most of those rows. */
+  cachedEntry(bucket: Uint8Array, key: Uint8Array): CacheEntry | undefined {
+    const entry = this.#buffer?.isEmpty === false ? undefined : this.#cache.entryOf(bucket, key)
+    if (entry !== undefined) this.stats.cacheHits++
+    return entry
   }
 
   /** Returns one result per key. The reads of a turn share lookups in the engine. */

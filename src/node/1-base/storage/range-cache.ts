@@ -7,7 +7,8 @@
  *     engine   a  b  c  d  e  f  g  h
  *     spans      [b  c  d]      [g  h     )
  *
- * Keys are latin1 strings, which sort like their bytes.
+ * Keys are latin1 strings, which sort like their bytes. A span that has not been used lately is *packed* into one string,
+ * where a key takes a few bytes. Its next use unpacks it. A commit drops it instead, so that writes stay cheap.
  */
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
@@ -33,11 +34,14 @@ export interface FoundKeys {
 interface Span {
   readonly from: string
   readonly to: string
-  readonly keys: string[]
+  /** A string while it is packed. */
+  keys: string[] | string
   /** Its neighbours in the order of use. A Set would slow down as it fills with deleted entries. */
   older?: Span
   newer?: Span
 }
+
+type OpenSpan = Span & { keys: string[] }
 
 type Change = readonly [key: string, isPut: boolean]
 
@@ -45,18 +49,65 @@ type Change = readonly [key: string, isPut: boolean]
 const KEY_BYTES = 32
 const SPAN_BYTES = 256
 
-export class RangeCache {
+/** Spans in the order of their use, and the bytes that they take. */
+class Shelf {
   bytes = 0
-  readonly #budget: number
+  readonly budget: number
+  /** Closes the ring: its `newer` is the least recently used span. */
+  readonly #ends: Span = { from: '', to: '', keys: [] }
+
+  constructor(budget: number) {
+    this.budget = budget
+    this.clear()
+  }
+
+  /** The least recently used span, while they take too much. */
+  get excess(): Span | undefined {
+    return this.bytes > this.budget ? this.#ends.newer : undefined
+  }
+
+  add(span: Span): void {
+    this.#append(span)
+    this.bytes += bytesOf(span)
+  }
+
+  remove(span: Span): void {
+    link(span.older!, span.newer!)
+    this.bytes -= bytesOf(span)
+  }
+
+  used(span: Span): void {
+    link(span.older!, span.newer!)
+    this.#append(span)
+  }
+
+  clear(): void {
+    link(this.#ends, this.#ends)
+    this.bytes = 0
+  }
+
+  #append(span: Span): void {
+    link(this.#ends.older!, span)
+    link(span, this.#ends)
+  }
+}
+
+export class RangeCache {
+  readonly #open: Shelf
+  readonly #packed: Shelf
   /** Sorted spans that neither overlap nor touch, in chunks, so that an insertion moves few. No chunk is empty. */
   #chunks: Span[][] = []
-  /** Closes the ring of use: its `newer` is the least recently used span. */
-  readonly #ends: Span = { from: '', to: '', keys: [] }
   /** For each scan under way, the commits in its range. Its snapshot may lack them. */
   readonly #scans = new Map<TextRange, Change[]>()
 
-  constructor(budget: number) {
-    this.#budget = budget
+  /** Packed spans have a budget of their own. */
+  constructor(budget: number, packedBudget = 0) {
+    this.#open = new Shelf(budget)
+    this.#packed = new Shelf(packedBudget)
+  }
+
+  get bytes(): number {
+    return this.#open.bytes + this.#packed.bytes
   }
 
   get isEmpty(): boolean {
@@ -74,12 +125,11 @@ export class RangeCache {
     const span = this.#atStartOf(range)
     if (span === undefined) return undefined
     const { from, to, reverse, maxRows } = range
-    const [first, end] = [placeOf(span.keys, from), placeOf(span.keys, to)]
+    const keys = this.#use(span)
+    const [first, end] = [placeOf(keys, from), placeOf(keys, to)]
     const done = span.from <= from && to <= span.to && end - first <= maxRows
-    link(span.older!, span.newer!)
-    this.#used(span)
-    if (reverse) return { keys: span.keys.slice(Math.max(first, end - maxRows), end).reverse(), done }
-    return { keys: span.keys.slice(first, Math.min(end, first + maxRows)), done }
+    if (reverse) return { keys: keys.slice(Math.max(first, end - maxRows), end).reverse(), done }
+    return { keys: keys.slice(first, Math.min(end, first + maxRows)), done }
   }
 
   /** The range without its known beginning. The head of a queue then costs no walk over all that has left it. */
@@ -91,7 +141,7 @@ export class RangeCache {
 
   /** Call before a scan. The returned function must get its result, or undefined if that cannot be trusted. */
   expect(range: TextRange): (found: FoundKeys | undefined) => void {
-    if (this.#budget > 0 && range.from < range.to && this.#scans.size < limits.rangeCacheScans)
+    if (this.#open.budget > 0 && range.from < range.to && this.#scans.size < limits.rangeCacheScans)
       this.#scans.set(range, [])
     return (found) => {
       const changes = this.#scans.get(range)
@@ -116,9 +166,9 @@ export class RangeCache {
   /** Also discards the scans under way. */
   clear(): void {
     this.#chunks = []
-    link(this.#ends, this.#ends)
+    this.#open.clear()
+    this.#packed.clear()
     this.#scans.clear()
-    this.bytes = 0
   }
 
   changed(change: Change): void {
@@ -127,13 +177,14 @@ export class RangeCache {
       if (holds(range, key) && changes.push(change) > limits.rangeCacheSpanKeys) this.#scans.delete(range)
     const span = this.#firstReaching(key).span
     if (span === undefined || !holds(span, key)) return
-    this.bytes += apply(span, change) * (key.length + KEY_BYTES)
+    if (!isOpen(span)) return this.#remove(span)
+    this.#open.bytes += apply(span, change) * (key.length + KEY_BYTES)
     if (span.keys.length > limits.rangeCacheSpanKeys) this.#remove(span)
     this.#evict()
   }
 
   /** Joins it with the spans that it meets. */
-  #add(added: Span): void {
+  #add(added: OpenSpan): void {
     const met: Span[] = []
     const next = () => this.#firstReaching(added.from).span
     for (let span = next(); span !== undefined && span.from <= added.to; span = next()) {
@@ -141,8 +192,9 @@ export class RangeCache {
       this.#remove(span)
     }
     const [first = added, last = added] = [met[0], met.at(-1)]
-    const before = first.keys.slice(0, placeOf(first.keys, added.from))
-    const keys = before.concat(added.keys, last.keys.slice(placeOf(last.keys, added.to)))
+    const [lower, upper] = [keysOf(first), keysOf(last)]
+    const before = lower.slice(0, placeOf(lower, added.from))
+    const keys = before.concat(added.keys, upper.slice(placeOf(upper, added.to)))
     const from = first.from < added.from ? first.from : added.from
     const to = last.to > added.to ? last.to : added.to
     const spans = split({ from, to, keys }, before.length, before.length + added.keys.length)
@@ -151,28 +203,41 @@ export class RangeCache {
     this.#chunks[chunkAt] = chunk
     if (chunk.length > limits.rangeCacheChunkSpans)
       this.#chunks.splice(chunkAt + 1, 0, chunk.splice(chunk.length >> 1))
-    for (const span of spans) {
-      this.#used(span)
-      this.bytes += bytesOf(span)
-    }
+    for (const span of spans) this.#open.add(span)
     this.#evict()
   }
 
-  #used(span: Span): void {
-    link(this.#ends.older ?? this.#ends, span)
-    link(span, this.#ends)
+  /** Returns its keys. */
+  #use(span: Span): readonly string[] {
+    const keys = keysOf(span)
+    if (isOpen(span)) this.#open.used(span)
+    else {
+      this.#packed.remove(span)
+      span.keys = keys
+      this.#open.add(span)
+      this.#evict()
+    }
+    return keys
   }
 
   #evict(): void {
-    while (this.bytes > this.#budget) this.#remove(this.#ends.newer!)
+    for (let span = this.#open.excess; span !== undefined; span = this.#open.excess) {
+      if (this.#packed.budget === 0) this.#remove(span)
+      else {
+        this.#open.remove(span)
+        span.keys = packed(span.from, keysOf(span))
+        this.#packed.add(span)
+      }
+    }
+    for (let span = this.#packed.excess; span !== undefined; span = this.#packed.excess) this.#remove(span)
   }
 
   #remove(span: Span): void {
     const { chunk, chunkAt, at } = this.#firstReaching(span.to)
     chunk.splice(at, 1)
     if (chunk.length === 0) this.#chunks.splice(chunkAt, 1)
-    link(span.older!, span.newer!)
-    this.bytes -= bytesOf(span)
+    const shelf = isOpen(span) ? this.#open : this.#packed
+    shelf.remove(span)
   }
 
   #atStartOf({ from, to, reverse }: TextRange): Span | undefined {
@@ -196,13 +261,45 @@ function link(older: Span, newer: Span): void {
   newer.older = older
 }
 
-function spanOf({ from, to, reverse }: TextRange, { keys, done, last = keys.at(-1)! }: FoundKeys): Span {
+function isOpen(span: Span): span is OpenSpan {
+  return typeof span.keys !== 'string'
+}
+
+/** Each key is [bytes shared with the one before: u8][length of the rest: u16][the rest]. `from` precedes the first. */
+function packed(from: string, keys: readonly string[]): string {
+  const bytes = Buffer.allocUnsafe(keys.reduce((sum, key) => sum + 3 + key.length, 0))
+  let [before, at] = [from, 0]
+  for (const key of keys) {
+    const most = Math.min(0xff, before.length, key.length)
+    let shared = 0
+    while (shared < most && key.charCodeAt(shared) === before.charCodeAt(shared)) shared++
+    bytes[at] = shared
+    at = bytes.writeUInt16BE(key.length - shared, at + 1)
+    for (let rest = shared; rest < key.length; rest++) bytes[at++] = key.charCodeAt(rest)
+    before = key
+  }
+  return bytes.toString('latin1', 0, at)
+}
+
+function keysOf({ from, keys: text }: Span): string[] {
+  if (typeof text !== 'string') return text
+  const keys: string[] = []
+  for (let [key, at] = [from, 0]; at < text.length;) {
+    const end = at + 3 + ((text.charCodeAt(at + 1) << 8) | text.charCodeAt(at + 2))
+    key = key.slice(0, text.charCodeAt(at)) + text.slice(at + 3, end)
+    keys.push(key)
+    at = end
+  }
+  return keys
+}
+
+function spanOf({ from, to, reverse }: TextRange, { keys, done, last = keys.at(-1)! }: FoundKeys): OpenSpan {
   if (reverse) return { from: done ? from : last, to, keys: keys.toReversed() }
   return { from, to: done ? to : `${last}\0`, keys: [...keys] }
 }
 
 /** Cuts a span that is too long, well away from the keys from `first` to `end`. Each cut forgets one key. */
-function split({ from, to, keys }: Span, first: number, end: number): Span[] {
+function split({ from, to, keys }: OpenSpan, first: number, end: number): Span[] {
   const margin = Math.floor(limits.rangeCacheSpanKeys / 4)
   const isLong = keys.length > limits.rangeCacheSpanKeys
   const cuts = [first - margin, end + margin].filter((at) => isLong && at > 0 && at < keys.length - 1)
@@ -218,7 +315,7 @@ function holds({ from, to }: Span | TextRange, key: string): boolean {
 }
 
 /** Returns by how much the number of keys has changed. */
-function apply({ keys }: Span, [key, isPut]: Change): number {
+function apply({ keys }: OpenSpan, [key, isPut]: Change): number {
   const at = placeOf(keys, key)
   if ((keys[at] === key) === isPut) return 0
   if (isPut) keys.splice(at, 0, key)
@@ -227,7 +324,9 @@ function apply({ keys }: Span, [key, isPut]: Change): number {
 }
 
 function bytesOf({ from, to, keys }: Span): number {
-  return keys.reduce((sum, key) => sum + key.length + KEY_BYTES, SPAN_BYTES + from.length + to.length)
+  const bytes = SPAN_BYTES + from.length + to.length
+  if (typeof keys === 'string') return bytes + keys.length
+  return keys.reduce((sum, key) => sum + key.length + KEY_BYTES, bytes)
 }
 
 function placeOf(keys: readonly string[], key: string): number {

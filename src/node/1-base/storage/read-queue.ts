@@ -32,6 +32,8 @@ interface RowRequest {
   readonly done: RowsRead
   readonly isWanted: IsWanted | undefined
   readonly lane: Lane<Miss>
+  /** Whether the rows from the engine go into the cache. */
+  isCached: boolean
 }
 
 /** `isDamaged`: a row is unreadable because it is corrupt, not for a reason that may pass. */
@@ -77,6 +79,10 @@ const WEIGHT = 1 / 8
 const FIRST_ROW_BYTES = 512 * 1024
 /** A lookup of a page holds its thread for about this many reads of the disk at most. */
 const BULK_READS = 8
+/** While this many rows wait for each thread, dividing a page only costs CPU time. A lookup then takes as many of one page. */
+const QUEUED_PAGE_ROWS = 32
+/** A full cache takes the rows of one page in this many. So hot pages get in, and cold ones evict and cost little. */
+const PAGES_PER_CACHED = 8
 const BLOCK_BYTES = 4096
 /** Bounds a lookup whose keys, against expectation, all have rows on the disk. */
 const LEAST_DISK_SHARE = 1 / 12
@@ -89,6 +95,8 @@ export class ReadQueue {
   #rowBytes = FIRST_ROW_BYTES
   /** Moving average of the share of keys that have a row. */
   #foundShare = 1
+  /** The pages that have missed a full cache. */
+  #coldPages = 0
   readonly #lookups: Lookup[] = []
   readonly #lanes: Readonly<Record<ReadLane, Lane<Miss>>>
 
@@ -105,7 +113,16 @@ export class ReadQueue {
   read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted: IsWanted | undefined, kind: ReadLane): void {
     const rows = new Array<RowRead>(rowKeys.length)
     const lane = this.#lanes[kind]
-    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted, lane }
+    const asked: RowRequest = {
+      rowKeys,
+      rows,
+      left: 0,
+      isDamaged: false,
+      done,
+      isWanted,
+      lane,
+      isCached: true,
+    }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const cached = this.#deps.buffer?.get(rowKeys[slot]!) ?? this.#deps.cache.get(rowKeys[slot]!)
       // A missing row is assigned too, since `map` and `every` in the callers skip the holes of an array.
@@ -113,8 +130,10 @@ export class ReadQueue {
       if (cached === undefined) this.#miss({ asked, slot, alone: false })
       else this.#deps.stats.cacheHits++
     }
-    if (asked.left === 0) this.#deps.turn.after(() => done(rows, false))
-    else this.#deps.threads.startSoon()
+    if (asked.left === 0) return this.#deps.turn.after(() => done(rows, false))
+    if (kind === 'page' && this.#deps.cache.isFull)
+      asked.isCached = ++this.#coldPages % PAGES_PER_CACHED === 0
+    this.#deps.threads.startSoon()
   }
 
   /** Keeps lookups in flight from caching an older row for a key that was just committed. */
@@ -187,6 +206,9 @@ export class ReadQueue {
     // A job has only its share of the threads, and an engine with one thread pays for each lookup, not for each key.
     const isShort = lane === this.#lanes.page && engine.readThreads > 1
     const rows = isShort ? Math.min(evenRows, BULK_READS) : evenRows
+    const isQueued = isShort && lane.waiting.length >= QUEUED_PAGE_ROWS * engine.readThreads
+    const pageRows = isQueued ? QUEUED_PAGE_ROWS : rows
+    const first = lane.waiting[0]?.asked
     let [count, load, reads, lastPlace] = [0, 0, 0, -1]
     for (const { asked, slot, alone } of lane.waiting) {
       const rowKey = asked.rowKeys[slot]!
@@ -197,7 +219,7 @@ export class ReadQueue {
       const added = loadOf(usualBytes, mostBytes)
       // Two threads would both read the block that neighbours share.
       const isNeighbour = !isGet && placeOf(rowKey) === lastPlace
-      const isFull = isNeighbour ? reads >= BULK_READS : count >= rows
+      const isFull = isNeighbour ? reads >= BULK_READS : count >= (asked === first ? pageRows : rows)
       if (count > 0 && (isFull || alone || load + added > 1)) break
       if (load + added > free) return { count: 0, load: 0 }
       count++
@@ -265,7 +287,7 @@ export class ReadQueue {
     } else if (rowCommit(row) > this.#deps.commits.lastCommit) {
       this.#uncommitted(miss)
     } else {
-      if (isCurrent) this.#deps.cache.set(rowKey, row)
+      if (isCurrent && miss.asked.isCached) this.#deps.cache.set(rowKey, row)
       this.#answer(miss, row)
     }
   }

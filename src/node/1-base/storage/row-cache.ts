@@ -8,12 +8,15 @@
  *     oldest ─▶ [#..#.][##..#][#####][##...] ◀─ being filled
  *                └──┴─ copied ───────┘
  *
- * - A sparse segment is compacted by copying its rows. So hot keys need little memory, whatever the budget.
+ * - The emptiest segment is compacted, by copying its rows, if it is sparse or if all gaps together have grown large
+ *   beside the rows. So the memory follows the rows, whatever the budget. These rows move to a segment of their own:
+ *   among new rows, which are often overwritten soon, they would be between gaps again.
  * - When the budget is used up, the oldest segment with gaps is compacted.
  * - If live rows take most of the budget, the oldest segment is evicted. Reading a row in the older half copies it
  *   forward.
  *
- * Returned bytes are never overwritten.
+ * Returned bytes are never overwritten. Each entry has room for a *note*, in which listings keep what they have derived
+ * from its row. A new row has an empty one, so no note outlives its row.
  *
  * New rows are built in place: `take` allocates in the current segment, `fit` returns the excess, and `set` indexes
  * the durable row without a copy. An allocation that is never set is wasted until its segment is freed.
@@ -42,8 +45,25 @@ const KEPT_SHARE = 2 / 3
 const FULL_SHARE = 3 / 4
 /** Emptier segments are compacted right away. */
 const SPARSE_SHARE = 1 / 12
-/** The number of segments checked for sparseness whenever a new one begins. */
-const SPARSE_CHECKS = 16
+/** Gaps may take this share of the live bytes. With evenly spread writes, each write then moves about one more row. */
+const GAPS_SHARE = 1 / 3
+/** Gaps of up to this many segments are not worth that work. */
+const SPARE_SEGMENTS = 12
+/** The most segments whose gaps one write closes, so that it does not hold up the node. */
+const MOST_CLOSED = 16
+
+/** A row key begins with 16 bits of a hash. Bucket and key follow, and only they are hashed here. */
+const NAME_AT = 2
+export const NOTE_BYTES = 24
+
+/** Where an entry lies in a segment. Its row key follows its note. */
+export interface CacheEntry {
+  readonly bytes: Buffer
+  readonly memory: ArrayBufferLike
+  readonly noteAt: number
+  readonly rowAt: number
+  readonly end: number
+}
 
 export class RowCache implements RowMemory {
   readonly #segmentBytes: number
@@ -54,8 +74,9 @@ export class RowCache implements RowMemory {
   #filling: Segment | undefined
   /** The previous segment. Rows built there may still be on their way to disk. */
   #before: Segment | undefined
+  /** Takes the rows of segments whose gaps are closed. */
+  #settling: Segment | undefined
   #generation = 0
-  #sparseCursor = 0
   #liveBytes = 0
   /**
    * Maps keys to places (slot × segment size + offset of the entry). Sharded by the top bits of the hash, because one
@@ -79,20 +100,39 @@ export class RowCache implements RowMemory {
     return this.#held * this.#segmentBytes + this.#large.bytes
   }
 
+  /** True if new rows evict others. */
+  get isFull(): boolean {
+    return this.#held >= this.#maxSegments && !this.#keepsRows
+  }
+
   /**
    * Returns bytes shared with the cache. With `isLeaving` the row is about to be replaced, so it is not copied
    * forward.
    */
   get(rowKey: Uint8Array, isLeaving = false): Uint8Array | 'absent' | undefined {
-    const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
+    const hash = hashOf(rowKey, NAME_AT, rowKey.length, this.#seed)
     const index = this.#indexOf(hash)
     const found = this.#find(index, rowKey, hash)
     if (found < 0) return this.#large.get(rowKey)
     const place = index.placeAt(found)
     const segment = this.#segmentOf(place)
     const row = segment.rowAt(place % this.#segmentBytes)
-    if (!isLeaving && this.#generation - segment.generation >= this.#maxSegments / 2) this.set(rowKey, row)
+    if (!isLeaving && this.#isOld(segment)) this.set(rowKey, row)
     return row.length === 0 ? 'absent' : row
+  }
+
+  /** Finds a row without its row key, which costs an MD5. It leaves absent, large and old rows to `get`. */
+  entryOf(bucket: Uint8Array, key: Uint8Array): CacheEntry | undefined {
+    const ofBucket = hashOf(bucket, 0, bucket.length, Math.imul(this.#seed ^ bucket.length, FNV_PRIME))
+    const hash = hashOf(key, 0, key.length, ofBucket)
+    const index = this.#indexOf(hash)
+    for (let slot = index.next(hash, index.first(hash)); slot >= 0; slot = index.next(hash, slot + 1)) {
+      const place = index.placeAt(slot)
+      const segment = this.#segmentOf(place)
+      const entry = segment.entryAt(place % this.#segmentBytes, bucket, key)
+      if (entry !== undefined) return entry.end === entry.rowAt || this.#isOld(segment) ? undefined : entry
+    }
+    return undefined
   }
 
   setAbsent(rowKey: Uint8Array): void {
@@ -107,7 +147,7 @@ export class RowCache implements RowMemory {
       return
     }
     this.#large.delete(rowKey)
-    const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
+    const hash = hashOf(rowKey, NAME_AT, rowKey.length, this.#seed)
     const place = this.#placeOf(rowKey, row) ?? this.#copy(rowKey, row)
     // Look up after the copy, which may have moved or evicted the old row.
     const index = this.#indexOf(hash)
@@ -135,7 +175,7 @@ export class RowCache implements RowMemory {
   }
 
   delete(rowKey: Uint8Array): void {
-    const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
+    const hash = hashOf(rowKey, NAME_AT, rowKey.length, this.#seed)
     const index = this.#indexOf(hash)
     const found = this.#find(index, rowKey, hash)
     if (found >= 0) {
@@ -159,11 +199,20 @@ export class RowCache implements RowMemory {
     this.#free = []
     this.#filling = undefined
     this.#before = undefined
+    this.#settling = undefined
     this.#liveBytes = 0
   }
 
   get #held(): number {
     return this.#segments.length - this.#free.length
+  }
+
+  get #keepsRows(): boolean {
+    return this.#liveBytes <= KEPT_SHARE * this.#maxSegments * this.#segmentBytes
+  }
+
+  #isOld({ generation }: Segment): boolean {
+    return this.#generation - generation >= this.#maxSegments / 2
   }
 
   #indexOf(hash: number): RowIndex {
@@ -219,7 +268,17 @@ export class RowCache implements RowMemory {
   #leave(place: number): void {
     const segment = this.#segmentOf(place)
     this.#liveBytes -= segment.leave(place % this.#segmentBytes)
-    if (segment.liveBytes === 0 && segment !== this.#filling && segment !== this.#before) this.#drop(segment)
+    if (segment.liveBytes === 0 && this.#isFinished(segment)) this.#drop(segment)
+  }
+
+  #isFinished(segment: Segment): boolean {
+    return segment !== this.#filling && segment !== this.#before && segment !== this.#settling
+  }
+
+  #add(generation: number): Segment {
+    const segment = new Segment(this.#segmentBytes, this.#free.pop() ?? this.#segments.length, generation)
+    this.#segments[segment.slot] = segment
+    return segment
   }
 
   #drop(segment: Segment): void {
@@ -231,7 +290,10 @@ export class RowCache implements RowMemory {
   #segmentFor(bytes: number): Segment {
     const wanted = HEAD_BYTES + bytes + ENTRY_BYTES
     let filling = this.#filling
-    while (filling === undefined || !filling.fits(wanted)) filling = this.#beginSegment()
+    for (let left = MOST_CLOSED; filling === undefined || !filling.fits(wanted);) {
+      filling = this.#beginSegment()
+      while (left > 0 && this.#closeGaps()) left--
+    }
     return filling
   }
 
@@ -239,47 +301,47 @@ export class RowCache implements RowMemory {
     const before = this.#before
     this.#before = this.#filling
     if (before?.liveBytes === 0) this.#drop(before)
-    const keepsRows = this.#liveBytes <= KEPT_SHARE * this.#maxSegments * this.#segmentBytes
+    const keepsRows = this.#keepsRows
     const most = keepsRows ? FULL_SHARE * this.#segmentBytes : Number.POSITIVE_INFINITY
-    const oldest = this.#held < this.#maxSegments ? undefined : this.#oldest(most)
-    const slot = this.#free.pop() ?? this.#segments.length
-    const filling = new Segment(this.#segmentBytes, slot, ++this.#generation)
-    this.#segments[slot] = filling
+    const oldest = this.#held < this.#maxSegments ? undefined : this.#least('generation', most)
+    const filling = this.#add(++this.#generation)
     this.#filling = filling
-    if (oldest !== undefined) this.#empty(oldest, keepsRows ? filling : undefined)
-    this.#emptySparse(filling)
+    if (oldest !== undefined) this.#empty(oldest, keepsRows ? () => filling : undefined)
     return filling
   }
 
-  /** Returns the oldest segment with at most `mostBytes` live bytes. */
-  #oldest(mostBytes: number): Segment | undefined {
-    let oldest: Segment | undefined
+  /** Returns the oldest or the emptiest of the finished segments with at most `mostBytes` live bytes. */
+  #least(by: 'generation' | 'liveBytes', mostBytes: number): Segment | undefined {
+    let least: Segment | undefined
     for (const segment of this.#segments) {
-      if (segment === undefined || segment === this.#before || segment.liveBytes > mostBytes) continue
-      if (oldest === undefined || segment.generation < oldest.generation) oldest = segment
+      if (segment === undefined || !this.#isFinished(segment)) continue
+      if (segment.liveBytes <= mostBytes && (least === undefined || segment[by] < least[by])) least = segment
     }
-    return oldest
+    return least
   }
 
-  #emptySparse(filling: Segment): void {
-    for (let looks = 0; looks < SPARSE_CHECKS; looks++) {
-      this.#sparseCursor = (this.#sparseCursor + 1) % this.#segments.length
-      const segment = this.#segments[this.#sparseCursor]
-      if (segment === undefined || segment === filling || segment === this.#before) continue
-      if (segment.liveBytes > SPARSE_SHARE * this.#segmentBytes || !filling.fits(segment.liveBytes)) continue
-      this.#empty(segment, filling)
-      return
-    }
+  /** Compacts the emptiest segment. False if that is not needed. */
+  #closeGaps(): boolean {
+    const gapBytes = this.#held * this.#segmentBytes - this.#liveBytes
+    const isLoose = gapBytes > Math.max(GAPS_SHARE * this.#liveBytes, SPARE_SEGMENTS * this.#segmentBytes)
+    const emptiest = this.#least('liveBytes', (isLoose ? FULL_SHARE : SPARSE_SHARE) * this.#segmentBytes)
+    if (emptiest === undefined) return false
+    this.#empty(emptiest, (bytes) => {
+      if (!this.#settling?.fits(bytes)) this.#settling = this.#add(this.#generation)
+      return this.#settling
+    })
+    return true
   }
 
-  /** Moves the live rows to `into`, where they must fit, or evicts them. */
-  #empty(segment: Segment, into: Segment | undefined): void {
+  /** Moves each live row to the segment that `roomFor` gives for its size, or evicts them all. */
+  #empty(segment: Segment, roomFor: ((bytes: number) => Segment) | undefined): void {
     const first = segment.slot * this.#segmentBytes
     for (const at of segment.live()) {
-      const hash = hashOf(segment.bytes, at + HEAD_BYTES, segment.keyEndAt(at), this.#seed)
+      const hash = hashOf(segment.bytes, at + HEAD_BYTES + NAME_AT, segment.keyEndAt(at), this.#seed)
       const index = this.#indexOf(hash)
       const found = index.slotOf(hash, first + at)
       if (found < 0) continue
+      const into = roomFor?.(segment.sizeAt(at))
       if (into === undefined) index.remove(found)
       else {
         const place = into.slot * this.#segmentBytes + into.copyEntry(segment, at)
@@ -294,15 +356,17 @@ export class RowCache implements RowMemory {
 
 /** The approximate size of an entry in the index. */
 const ENTRY_BYTES = 40
-/** The two lengths in front of key and row. */
-const HEAD_BYTES = 6
+/** The two lengths and the note, in front of key and row. */
+const NOTE_AT = 6
+const HEAD_BYTES = NOTE_AT + NOTE_BYTES
+const FNV_PRIME = 0x01000193
 /** A bit in the upper byte of the key length: the index points to this entry. */
 const LIVE = 0x80
 
 /**
  * An append-only block of cache entries. Keys and rows are never overwritten.
  *
- *     [row length u32][key length and live bit u16][key][row] …
+ *     [row length u32][key length and live bit u16][note][key][row] …
  */
 class Segment {
   readonly bytes: Buffer
@@ -336,6 +400,7 @@ class Segment {
     bytes[at + 4] = rowKey.length & 0xff
     bytes[at + 5] = rowKey.length >> 8
     const from = at + HEAD_BYTES
+    for (let i = at + NOTE_AT; i < from; i++) bytes[i] = 0
     for (let i = 0; i < rowKey.length; i++) bytes[from + i] = rowKey[i]!
     this.#used = from + rowKey.length + rowBytes
     this.#rows++
@@ -365,10 +430,15 @@ class Segment {
     return at
   }
 
+  /** With its share of the index. */
+  sizeAt(at: number): number {
+    return ENTRY_BYTES + this.#entryBytesAt(at)
+  }
+
   /** Marks the entry as live and returns its size. */
   enter(at: number): number {
     this.bytes[at + 5]! |= LIVE
-    const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
+    const bytes = this.sizeAt(at)
     this.liveBytes += bytes
     return bytes
   }
@@ -376,7 +446,7 @@ class Segment {
   /** Marks the entry as dead and returns its size. */
   leave(at: number): number {
     this.bytes[at + 5]! &= ~LIVE
-    const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
+    const bytes = this.sizeAt(at)
     this.liveBytes -= bytes
     return bytes
   }
@@ -403,6 +473,17 @@ class Segment {
     const from = at + HEAD_BYTES
     for (let i = 0; i < length; i++) if (bytes[from + i] !== rowKey[i]) return false
     return true
+  }
+
+  /** Undefined if the entry has another bucket or key. */
+  entryAt(at: number, bucket: Uint8Array, key: Uint8Array): CacheEntry | undefined {
+    const { bytes, memory } = this
+    const rowAt = this.keyEndAt(at)
+    let from = at + HEAD_BYTES + NAME_AT
+    if (bytes[from++] !== bucket.length || rowAt - from !== bucket.length + key.length) return undefined
+    for (let i = 0; i < bucket.length; i++) if (bytes[from++] !== bucket[i]) return undefined
+    for (let i = 0; i < key.length; i++) if (bytes[from++] !== key[i]) return undefined
+    return { bytes, memory, noteAt: at + NOTE_AT, rowAt, end: rowAt + rowBytesAt(bytes, at) }
   }
 
   /** Returns the offset of the row's entry, if it was built here for this key. */
@@ -527,7 +608,7 @@ function noEntries(slots: number): Float64Array {
 /** 32-bit FNV-1a of a byte range. It is seeded so that clients cannot choose colliding keys. */
 export function hashOf(bytes: Uint8Array, from: number, to: number, seed: number): number {
   let hash = seed
-  for (let i = from; i < to; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
+  for (let i = from; i < to; i++) hash = Math.imul(hash ^ bytes[i]!, FNV_PRIME)
   return hash
 }
 

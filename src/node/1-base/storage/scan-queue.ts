@@ -147,7 +147,7 @@ export class ScanQueue {
     if (known === undefined) return this.#allKeys(asked, head, range, show)
     const first = cachedPage(head, known)
     const rest = { ...cache.unknownPart(range), maxRows: range.maxRows - known.keys.length }
-    if (known.done || rest.maxRows === 0) return this.#deps.turn.after(() => show(first), true)
+    if (known.done || rest.maxRows === 0) return this.#showCached(asked, first, show)
     this.#allKeys(asked, head, rest, (page) => {
       if (!cache.grewOnlyIn(range, rest)) this.#allKeys(asked, head, range, show)
       else show({ ...page, keys: first.keys.concat(page.keys) })
@@ -155,14 +155,14 @@ export class ScanQueue {
   }
 
   #allKeys(asked: IndexRange, head: string, range: TextRange, done: (page: IndexPage) => void): void {
-    const { ranges, turn, mayWrite } = this.#deps
+    const { ranges, mayWrite } = this.#deps
     const scan = () => this.#scanIndex(asked, range, done)
     // While the storage is fenced, the caches lack the batch that has failed.
     if (!mayWrite()) return scan()
     if (range.maxRows > limits.quickScanRows)
       return asked.isListing && asked.after === undefined ? this.#tryShort(asked, range, done) : scan()
     const known = ranges.find(range)
-    if (known !== undefined) return turn.after(() => done(cachedPage(head, known)), true)
+    if (known !== undefined) return this.#showCached(asked, cachedPage(head, known), done)
     const unknown = ranges.unknownPart(range)
     const remember = ranges.expect(unknown)
     this.#scanIndex(asked, unknown, (page) => {
@@ -180,10 +180,10 @@ export class ScanQueue {
    * finds would flood the cache, so only a try that ends is kept.
    */
   #tryShort(asked: IndexRange, whole: TextRange, done: (page: IndexPage) => void): void {
-    const { ranges, turn } = this.#deps
+    const { ranges } = this.#deps
     const [head, range] = [latin1(headOf(asked)), { ...whole, maxRows: limits.quickScanRows }]
     const known = ranges.find(range)
-    if (known?.done) return turn.after(() => done(cachedPage(head, known)), true)
+    if (known?.done) return this.#showCached(asked, cachedPage(head, known), done)
     if (known !== undefined) return this.#scanIndex(asked, whole, done)
     const remember = ranges.expect(range)
     this.#scanIndex(asked, range, (page) => {
@@ -192,6 +192,11 @@ export class ScanQueue {
       if (isAll) done(page)
       else this.#scanIndex(asked, whole, done)
     })
+  }
+
+  #showCached({ isAtOnce }: IndexRange, page: IndexPage, done: (page: IndexPage) => void): void {
+    if (isAtOnce) done(page)
+    else this.#deps.turn.after(() => done(page), true)
   }
 
   #scanIndex(asked: IndexRange, part: TextRange, done: (page: IndexPage) => void): void {

@@ -273,6 +273,8 @@ export interface IndexRange {
   readonly maxRows: number
   /** The page may lack keys whose rows have ended by this wall time (live-keys.ts). */
   readonly endedByMs?: number | undefined
+  /** If the keys are in memory, the completion runs within the call. */
+  readonly isAtOnce?: boolean
 }
 
 export interface IndexPage extends Page {

@@ -48,9 +48,9 @@ export class HintEffects {
     if (fault !== undefined) this.#deps.route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
       const { write, context, base } = effect
-      if (base !== undefined)
-        hints.submit(rowKey, { kind: 'keep', conversation: 0, ...LOCAL, object: base, targets })
-      hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
+      const basis = base && ({ kind: 'keep', conversation: 0, ...LOCAL, object: base, targets } as const)
+      if (basis !== undefined) hints.submit(rowKey, basis)
+      hints.submit(rowKey, { kind: 'write', conversation, write, context, targets, basis })
     } else hints.submit(rowKey, { kind: 'keep', conversation, ...LOCAL, object, targets })
   }
 

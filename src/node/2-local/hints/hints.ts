@@ -224,6 +224,8 @@ export class Hints {
 
   /** Hands everything applied in this turn to the guard. */
   flush(): void {
+    // See `Replica.flush`.
+    if (this.#draining) throw new Error('the hint queues were interrupted by a bug')
     const commits = this.#queues.flush()
     for (const commit of commits) addChange(this.#inFlight, commit, 1)
     for (const commit of commits) this.#write(commit, commit === commits[0])

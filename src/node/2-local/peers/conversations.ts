@@ -4,21 +4,23 @@
  */
 
 import { backoffMs } from '../../../common/backoff.js'
+import type { Failure } from '../../../common/errors.js'
 import { empty } from '../../../common/fifo.js'
 import { limits } from '../../../common/limits.js'
 import type { Effect, Input, IoEffect, KeyMachine, StateMachine } from '../../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../../protocol/membership/ring.js'
+import { callBack } from '../../1-base/bugs.js'
 import { HeldRows } from '../../1-base/held-rows.js'
 
 export type Perform = (effect: IoEffect) => void
 
-/** The outcome of a conversation whose state machine has thrown. */
-const BUG = { status: 'error', code: 'INTERNAL' } as const
+/** The outcome of a conversation whose state machine or effect has thrown. */
+const THROWN: Failure = { status: 'error', code: 'INTERNAL' }
 
 interface Entry {
   readonly machine: StateMachine
   readonly sinceMs: number
-  done(outcome: unknown): void
+  readonly done: (outcome: unknown) => void
   /** The callback has run. The conversation stays open for stragglers. */
   answered: boolean
   /** Size of the value that it holds for the stragglers. */
@@ -73,7 +75,8 @@ export class Conversations {
 
   /**
    * `firstId` is random, so that replies meant for an earlier run of this node match nothing. `bug` gets what a state
-   * machine throws; only that conversation ends, with INTERNAL. `begun` gets each new conversation about a key.
+   * machine, an effect or a callback throws; only that conversation ends, with INTERNAL (bugs.ts). `begun` gets each new
+   * conversation about a key.
    */
   constructor(
     firstId: number,
@@ -130,14 +133,14 @@ export class Conversations {
   begin<Outcome>(
     machine: StateMachine<Outcome>,
     nowMs: number,
-    done: (outcome: Outcome | typeof BUG) => void,
+    done: (outcome: Outcome | Failure) => void,
   ): void {
     if (hasKey(machine)) this.#begun(machine)
     else this.#ofServices++
     const entry: Entry = {
       machine,
       sinceMs: nowMs,
-      done,
+      done: done as Entry['done'],
       answered: false,
       answeredBytes: 0,
       isPatient: false,
@@ -163,6 +166,12 @@ export class Conversations {
     }
     this.#run()
     return true
+  }
+
+  /** Ends a conversation whose state machine cannot go on. */
+  fail(id: number, outcome: Failure): void {
+    this.#effects.push({ kind: 'done', conversation: id, outcome }, { kind: 'close', conversation: id })
+    this.#run()
   }
 
   stepAll(input: Input, nowMs: number, of: 'keys' | 'services' = 'keys'): void {
@@ -195,10 +204,14 @@ export class Conversations {
     for (const id of this.#entries.ids()) {
       const machine = this.#entries.get(id)?.machine
       if (machine === undefined) continue
-      if (nowMs >= machine.deadlineMs) this.#expire(machine, nowMs)
-      else if (nowMs - pausedMs >= (machine.lateMs ?? Number.POSITIVE_INFINITY)) {
-        if (hasKey(machine)) this.late++
-        this.step(id, LATE, nowMs)
+      try {
+        if (nowMs >= machine.deadlineMs) this.#expire(machine, nowMs)
+        else if (nowMs - pausedMs >= (machine.lateMs ?? Number.POSITIVE_INFINITY)) {
+          if (hasKey(machine)) this.late++
+          this.step(id, LATE, nowMs)
+        }
+      } catch (error) {
+        this.#failed(id, error)
       }
     }
   }
@@ -215,7 +228,11 @@ export class Conversations {
   /** Reports the members that conversations wait for too long. Call it before `expire`, which moves on to others. */
   findOverdue(nowMs: number, found: (member: string, conversation: number) => void): void {
     for (const machine of this.machines())
-      for (const member of machine.overdue?.(nowMs) ?? []) found(member, machine.id)
+      try {
+        for (const member of machine.overdue?.(nowMs) ?? []) found(member, machine.id)
+      } catch (error) {
+        this.#failed(machine.id, error)
+      }
   }
 
   machines(): KeyMachine[] {
@@ -246,7 +263,7 @@ export class Conversations {
 
   #failed(id: number, error: unknown): void {
     this.#bug(error)
-    this.#effects.push({ kind: 'done', conversation: id, outcome: BUG }, { kind: 'close', conversation: id })
+    this.fail(id, THROWN)
   }
 
   #run(): void {
@@ -261,9 +278,13 @@ export class Conversations {
   }
 
   #runEffect(effect: Effect): void {
-    if (effect.kind === 'done') this.#done(effect.conversation, effect.outcome)
-    else if (effect.kind === 'close') this.#close(effect.conversation)
-    else this.#perform(effect)
+    try {
+      if (effect.kind === 'done') this.#done(effect.conversation, effect.outcome)
+      else if (effect.kind === 'close') this.#close(effect.conversation)
+      else this.#perform(effect)
+    } catch (error) {
+      this.#failed(effect.conversation, error)
+    }
   }
 
   /** Runs the callback only once, even if the state machine throws after its answer. */
@@ -272,7 +293,7 @@ export class Conversations {
     if (entry === undefined || entry.answered) return
     if (!hasKey(entry.machine)) {
       this.#close(id)
-      return entry.done(outcome)
+      return callBack(entry.done, outcome, this.#bug)
     }
     entry.answered = true
     this.#answered++
@@ -280,7 +301,7 @@ export class Conversations {
     this.#answeredBytes += entry.answeredBytes
     entry.isPatient = entry.machine.isPatient === true
     if (entry.isPatient) this.#patient++
-    entry.done(outcome)
+    callBack(entry.done, outcome, this.#bug)
     this.#releaseRows(id)
     // Close early to bound memory. Later repair makes up for the read repairs and spare hints that are skipped.
     if (this.#answered > limits.requestsAnswered || this.#answeredBytes > limits.answeredBytes)

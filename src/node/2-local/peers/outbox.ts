@@ -493,6 +493,10 @@ function bytesIfInParts({ length }: Uint8Array): number {
   return length > LARGEST_BYTES ? length : 0
 }
 
+function isStored(status: ReplicaStatus): boolean {
+  return status === ReplicaStatus.ok || status === ReplicaStatus.buffered
+}
+
 /** Size of the values and key lists in a message. Runs for every message. */
 export function valueBytesOf(message: Message): number {
   switch (message.type) {
@@ -500,6 +504,8 @@ export function valueBytesOf(message: Message): number {
     case 'replicaRow':
     case 'hintedWrite':
       return message.object.length
+    case 'replicaWritten':
+      return isStored(message.status) ? message.state.length : 0
     case 'forwardReadDone':
     case 'forwardWriteDone':
       return message.outcome.status === 'ok' ? message.outcome.object.length : 0
@@ -538,6 +544,8 @@ function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Mes
   switch (message.type) {
     case 'replicaRow':
       return { ...message, status, object: NOTHING }
+    case 'replicaWritten':
+      return { ...message, status, state: NOTHING }
     case 'atomicVote':
       return { ...message, status, object: NOTHING }
     case 'forwardAtomicDone':

@@ -4,11 +4,13 @@
  */
 
 import type { Absence } from '../../../common/status/cluster-json.js'
+import type { Clock } from '../../../ports/clock.js'
 import type { Log } from '../../../ports/log.js'
 import type { Hello } from '../../../ports/network.js'
 import type { Random } from '../../../ports/random.js'
 import { FailureDetector } from '../../../protocol/liveness/failure-detector.js'
 import { MemberHealth, unless } from '../../../protocol/liveness/member-health.js'
+import { BACKLOG_MS, PAUSE_MS, type PauseMark, WAITED } from '../../../protocol/liveness/pause-mark.js'
 import type { Message } from '../../../wire/messages.js'
 import type { MessageHandlers, Service } from '../../1-base/service.js'
 
@@ -122,6 +124,9 @@ export class Peers {
   isUp(id: string): boolean {
     return this.#connected.get(id)?.detector.suspected === false
   }
+
+  /** Connected, but it answers nothing just now, not even a probe. It need not be suspected yet. */
+  readonly isSilent = (id: string): boolean => this.#connected.get(id)?.detector.isSilent === true
 
   /** 0 if the peer is down or suspected. */
   upForMs(id: string, nowMs: number): number {
@@ -240,17 +245,15 @@ export class Peers {
  */
 export const PING = { roundTrip: 1, probe: 2 } as const
 
-/** After a longer pause, a node distrusts the messages that arrived meanwhile. */
-const PAUSE_MS = 1000
-
-/** How long a node may still be reading its backlog after a pause. */
-const BACKLOG_MS = 500
+/** A slow process needs longer than `BACKLOG_MS` for its backlog. Between two ticks it has read from every socket. */
+const BACKLOG_TICKS = 3
 
 /** How often an idle peer is probed. Large clusters probe less often, so that the total rate stays the same. */
 const IDLE_PROBE_MS = 1000
 const IDLE_PROBE_MS_PER_PEER = 10
 
 interface PeerMonitorDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>
   readonly random: Random
   readonly log: Log
   readonly peers: Peers
@@ -269,9 +272,12 @@ export class PeerMonitor implements Service {
   readonly #deps: PeerMonitorDeps
   #lastTurnMs: number
   #backlogUntilMs = Number.NEGATIVE_INFINITY
+  #backlogTicks = 0
+  /** Shared by all requests between two pauses. */
+  #mark = this.#newMark()
 
-  constructor(nowMs: number, deps: PeerMonitorDeps) {
-    this.#lastTurnMs = nowMs
+  constructor(deps: PeerMonitorDeps) {
+    this.#lastTurnMs = deps.clock.monotonicMs()
     this.#deps = deps
   }
 
@@ -279,22 +285,44 @@ export class PeerMonitor implements Service {
   enter(nowMs: number): number {
     if (nowMs - this.#lastTurnMs > PAUSE_MS) {
       this.#backlogUntilMs = nowMs + BACKLOG_MS
+      this.#backlogTicks = BACKLOG_TICKS
+      this.#mark = this.#newMark()
       this.#paused(nowMs - this.#lastTurnMs)
     }
     this.#lastTurnMs = nowMs
     return nowMs
   }
 
-  /** True shortly after a pause: input may be old, and its sender may have moved on. */
-  mayReadBacklog(nowMs: number): boolean {
-    return nowMs < this.#backlogUntilMs
+  /** For a request that arrives in this turn. Shortly after a pause it may be old, and its sender may have moved on. */
+  get pauseMark(): PauseMark {
+    return this.#backlogTicks > 0 || this.#lastTurnMs < this.#backlogUntilMs ? WAITED : this.#mark
   }
 
-  tick(nowMs: number): void {
+  /** For a write that is known to be recent: it has passed the gates, or a round trip has preceded it. */
+  get freshMark(): PauseMark {
+    return this.#mark
+  }
+
+  /** It looks at the clock, since a pause may have struck within this turn. */
+  #newMark(): PauseMark {
+    const isOld = (): boolean => {
+      this.enter(this.#deps.clock.monotonicMs())
+      return mark !== this.#mark
+    }
+    const mark = {
+      get hasWaited() {
+        return isOld()
+      },
+    }
+    return mark
+  }
+
+  tick(nowMs: number, pausedMs: number): void {
+    if (this.#backlogTicks > 0) this.#backlogTicks--
     const { peers, counts, log } = this.#deps
     const idleMs = Math.max(IDLE_PROBE_MS, peers.ids.length * IDLE_PROBE_MS_PER_PEER)
     peers.watch((peer, detector) => {
-      if (detector.check(nowMs)) {
+      if (detector.check(nowMs, pausedMs)) {
         counts.suspicions++
         log.warn('peer-suspected', { peer, name: peers.helloOf(peer)?.name })
         this.#deps.suspected(peer)

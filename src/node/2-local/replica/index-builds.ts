@@ -11,8 +11,8 @@ import { groupOfKey } from '../../../common/groups.js'
 import { counted, f64, flag, record, text, u53 } from '../../../formats/layout.js'
 import { readVersioned, writeVersioned } from '../../../formats/records.js'
 import { rowObject } from '../../../kernel/index.js'
-import { definitionOf } from '../../../protocol/indexes/definitions.js'
-import { areFiledAlike, filedTerms, type Path } from '../../../protocol/indexes/extract.js'
+import { definitionOf, hasSeveralFields } from '../../../protocol/indexes/definitions.js'
+import { areFiledAlike, filedTerms, type Indexed, indexedBy } from '../../../protocol/indexes/extract.js'
 import { GROUP } from '../../../protocol/indexes/terms.js'
 import type { KeyCommit } from '../../../protocol/replica/key-queues.js'
 import { validStamp } from '../../1-base/records.js'
@@ -30,13 +30,13 @@ interface SavedBuild {
   keys: number
   /** An estimate of the entries' size. */
   bytes: number
-  /** It has damaged entries, or some that no row accounts for. It serves until a new build has replaced it. */
+  /** It has damaged entries, or some that no row accounts for, or sets no keys aside. It serves until a new build has replaced it. */
   isSuspect: boolean
 }
 
 export interface Build extends SavedBuild {
   readonly bucket: Uint8Array
-  readonly path: Path
+  readonly path: Indexed
   readonly grouped: boolean
   /** Commits file it until the record on the disk lacks it, since a start would trust it again. */
   isDropped: boolean
@@ -65,28 +65,36 @@ const RECORD = record({
 })
 const BUCKET_AT = 3
 const NO_TERMS: ReadonlySet<string> = new Set()
-const NO_PATHS: readonly Path[] = []
+const NO_PATHS: readonly Indexed[] = []
 
 export class IndexBuilds {
   /** True if the database may hold entries. */
   wasUsed = false
+  /** True if some bucket has an index of several fields. */
+  hasTuples = false
   /** Called before a commit that leaves unknown entries behind. The record must reach the disk first, or a crash would forget them. */
   onSuspect: () => void = () => {}
   #all: readonly Build[] = []
-  #byBucket = new Map<string, { builds: Build[]; paths: Path[] }>()
+  #byBucket = new Map<string, { builds: Build[]; paths: Indexed[] }>()
 
   /** The builds count only if the boot before this one has kept them: an earlier release writes rows without entries. */
   static resume(stored: RowRead, report: OpenReport): IndexBuilds {
     const resumed = new IndexBuilds()
     resumed.wasUsed = stored !== undefined
     const saved = typeof stored === 'object' ? readVersioned(stored, VERSION, RECORD.read) : undefined
-    if (saved?.boot === validStamp('indexBuilds', report))
-      resumed.#set(saved.builds.flatMap((build) => unstamped(build, saved.boot) ?? []).map(buildOf))
+    if (saved?.boot !== validStamp('indexBuilds', report)) return resumed
+    const setsAside = saved.builds.some(({ name }) => name === asideMark(saved.boot).name)
+    const builds = saved.builds.flatMap((build) => (build.id && unstamped(build, saved.boot)) || [])
+    resumed.#set(builds.map((build) => buildOf(setsAside ? build : { ...build, isSuspect: true })))
     return resumed
   }
 
   record(boot: number): Uint8Array {
-    return writeVersioned(VERSION, RECORD, { boot, builds: this.live.map((build) => stamped(build, boot)) })
+    const builds = this.live.map((build) => stamped(build, boot))
+    return writeVersioned(VERSION, RECORD, {
+      boot,
+      builds: builds.length > 0 ? [...builds, asideMark(boot)] : [],
+    })
   }
 
   /** The oldest first. */
@@ -104,10 +112,17 @@ export class IndexBuilds {
   }
 
   /** The indexed fields of a key. */
-  pathsOf(bucket: Uint8Array, key: Uint8Array): readonly Path[] {
+  pathsOf(bucket: Uint8Array, key: Uint8Array): readonly Indexed[] {
     const indexed = this.#all.length > 0 && this.#byBucket.get(latin1(bucket))
     if (!indexed) return NO_PATHS
     return groupOfKey(key) ? indexed.paths : indexed.paths.filter((_, at) => !indexed.builds[at]!.grouped)
+  }
+
+  /** True if the row's bucket has an index of several fields. */
+  hasTuplesOf(rowKey: Uint8Array): boolean {
+    if (!this.hasTuples) return false
+    const bucket = latin1(rowKey.subarray(BUCKET_AT, BUCKET_AT + rowKey[BUCKET_AT - 1]!))
+    return this.#byBucket.get(bucket)?.paths.some((path) => 'paths' in path) === true
   }
 
   /** Commits are filed in it from now on. */
@@ -160,6 +175,7 @@ export class IndexBuilds {
 
   #set(all: readonly Build[]): void {
     this.#all = all
+    this.hasTuples = all.some(({ path }) => 'paths' in path)
     this.#byBucket = new Map()
     for (const build of all) {
       const { builds = [], paths = [] } = this.#byBucket.get(latin1(build.bucket)) ?? {}
@@ -183,18 +199,31 @@ export function entriesFor(
   return entries
 }
 
-/** 0.5.0 files nothing in a grouped build, but copies it into its first record. So such a build names its boot itself. */
+/**
+ * A release without grouped indexes, or without those of several fields, files nothing right in such a build, but copies it
+ * into its first record. So the build names its boot itself.
+ */
+function needsStamp({ name }: SavedBuild): boolean {
+  const definition = definitionOf(name)
+  return definition.grouped === true || hasSeveralFields(definition)
+}
+
+/** Stands among the builds, and says that this boot has set keys aside in them. 0.11.0 does not, and drops it as a build without an index. */
+function asideMark(boot: number): SavedBuild {
+  return { id: '', name: `\0${boot}`, isBuilt: true, after: '', keys: 0, bytes: 0, isSuspect: false }
+}
+
 function stamped(build: Build, boot: number): SavedBuild {
-  return build.grouped ? { ...build, name: `${build.name}\0${boot}` } : build
+  return needsStamp(build) ? { ...build, name: `${build.name}\0${boot}` } : build
 }
 
 function unstamped(build: SavedBuild, boot: number): SavedBuild | undefined {
-  if (!definitionOf(build.name).grouped) return build
+  if (!needsStamp(build)) return build
   const stamp = `\0${boot}`
   return build.name.endsWith(stamp) ? { ...build, name: build.name.slice(0, -stamp.length) } : undefined
 }
 
 function buildOf(saved: SavedBuild): Build {
   const { bucket, field, grouped = false } = definitionOf(saved.name)
-  return { ...saved, bucket, grouped, path: field.split('.'), isDropped: false, untouched: undefined }
+  return { ...saved, bucket, grouped, path: indexedBy(field), isDropped: false, untouched: undefined }
 }

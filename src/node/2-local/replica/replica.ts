@@ -5,7 +5,15 @@
 
 import { empty } from '../../../common/fifo.js'
 import { limits } from '../../../common/limits.js'
-import { joinObjects, liveCount, ROW_FLAGS, rowFlags, rowObject } from '../../../kernel/index.js'
+import {
+  joinObjects,
+  liveCount,
+  makeRowKey,
+  makeRowKeys,
+  ROW_FLAGS,
+  rowFlags,
+  rowObject,
+} from '../../../kernel/index.js'
 import type { Trees } from '../../../protocol/anti-entropy/trees.js'
 import type { LocalFault } from '../../../protocol/effects.js'
 import type { ActorSource } from '../../../protocol/replica/actor-source.js'
@@ -17,6 +25,7 @@ import {
   KeyQueues,
 } from '../../../protocol/replica/key-queues.js'
 import { GcWatchList } from '../../../protocol/tombstone-gc/watch-list.js'
+import { contained } from '../../1-base/bugs.js'
 import { HeldRows } from '../../1-base/held-rows.js'
 import type { SliceKind } from '../../1-base/slices.js'
 import { releaseBytes, reserveBytes } from '../../1-base/storage/free-space.js'
@@ -34,6 +43,7 @@ import { Hints, type HintsDeps, type HintsListener } from '../hints/hints.js'
 import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { IndexBuilds } from './index-builds.js'
+import { NotedRow } from './noted-row.js'
 import { Tombstones, type UnseenRanges } from './tombstones.js'
 
 /** The result of a local read. `known` is false if there may be an unreadable row. */
@@ -117,6 +127,7 @@ export class Replica {
       (rowKey, object) => gcWatchList.isCollected(rowKey, object),
       deps.startedMs,
     )
+    this.#queues.hasTuples = (rowKey) => this.indexBuilds.hasTuplesOf(rowKey)
     this.#listener = listener
     this.#hasRows = hasRows
     this.#cached = (rowKey) => guard.readCached(rowKey, true)
@@ -181,6 +192,16 @@ export class Replica {
   readCached(rowKey: Uint8Array): LocalRow | undefined {
     const cached = this.#guard.readCached(rowKey)
     return cached === undefined ? undefined : this.#localRow(rowKey, cached)
+  }
+
+  /** Like `readCached`, and with the row's note if it has one. */
+  readListed(bucket: Uint8Array, key: Uint8Array, byGroup: boolean): ListedRow | undefined {
+    const entry = this.#guard.cachedEntry(bucket, key)
+    const noted = entry && new NotedRow(entry)
+    if (noted?.incomplete === false) return noted
+    const rowKey = makeRowKey(bucket, key, byGroup)
+    const row = this.readCached(rowKey)
+    return row && withRowKey(row, rowKey)
   }
 
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
@@ -249,6 +270,8 @@ export class Replica {
 
   /** Passes everything applied in this turn to the guard, in a few large writes to share their overhead. */
   flush(): void {
+    // A request's code has caught an exception of storage's, and no queue would ever go on.
+    if (this.#draining) throw new Error('the key queues were interrupted by a bug')
     this.#trees.flush()
     this.#flushRows()
     // Hints go last: a hint that refers to this node's row must not be durable before the row.
@@ -408,6 +431,8 @@ interface RowVisitor {
   /** Called in the order of the keys. Return false to stop. */
   each(row: LocalRow, index: number): boolean | undefined
   done(): void
+  /** Takes what `each` or `done` throws after a wait for the disk. Without it, that ends the process. */
+  readonly failed?: (error: unknown) => void
 }
 
 interface ReadEachDeps {
@@ -441,26 +466,42 @@ export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], vis
         guard.slices.run(visitor.kind, visitor.done)
       else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(bytesAtOnce / largest))))
     }
-    replica.readMany(rowKeys.slice(first, first + count), visit, isRowWanted, lane)
+    const take = visitor.failed ? contained(visit, visitor.failed) : visit
+    replica.readMany(rowKeys.slice(first, first + count), take, isRowWanted, lane)
   }
   // A page has its rows in one step, if they are known to be small.
   const known = lane === 'page' ? guard.bounds.rowsWithin(rowKeys.slice(0, MAX_ROWS), bytesAtOnce) : 0
   next(Math.max(FIRST_ROWS, known))
 }
 
+/** A row of a listing. */
+export type ListedRow = NotedRow | (LocalRow & { readonly rowKey: Uint8Array })
+
+interface BucketKeys {
+  readonly bucket: Uint8Array
+  readonly keys: readonly Uint8Array[]
+  readonly byGroup: boolean
+}
+
 /** Like `readEach`, for a client that waits. The first rows are visited at once, as far as they are in memory. */
 export function readEachNow(
-  deps: ReadEachDeps & { readonly replica: Pick<Replica, 'readCached'> },
-  rowKeys: readonly Uint8Array[],
-  visitor: RowVisitor,
+  deps: ReadEachDeps & { readonly replica: Pick<Replica, 'readListed'> },
+  { bucket, keys, byGroup }: BucketKeys,
+  visitor: Omit<RowVisitor, 'each'> & { each(row: ListedRow, index: number): boolean },
 ): void {
   let [read, bytes] = [0, 0]
-  while (read < Math.min(rowKeys.length, limits.sliceItems) && bytes < BYTES_AT_ONCE) {
-    const row = deps.replica.readCached(rowKeys[read]!)
+  while (read < Math.min(keys.length, limits.sliceItems) && bytes < BYTES_AT_ONCE) {
+    const row = deps.replica.readListed(bucket, keys[read]!, byGroup)
     if (row === undefined) break
-    if (visitor.each(row, read++) === false) return visitor.done()
+    if (!visitor.each(row, read++)) return visitor.done()
     bytes += row.object?.length ?? 0
   }
-  if (read === rowKeys.length) return visitor.done()
-  readEach(deps, rowKeys.slice(read), { ...visitor, each: (row, index) => visitor.each(row, read + index) })
+  if (read === keys.length) return visitor.done()
+  const rowKeys = makeRowKeys(bucket, keys.slice(read), byGroup)
+  const each = (row: LocalRow, index: number) => visitor.each(withRowKey(row, rowKeys[index]!), read + index)
+  readEach(deps, rowKeys, { ...visitor, each })
+}
+
+function withRowKey({ object, known, incomplete }: LocalRow, rowKey: Uint8Array): ListedRow {
+  return { object, known, incomplete, rowKey }
 }

@@ -48,19 +48,26 @@ interface SecondCopyDeps {
 
 interface Waiting {
   readonly id: number
+  /** Those that have not answered yet. */
   readonly asked: Set<string>
+  /** Those that are waited for even after another member has confirmed. */
+  readonly awaited: readonly string[]
+  readonly savedBy: string[]
   readonly deadlineMs: number
-  end(isConfirmed: boolean): void
+  end(): void
 }
 
 export class SecondCopy implements Service {
   readonly handlers: MessageHandlers = {
     saveAsk: (from, { id }) => this.#save(from, id),
     saveDone: (from, { id }) => {
-      for (const { end } of this.waits.take((one) => one.id === id && one.asked.has(from))) end(true)
+      const waiting = this.waits.all.find((one) => one.id === id)
+      if (!waiting?.asked.delete(from)) return
+      waiting.savedBy.push(from)
+      for (const { end } of this.waits.take((one) => one === waiting && this.#isOver(one))) end()
     },
   }
-  readonly waits = new Waits<Waiting>(({ end }) => end(false))
+  readonly waits = new Waits<Waiting>(({ end }) => end())
   readonly #deps: SecondCopyDeps
   #id = 0
 
@@ -68,27 +75,38 @@ export class SecondCopy implements Service {
     this.#deps = deps
   }
 
-  /** Wraps the `done` of a change of this record, which is called once the change is on this node's disk. */
+  /**
+   * Wraps the `done` of a change of this record, which is called once the change is on this node's disk. With
+   * `isForAll` it waits for every healthy process, so that the next change can build on this one through any of them.
+   */
   after<Outcome extends Recorded>(
     record: 'membership' | keyof SecondCopyDeps['registers'],
     { deadlineMs }: { readonly deadlineMs: number },
     done: (outcome: Outcome | Failure) => void,
+    { isForAll = false } = {},
   ): (outcome: Outcome | Failure) => void {
     return (outcome) => {
       if (outcome.status !== 'ok') return done(outcome)
       const { clock, membership, peers, registers, send } = this.#deps
       const others = this.#otherMembers()
-      if (others.length === 0) return done(outcome)
-      const end = (isConfirmed: boolean) =>
+      const isAlone = others.length === 0
+      if (isAlone && !isForAll) return done(outcome)
+      const savedBy: string[] = []
+      const end = () =>
         done(
-          isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
+          isAlone || savedBy.some((id) => this.#isElsewhere(id))
+            ? outcome
+            : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
         )
       const able = others.filter((id) => peers.isUp(id))
-      const asked = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
-      if (asked.length === 0 || this.waits.all.length >= limits.secondCopies) return end(false)
+      const best = [...new Set([...peers.health.best(able), ...able])].slice(0, ASKED)
+      const isHealthy = (id: string) => peers.isUp(id) && !peers.health.isSick(id)
+      const awaited = isForAll ? this.#otherProcesses().filter(isHealthy) : []
+      const asked = new Set([...best, ...awaited])
+      if (asked.size === 0 || this.waits.all.length >= limits.secondCopies) return end()
       const id = ++this.#id
       const untilMs = Math.min(deadlineMs - MARGIN_MS, clock.monotonicMs() + limits.secondCopyMs)
-      this.waits.add({ id, asked: new Set(asked), deadlineMs: untilMs, end })
+      this.waits.add({ id, asked: new Set(asked), awaited, savedBy, deadlineMs: untilMs, end })
       for (const peer of asked) {
         if (record === 'membership')
           send(peer, { type: 'gossipState', id: 0, final: true, state: membership.encoded })
@@ -100,16 +118,30 @@ export class SecondCopy implements Service {
 
   away({ kind, to }: PeerUnavailable): void {
     if (kind !== 'lost') return
-    for (const { end } of this.waits.take(({ asked }) => asked.delete(to) && asked.size === 0)) end(false)
+    for (const { end } of this.waits.take((one) => one.asked.delete(to) && this.#isOver(one))) end()
+  }
+
+  #isOver({ asked, awaited, savedBy }: Waiting): boolean {
+    if (asked.size === 0) return true
+    return savedBy.some((id) => this.#isElsewhere(id)) && !awaited.some((id) => asked.has(id))
   }
 
   /** The first process of each: a member's processes share a machine. */
   #otherMembers(): string[] {
+    const { state } = this.#deps.membership
+    return this.#otherProcesses().filter((id) => hostOf(state, id) === id && this.#isElsewhere(id))
+  }
+
+  #otherProcesses(): string[] {
     const { state, self } = this.#deps.membership
-    const isOther = (id: string) => hostOf(state, id) === id && id !== hostOf(state, self)
     return presentMembers(state).flatMap((facts) =>
-      isOther(facts.id) && !isAwaited(facts) ? [facts.id] : [],
+      facts.id !== self && !isAwaited(facts) ? [facts.id] : [],
     )
+  }
+
+  #isElsewhere(id: string): boolean {
+    const { state, self } = this.#deps.membership
+    return hostOf(state, id) !== hostOf(state, self)
   }
 
   /** Confirms once the records sent before `saveAsk` are on the disk. The barrier is synced, also with durability `os`. */

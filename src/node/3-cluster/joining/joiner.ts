@@ -23,6 +23,7 @@ import {
   type JoinRequest,
   type Message,
 } from '../../../wire/messages.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
 
 /** The retry delay is random, up to twice this, so that two joining nodes do not keep colliding. */
 const ASK_EVERY_MS = 100
@@ -59,7 +60,7 @@ interface JoinerDeps {
 export class Joiner {
   readonly #deps: JoinerDeps
   readonly #up: string[] = []
-  readonly #storageOf = new Map<string, number>()
+  readonly #helloOf = new Map<string, Hello>()
   readonly #bootstrap: Bootstrap
   readonly #seen = new SeenClusters()
   /** Listed addresses that have neither answered nor failed. */
@@ -120,7 +121,7 @@ export class Joiner {
     if (this.#up.includes(peer)) return
     this.#bootstrap.memberUp(peer)
     this.#up.push(peer)
-    this.#storageOf.set(peer, hello.storageMin)
+    this.#helloOf.set(peer, hello)
     this.#retryAtMs = 0
   }
 
@@ -172,7 +173,7 @@ export class Joiner {
     try {
       decodeBatch(bytes, (message) => {
         if (message.type === 'joinAnswer' && peer === this.#asked && message.id === this.#id)
-          this.#answered(message, this.#storageOf.get(peer) ?? 1)
+          this.#answered(message, this.#helloOf.get(peer)?.storageMin ?? 1)
         else if (message.type === 'progressKnown' && peer === this.#asked) this.#progress = message.record
         else if (message.type === 'birth') this.#run((out) => this.#bootstrap.hear(peer, message, out))
       })
@@ -269,7 +270,11 @@ export class Joiner {
   #ask(peer: string): void {
     this.#asked = peer
     this.#id = this.#deps.random.below(0x7fff_ffff) + 1
-    if (!this.#send(peer, { type: 'joinRequest', id: this.#id, ...this.#deps.request })) this.#retryAtMs = 0
+    const { request } = this.#deps
+    const isImplied =
+      request.place?.of === request.name && this.#helloOf.get(peer)!.wireMax < WIRE_NEEDED.ownPlace
+    const place = isImplied ? undefined : request.place
+    if (!this.#send(peer, { type: 'joinRequest', id: this.#id, ...request, place })) this.#retryAtMs = 0
   }
 
   #answered(answer: JoinAnswer, storageInUse: number): void {

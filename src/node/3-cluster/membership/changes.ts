@@ -107,6 +107,7 @@ export class MembershipChanges {
   }
 
   record(request: ChangeRequest | ClusterChangeRequest, done: Waiting['done']): void {
+    if (this.#isOutdated(request)) return done(OUTDATED)
     if (request.kind === 'split' || request.kind === 'copies') return this.#recordOfCluster(request, done)
     if (request.kind === 'replace') return this.#replace(request, done)
     if (request.cancel === true) return this.#cancel(request, done)
@@ -126,13 +127,21 @@ export class MembershipChanges {
         ...given(request),
       })
     }
-    if (request.kind === 'leave' && acts.size === membership.ring.table.hosts.length)
-      return done(refused(LAST))
+    const { hosts, copies } = membership.ring.table
+    const staying = request.kind === 'leave' ? hosts.length - acts.size : undefined
+    if (staying === 0) return done(refused(LAST))
+    if (staying === 1 && copies > 1 && !request.oneCopy) return done(oneCopyLeft(request.member))
     const members = [...acts.keys()]
     if (request.kind === 'remove' && request.force !== true)
       return this.#beginVote({ request, members, at: 0, done })
     const answer = request.kind === 'remove' ? this.#permitLoss(members, request, done) : done
     if (answer !== undefined) this.#write([...acts.values()], request, answer)
+  }
+
+  /** A change that this node has heard of counts, also before it is on the disk. */
+  #isOutdated({ basis }: ChangeRequest | ClusterChangeRequest): boolean {
+    const { birth, changes } = this.#deps.membership.latest
+    return basis !== undefined && basis !== tableOf(birth, changes).name
   }
 
   #cancel(request: ChangeRequest, done: Waiting['done']): void {
@@ -248,7 +257,7 @@ export class MembershipChanges {
     const turnout = turnoutOf(state, [self, ...vote.agreeing, ...vote.guarding])
     const { got, needed, members } = turnout
     if (got >= needed) return undefined
-    const text = noMajorityText(turnout, member, commandOf(request))
+    const text = noMajorityText(turnout, member, forcedCommandOf(request))
     const message = got === 1 ? `No member can be reached from this node. ${text}` : text
     return {
       status: 'error',
@@ -262,7 +271,7 @@ export class MembershipChanges {
 
   #atomicRefusal({ vote, request, members, at }: Voting, nowMs: number): Failure | undefined {
     const { membership, removals } = this.#deps
-    const message = majorityLossText(membership, members, request.member, commandOf(request))
+    const message = majorityLossText(membership, members, request.member, forcedCommandOf(request))
     if (message !== undefined)
       return { status: 'error', code: 'QUORUM_UNMET', message, reason: 'needs-force', begun: false }
     if (vote.guarding.size === 0 && removals.agree(membership, members[at]!, nowMs)) return undefined
@@ -408,6 +417,12 @@ const STILL_MOVING: Failure = {
   ...notReady('Partitions are still moving because of an earlier change; nothing was recorded.'),
   reason: 'still-moving',
 }
+const OUTDATED: Failure = {
+  ...refused(
+    'The cluster has changed since this plan was made; nothing was changed. Look at a new plan ("rotunda ring plan"), and give its basis.',
+  ),
+  reason: 'plan-outdated',
+}
 const ALONE =
   'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
 const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'
@@ -416,6 +431,11 @@ const LAST = 'The last member cannot leave or be removed.'
 function doesNotFit(shortage: string): Failure {
   const message = `The data does not fit: ${shortage}. Nothing was changed. Add a node or free disk space first, or begin anyway with --force`
   return { status: 'error', code: 'STORAGE_FULL', message, reason: 'needs-force', begun: false }
+}
+
+function oneCopyLeft(member: string): Failure {
+  const message = `One member would remain, so each write would be on one disk only. Nothing was changed. Add a node first, or accept that with: rotunda leave ${member} --one-copy`
+  return { status: 'error', code: 'QUORUM_UNMET', message, reason: 'one-copy', begun: false }
 }
 
 function hasGoneText(name: string): string {
@@ -432,6 +452,10 @@ function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: strin
 
 function commandOf({ kind, member, by }: ChangeRequest): string {
   return kind === 'replace' ? `replace ${member} ${by}` : `remove ${member}`
+}
+
+function forcedCommandOf(request: ChangeRequest): string {
+  return `${commandOf(request)} --force${request.loseData ? ' --lose-data' : ''}`
 }
 
 /** The command may be a repeat, after its first answer was lost. */

@@ -8,7 +8,7 @@ import type { StorageGuard } from '../../1-base/storage/index.js'
 export const LEFT: StartFailure = {
   kind: 'left',
   message:
-    'This node has left the cluster: all that it held is with other members. To join again, start it with an empty data directory; on Kubernetes, delete its volume claim and its pod.',
+    'This node has left the cluster: all that it held is with other members. To join again, run "rotunda join" with a new invitation. If it was set up by hand, start it with an empty data directory; on Kubernetes, delete its volume claim and its pod.',
 }
 
 const LEFT_WITH_ROWS: StartFailure = {

@@ -160,10 +160,15 @@ export class MembershipService implements Service {
   /** Nodes that this one does not talk to, and why. */
   get refusedNodes(): readonly RefusedNode[] {
     const { membership, network } = this.#deps
-    const ids = new Set(network.withOtherSecret?.())
+    const strangers = network.withStranger?.() ?? []
+    const ids = new Set([...(network.withOtherSecret?.() ?? []), ...strangers])
     const withOtherSecret = membership.state.facts
       .filter(({ id, name }) => ids.has(id) && !isCoreName(name))
       .map(({ id, name, peerAddress }) => {
+        if (strangers.includes(id)) {
+          const reason = `A node of another cluster, with another secret, answers at ${name}'s address ${peerAddress}`
+          return { id, name, peerAddress, build: '', why: 'stranger', reason } as const
+        }
         const reason = `${hostName(membership.own.name)} refuses ${name}: their secrets differ`
         return { id, name, peerAddress, build: '', why: 'other-secret', reason } as const
       })

@@ -11,9 +11,10 @@
  */
 
 import { limits } from '../../../common/limits.js'
-import { decodeObject, digestOf, earliestExpiryMs, liveCount, withoutExpired } from '../../../kernel/index.js'
+import { decodeObject, digestOf, earliestExpiryMs, liveCount } from '../../../kernel/index.js'
 import type { Governor } from '../../../protocol/background/governor.js'
 import { needsDeleteRecord } from '../../../protocol/documents/deletes/missed-deletes.js'
+import { withoutEnded } from '../../../protocol/documents/shared-expiry.js'
 import { removalOf } from '../../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../../protocol/membership/membership.js'
 import { type Cadence, untilNextTurnMs } from '../../../protocol/tombstone-gc/cadence.js'
@@ -38,6 +39,8 @@ export interface ExpiredRowsDeps {
     without: readonly string[],
     done: () => void,
   ): void
+  /** True if a transaction holds the key. That hold is then seen to, since its coordinator may be dead. */
+  awaitsHold(rowKey: Uint8Array, object: Uint8Array): boolean
   /** The pause after a round has failed. */
   readonly everyMs: number
   /** See `limits.expiryGraceMs`. */
@@ -253,8 +256,9 @@ export class ExpiredRows {
     const owners = ring.holdersOf(rowKey)
     if (!owners.includes(self)) {
       const cleanupWaits = owners.some((owner) => without?.includes(owner))
-      return cleanupWaits && liveCount(withoutExpired(object, pastMs, false)) === 0 ? 'unowned' : undefined
+      return cleanupWaits && liveCount(withoutEnded(object, pastMs, false)) === 0 ? 'unowned' : undefined
     }
+    if (this.#deps.awaitsHold(rowKey, object)) return undefined
     const { siblings } = decodeObject(object)
     if (needsDeleteRecord(siblings, pastMs, Boolean(without?.length))) return undefined
     let lastExpiryMs = firstExpiryMs

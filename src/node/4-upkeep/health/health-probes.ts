@@ -81,7 +81,7 @@ export class HealthProbes implements Service {
     const processes = new Map<string, string[]>()
     for (const { id } of presentMembers(membership.state)) {
       const host = hostOf(membership.state, id)
-      processes.set(host, [...(processes.get(host) ?? []), id])
+      processes.getOrInsert(host, []).push(id)
     }
     for (const ids of processes.values()) for (const id of ids) peers.health.of(id).sharesMachine(ids.length)
   }

@@ -1,6 +1,6 @@
 /**
  * Finds the members that serve anyone while others require tokens, for the log and the metrics. They were opened on
- * purpose, or run 0.10.0. Only a restart or the cluster's first token changes a member's access, so each is asked for
+ * purpose. Only a restart or the cluster's first token changes a member's access, so each is asked for
  * its report once per connection, and again after that token.
  */
 import { isCoreName } from '../../../common/core-names.js'

@@ -63,7 +63,6 @@ export function misnamedCertificate(name: string, host: string | undefined): Pla
   ]
 }
 
-/** It is no field of its own, since a member of 0.10.0 passes on only the fields that it knows. */
 export function cannotStart(name: string, fault: string | undefined): PlacementWarning[] {
   if (fault === undefined) return []
   return [

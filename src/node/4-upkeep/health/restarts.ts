@@ -34,6 +34,8 @@ export class Restarts implements Service {
   readonly #deps: RestartsDeps
   /** By process id, oldest first. */
   readonly #restarts = new Map<string, readonly Restart[]>()
+  /** By process id. */
+  readonly #firstStarts = new Map<string, number>()
   #facts: readonly MemberFacts[]
 
   constructor(deps: RestartsDeps) {
@@ -62,9 +64,15 @@ export class Restarts implements Service {
     const byId = new Map(known.map((facts) => [facts.id, facts]))
     for (const { id, boot, session, incarnation } of changed) {
       const before = byId.get(id)
-      if (before !== undefined && !isAwaited(before) && boot > before.boot && session !== before.session)
-        this.#add(id, incarnation !== before.incarnation)
+      if (before === undefined || boot <= before.boot) continue
+      if (isAwaited(before)) this.#firstStarts.set(id, this.#deps.clock.wallMs())
+      else if (session !== before.session) this.#add(id, incarnation !== before.incarnation)
     }
+  }
+
+  /** When this node heard that a process has taken the place that was reserved for it. */
+  firstStartMs(id: string): number | undefined {
+    return this.#firstStarts.get(id)
   }
 
   #add(id: string, crashed: boolean): readonly Restart[] {

@@ -7,6 +7,8 @@
  */
 
 import { DEFAULT_PLACE } from '../../../common/default-place.js'
+import { LABEL_PATTERN, LABEL_RULE } from '../../../common/limits.js'
+import { STRANDED_REMEDY } from '../../../common/status/wording.js'
 import { zoneCopies } from '../../../common/status/zone-copies.js'
 import { type Act, KernelError, type Move } from '../../../kernel/index.js'
 import type { Trees } from '../../../protocol/anti-entropy/trees.js'
@@ -25,6 +27,8 @@ import {
   withChange,
 } from '../../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../../protocol/membership/table.js'
+import { strandedTokens } from '../../../protocol/tokens/stranded-strings.js'
+import type { TokenRecord } from '../../../protocol/tokens/tokens.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../../1-base/api/administration.js'
 import type { Failure } from '../../1-base/api/requests.js'
 import type { Peers } from '../../2-local/peers/peers.js'
@@ -42,6 +46,14 @@ import { type Demand, shortageText } from './room.js'
 
 type Connected = Pick<Peers, 'isConnected'>
 
+/** It names no token, since any caller may ask for a plan. */
+function strandedWarning(tokens: readonly TokenRecord[]) {
+  if (tokens.length === 0) return undefined
+  const last = new Date(tokens.reduce((most, { madeMs }) => Math.max(most, madeMs), 0)).toISOString()
+  const problem = `connection strings that were made until ${last.slice(0, 16).replace('T', ' ')} UTC may name no member any more`
+  return { problem, remedy: STRANDED_REMEDY }
+}
+
 export function plan(
   request: PlanRequest,
   membership: Membership,
@@ -49,6 +61,7 @@ export function plan(
   peers: Connected,
   demandsOf: (after: ClusterState) => readonly Demand[],
   large?: LargeSizes,
+  tokens: readonly TokenRecord[] = [],
 ): Planned | Failure {
   const { state, ring, self } = membership
   const requests =
@@ -90,10 +103,12 @@ export function plan(
     shortage && { problem: `the data does not fit: ${shortage}`, remedy: MAKE_ROOM },
     shrinks && tooFewMembers({ hosts: after.members, copies: after.n }),
     request.kind === 'copies' && fewerCopies(ring.table.lists[0]!.length, after.copies),
+    strandedWarning(strandedTokens(state, changed, tokens)),
     ...(zones.warnings ?? []),
   ].flatMap((warning) => warning || [])
   return {
     status: 'ok',
+    basis: ring.table.name,
     partitions: { before: ring.partitions, after: after.partitions },
     copies: { before: ring.table.copies, after: after.n },
     moving: ring.moving.size,
@@ -247,7 +262,9 @@ function actOf(request: PlanRequest, membership: Membership, peers: Connected): 
   if (request.kind === 'split' || request.kind === 'copies') return clusterActOf(request, membership)
   const { state, ring } = membership
   const newcomer = newcomerOf(request)
-  if (newcomer !== undefined && presentMembers(state).some(({ name }) => name === newcomer))
+  if (newcomer !== undefined && !new RegExp(LABEL_PATTERN).test(newcomer))
+    return refused(`No node can be named ${JSON.stringify(newcomer)}. Choose a name of ${LABEL_RULE}`)
+  if (newcomer !== undefined && presentMembers(state).some(({ name, id }) => [name, id].includes(newcomer)))
     return refused(`A member named ${newcomer} is there already`)
   if (request.kind === 'join') {
     const { member, weight = DEFAULT_PLACE.weight, zone = DEFAULT_PLACE.zone } = request

@@ -51,7 +51,7 @@ const LEFT_OUT_FOR = 12
 
 export interface TombstoneGcDeps
   extends Omit<GcResponderDeps, 'batchKeys' | 'gatherMs' | 'flush' | 'now' | 'pastMs' | 'history'>,
-    Pick<ExpiredRowsDeps, 'dropUnowned'> {
+    Pick<ExpiredRowsDeps, 'dropUnowned' | 'awaitsHold'> {
   readonly clock: ClusterClock
   readonly random: Random
   readonly log: Log
@@ -357,6 +357,7 @@ export class TombstoneGc implements Service {
     if (!replica.tombstones.has(tombstone)) return []
     if (object !== undefined && isAtomicRowKey(tombstone.rowKey) && !mayForget(membership.state, object)) {
       if (liveCount(object) > 0) replica.tombstones.forget(tombstone.rowKey)
+      else if (this.#deps.awaitsHold(tombstone.rowKey, object)) tombstone.sinceMs = replica.tombstones.nowMs
       else this.#neededFloor = Math.max(this.#neededFloor, promiseIn(object))
       return []
     }

@@ -2,11 +2,14 @@
  * Gathers the changes of each document at their coordinator. A document has one write under way. Changes that arrive
  * meanwhile wait, and share the next one: one quorum read, one dot, one commit and one message to each owner.
  */
+
 import { limits } from '../../../common/limits.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { CoordinatedWrite } from '../../../protocol/coordinator/write-plan.js'
 import type { ChangeOrder } from '../../../protocol/documents/order.js'
 import type { Failure, Written } from '../../1-base/api/requests.js'
+import { BUG, type Bugs, callBack } from '../../1-base/bugs.js'
+import { Seniority } from './seniority.js'
 
 export interface QueuedChange {
   /** The write for this change. Its `value` is the encoded change, for forwarding. */
@@ -16,19 +19,28 @@ export interface QueuedChange {
   done: ((outcome: Written | Failure) => void) | undefined
 }
 
-/** An ordered delete or put has a turn of its own, so that no change comes between its read and its write. */
-interface QueuedAlone extends Omit<QueuedChange, 'order'> {
+/** No change comes between the read and the write of an ordered delete or put. Only exact puts share their turn. */
+export interface QueuedWrite extends Omit<QueuedChange, 'order'> {
   readonly order?: undefined
-  begin(ended: (outcome: Written | Failure) => void): void
+  begin(turn: Turn<QueuedWrite>, ended: Ended<QueuedWrite>): void
 }
 
-type Queued = QueuedChange | QueuedAlone
+type Queued = QueuedChange | QueuedWrite
 
-/** Called when a write ends, with a function that gives the outcome of each of its changes. */
-export type Ended = (outcomeOf: (change: QueuedChange) => Written | Failure) => void
+/** The changes that share a write. */
+export interface Turn<One = QueuedChange> {
+  readonly changes: readonly One[]
+  /** Those to judge, once the row is at hand. Exact updates that have come meanwhile join them. */
+  wanted(): One[]
+}
+
+type OutcomeOf<One> = ((change: One) => Written | Failure) | Written | Failure
+
+/** Called when a write ends, with its outcome, or a function that gives that of each change. */
+export type Ended<One = QueuedChange> = (outcome: OutcomeOf<One>) => void
 
 interface DocumentQueue {
-  writing: readonly Queued[]
+  writing: Queued[]
   waiting: Queued[]
 }
 
@@ -42,16 +54,19 @@ const WAITED_TOO_LONG: Failure = {
 
 export abstract class ChangeQueue {
   readonly #clock: Clock
+  readonly #bugs: Bugs
   readonly #queues = new Map<string, DocumentQueue>()
+  readonly #seniority = new Seniority()
   #waiting = 0
   #waitingBytes = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, bugs: Bugs) {
     this.#clock = clock
+    this.#bugs = bugs
   }
 
   /** Starts one write for the changes. It must call `ended` once. */
-  protected abstract begin(changes: readonly QueuedChange[], ended: Ended): void
+  protected abstract begin(turn: Turn, ended: Ended): void
 
   get waiting(): number {
     return this.#waiting
@@ -64,7 +79,7 @@ export abstract class ChangeQueue {
     const isFull =
       queue.waiting.length >= limits.keyQueueOperations ||
       (queue.writing.length > 0 && this.#waitingBytes + value.length > limits.largeWriteBytesWaiting)
-    if (isFull) return answer(change, OVERLOADED)
+    if (isFull) return this.#answer(change, OVERLOADED)
     this.#queues.set(name, queue)
     queue.waiting.push(change)
     this.#count(change, 1)
@@ -73,9 +88,10 @@ export abstract class ChangeQueue {
 
   /** Answers the changes whose deadline has passed. A shared write goes on until the last deadline. Call it often. */
   tick(): void {
+    this.#seniority.tick(this.#clock.monotonicMs())
     for (const queue of [...this.#queues.values()]) {
       const late = queue.writing.filter(({ write }) => write.deadlineMs <= this.#clock.monotonicMs())
-      if (late.length < queue.writing.length) for (const change of late) answer(change, TIMED_OUT)
+      if (late.length < queue.writing.length) for (const change of late) this.#answer(change, TIMED_OUT)
       this.#dropLate(queue)
     }
   }
@@ -86,7 +102,7 @@ export abstract class ChangeQueue {
     if (late.length === 0) return
     queue.waiting = queue.waiting.filter(({ write }) => write.deadlineMs > nowMs)
     for (const change of late) this.#count(change, -1)
-    for (const change of late) answer(change, WAITED_TOO_LONG)
+    for (const change of late) this.#answer(change, WAITED_TOO_LONG)
   }
 
   #next(name: string, queue: DocumentQueue): void {
@@ -97,14 +113,53 @@ export abstract class ChangeQueue {
       return
     }
     for (const change of changes) this.#count(change, -1)
-    const ended: Ended = (outcomeOf) => {
-      for (const change of changes) answer(change, outcomeOf(change as QueuedChange))
+    const ended = (outcome: OutcomeOf<never>): void => {
+      for (const change of changes) this.#answer(change, outcome, name)
       this.#dropLate(queue)
       this.#next(name, queue)
     }
     const first = changes[0]!
-    if (first.order === undefined) first.begin((outcome) => ended(() => outcome))
-    else this.begin(changes as QueuedChange[], ended)
+    const deadlineMs = changes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), 0)
+    const wanted = () => {
+      if (first.write.isExact && queue.writing === changes) this.#gather(name, queue)
+      return changes.filter(({ done }) => done !== undefined)
+    }
+    const turn = { changes, wanted }
+    this.#bugs.guard(deadlineMs, ended, (guarded) =>
+      first.order === undefined
+        ? first.begin(turn as Turn<QueuedWrite>, guarded)
+        : this.begin(turn as Turn, guarded),
+    )
+  }
+
+  /** Only one update of a round can win. Those that have read the same value compete in it, and not by who came first. */
+  #gather(name: string, { writing, waiting }: DocumentQueue): void {
+    const count = waiting.length === 0 ? 0 : shareable([...writing, ...waiting]) - writing.length
+    for (const change of waiting.splice(0, count)) {
+      this.#count(change, -1)
+      writing.push(change)
+    }
+    this.#seniority.sort(name, writing)
+  }
+
+  /** Never throws, so that the other changes get their answers. */
+  #answer(change: Queued, outcome: OutcomeOf<never>, name?: string): void {
+    const { done } = change
+    if (done === undefined) return
+    change.done = undefined
+    const { report } = this.#bugs
+    try {
+      const own = typeof outcome === 'function' ? outcome(change as never) : outcome
+      if (name !== undefined && change.write.isExact) {
+        if (own.status === 'ok') this.#seniority.won(name, change.write)
+        else if (own.code === 'STALE_READ')
+          this.#seniority.lost(name, change.write, this.#clock.monotonicMs())
+      }
+      callBack(done, own, report)
+    } catch (error) {
+      report(error)
+      callBack(done, BUG, report)
+    }
   }
 
   #count({ write }: Queued, sign: 1 | -1): void {
@@ -122,8 +177,12 @@ function shareable(waiting: readonly Queued[]): number {
   let bytes = 0
   const end = waiting.findIndex(({ write, order }, at) => {
     const { write: first, order: firstOrder } = waiting[0]!
-    if (order === undefined || firstOrder === undefined) return at > 0
     if (write.isExact !== first.isExact) return true
+    if (order === undefined || firstOrder === undefined)
+      return (
+        at > 0 &&
+        !(order === firstOrder && write.isExact && write.w === first.w && at < limits.changesInWrite)
+      )
     if (!order.change.replaceAll !== !firstOrder.change.replaceAll) return true
     const hasName = (other: Queued) => Buffer.compare(other.write.operation, write.operation) === 0
     if (order.content !== undefined && waiting.findIndex(hasName) < at) return true
@@ -134,10 +193,4 @@ function shareable(waiting: readonly Queued[]): number {
     )
   })
   return end < 0 ? waiting.length : end
-}
-
-function answer(change: Queued, outcome: Written | Failure): void {
-  const { done } = change
-  change.done = undefined
-  done?.(outcome)
 }

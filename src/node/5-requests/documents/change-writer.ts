@@ -4,7 +4,7 @@ import { decodeObject, readContext, splitRowKey } from '../../../kernel/index.js
 import type { Clock } from '../../../ports/clock.js'
 import { markedIf, quorum, quorumOf, withinZone } from '../../../protocol/coordinator/quorum.js'
 import { nothingWritten } from '../../../protocol/coordinator/read-then-write.js'
-import type { CoordinatedWrite, Written } from '../../../protocol/coordinator/write-plan.js'
+import type { Written } from '../../../protocol/coordinator/write-plan.js'
 import { ChangeMachine } from '../../../protocol/documents/change-machine.js'
 import { hashOf } from '../../../protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../../protocol/documents/document-write.js'
@@ -14,15 +14,18 @@ import { showsConflict } from '../../../protocol/documents/versions.js'
 import { type Failure, holdersOf, type Placement } from '../../../protocol/effects.js'
 import { excessOfChange } from '../../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../../protocol/membership/membership.js'
+import type { Bugs } from '../../1-base/bugs.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
 import type { PrunableFingerprints } from '../../2-local/replica/prunable-fingerprints.js'
 import type { Replica } from '../../2-local/replica/replica.js'
-import { type Coordination, type ExactUpdates, failureOfUpdate } from '../exact-updates.js'
-import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
+import type { Coordination, ExactUpdates } from '../exact-updates.js'
+import { hasMerge } from '../merge-writer.js'
+import { ChangeQueue, type Ended, type QueuedChange, type Turn } from './change-queue.js'
 
 const NOTHING = new Uint8Array(0)
 
 export interface ChangeWriterDeps {
+  readonly bugs: Bugs
   readonly clock: Clock
   readonly membership: Membership
   readonly conversations: Conversations
@@ -39,7 +42,7 @@ export class ChangeWriter extends ChangeQueue {
   readonly #exact: ExactUpdates
 
   constructor(deps: ChangeWriterDeps, coordination: Coordination, exact: ExactUpdates) {
-    super(deps.clock)
+    super(deps.clock, deps.bugs)
     this.#deps = deps
     this.#coordination = coordination
     this.#exact = exact
@@ -49,16 +52,13 @@ export class ChangeWriter extends ChangeQueue {
    * It reads a majority if it can: with `local` or a W of one, that of a zone. With a lower W it goes on without one, so
    * that a node that is cut off can write. If a zone lacks a document that must exist, it asks a majority of all owners.
    */
-  protected override begin(
-    changes: readonly QueuedChange[],
-    ended: Ended,
-    reads: 'near' | 'all zones' | 'fewer' = 'near',
-  ): void {
+  protected override begin(turn: Turn, ended: Ended, reads: 'near' | 'all zones' | 'fewer' = 'near'): void {
+    const { changes } = turn
+    if (changes[0]!.write.isExact) return this.#beginExact(turn, ended)
     const { conversations, membership, clock } = this.#deps
-    const { replicaSelector, durableBy, disks, onAnswer } = this.#coordination
+    const { replicaSelector, durableBy, disks, onAnswer, merges } = this.#coordination
     const deadlineMs = Math.max(...changes.map(({ write }) => write.deadlineMs))
     const write = { ...changes[0]!.write, deadlineMs, returnObject: true }
-    if (write.isExact) return this.#beginExact(write, changes, ended)
     const placement = membership.ring.placementOf(write.rowKey)
     const needed = quorumOf(write.w, placement.owners.length)
     const near = write.zone ?? (needed === 1 ? zoneAmongSeveral(membership.self, placement) : undefined)
@@ -76,14 +76,14 @@ export class ChangeWriter extends ChangeQueue {
             lateAfterMs: replicaSelector.lateAfterMs,
           } as const)
         : { r: needed }
-    const document = this.#documentWrite(write.rowKey, placement, changes)
+    const document = this.#documentWrite(write.rowKey, placement, turn)
     const canRelay = write.zone === undefined ? undefined : this.#coordination.canRelay
     const plan = { id, self: membership.self, placement, needed, durableBy: durableBy(), disks, canRelay }
     const machine = new ChangeMachine(write, plan, firstRead, document)
     const answer = onAnswer((outcome) => {
       if (outcome.status === 'ok') return ended(writtenFor(outcome, document))
       const isUnsure = changes.every(({ order }) => document.refusals.get(order) === MAYBE_ELSEWHERE)
-      if (isUnsure && reads === 'near' && zone !== undefined) return this.begin(changes, ended, 'all zones')
+      if (isUnsure && reads === 'near' && zone !== undefined) return this.begin(turn, ended, 'all zones')
       if (document.staysUnknown) {
         const nothing = nothingWritten(plan.self)
         return ended(
@@ -94,31 +94,39 @@ export class ChangeWriter extends ChangeQueue {
       if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)
       const mayReadLess = write.zone === undefined && (needed < majority || zone !== undefined)
       if (reads === 'near' && mayReadLess && outcome.code === 'QUORUM_UNMET')
-        return this.begin(changes, ended, 'fewer')
+        return this.begin(turn, ended, 'fewer')
       ended(() => ({ ...outcome, message: NOT_READ, begun: false }))
     })
-    conversations.begin(machine, nowMs, answer)
+    conversations.begin(machine, nowMs, (outcome) => {
+      if (!hasMerge(outcome)) return answer(outcome)
+      const writes = changes.map(({ write }) => write)
+      merges.beforeAnswer(writes, outcome.merge, () => answer(outcome))
+    })
   }
 
-  #beginExact(write: CoordinatedWrite, changes: readonly QueuedChange[], ended: Ended): void {
-    const { rowKey } = write
+  #beginExact(turn: Turn, ended: Ended): void {
+    const { changes } = turn
+    const { rowKey } = changes[0]!.write
+    const { membership } = this.#deps
     this.#exact.run<DocumentWrite>(
-      { ...write, isRepeat: changes.some((change) => change.write.isRepeat) },
-      (ballot, before) => {
+      changes.map(({ write }) => write),
+      ({ counter: ballot }, applied) => {
+        const before = applied.at(-1)
         const earlier = before && { dot: before.dot, orders: before.update.written }
-        const placement = this.#deps.membership.ring.placementOf(rowKey)
-        const document = this.#documentWrite(rowKey, placement, changes, { ballot, earlier })
+        const document = this.#documentWrite(rowKey, membership.ring.placementOf(rowKey), turn, {
+          ballot,
+          earlier,
+        })
         document.isInformed = true
         return document
       },
-      ({ outcome, judged, applied }) => {
-        const shared = outcome.status === 'ok' ? writtenFor(outcome, judged!) : undefined
-        const unwritten = judged?.staysUnknown ? nothingWritten(this.#deps.membership.self) : outcome
-        ended((change) => {
-          const own = shared?.(change) ?? judged?.refusals.get(change.order) ?? unwritten
-          const wasApplied = applied.some(({ update }) => update.written.includes(change.order))
-          return own.status === 'ok' ? own : failureOfUpdate(own, wasApplied)
-        })
+      ({ outcome, judged, failureOf }) => {
+        const unwritten = judged?.staysUnknown ? nothingWritten(membership.self) : undefined
+        const writtenOf = outcome.status === 'ok' ? writtenFor(outcome, judged!) : () => unwritten!
+        ended(
+          (change) =>
+            failureOf(change.order, change.order.ageMs !== undefined, unwritten) ?? writtenOf(change),
+        )
       },
     )
   }
@@ -126,7 +134,7 @@ export class ChangeWriter extends ChangeQueue {
   #documentWrite(
     rowKey: Uint8Array,
     placement: Placement,
-    changes: readonly QueuedChange[],
+    turn: Turn,
     { ballot, earlier }: Pick<DocumentRules, 'ballot' | 'earlier'> = {},
   ): DocumentWrite {
     const { membership, clock, node, documentOperations } = this.#deps
@@ -136,7 +144,7 @@ export class ChangeWriter extends ChangeQueue {
       this.#deps.replica.indexBuilds.pathsOf(name, key),
     ]
     const nowMs = clock.wallMs()
-    const wanted = () => changes.filter(({ done }) => done !== undefined).map(({ order }) => order)
+    const wanted = () => turn.wanted().map(({ order }) => order)
     return new DocumentWrite(wanted, {
       node: authorOf(membership.self, placement),
       nowMs,
@@ -177,12 +185,11 @@ function writtenFor(
   return ({ order, write }) => {
     const refusal = refusals.get(order)
     if (refusal !== undefined || write.returnObject) return refusal ?? written
-    // The client of a `set` or an `update` takes its value for the document. Its context must not cover more than that.
-    const hasValue = (order.change.replaceAll ?? order.change.update) !== undefined
+    // The answer does not show the document, so its context must not cover fields that its client has not seen.
     return {
       documentBytes: object.length,
       ...written,
-      context: hasValue && order !== fullyKnownTo ? NOTHING : context,
+      context: order === fullyKnownTo ? context : NOTHING,
       object: undefined,
     }
   }

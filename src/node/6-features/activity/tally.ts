@@ -26,7 +26,7 @@ export class ActivityTally {
       for (const row of subjects) this.#subjects.add(row)
       for (const row of keys) this.keys.add(row)
       for (const request of slow) this.addSlow(request)
-      for (const part of total ? [total] : callers) this.#addToTotal(part)
+      this.#addToTotal(total)
       this.#load += load
     }
   }
@@ -53,7 +53,7 @@ export class ActivityTally {
     if (this.#slow.length > limits.activityRanks) this.#slow.pop()
   }
 
-  summary(): Required<ActivitySummary> {
+  summary(): ActivitySummary {
     return {
       callers: this.#callers.heaviest(),
       subjects: this.#subjects.heaviest(),

@@ -369,9 +369,8 @@ export class AntiEntropy implements Service {
     const nowMs = this.#deps.clock.monotonicMs()
     if (requester === undefined) return this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
     requester.ended(chunk, outcome, nowMs)
-    const obstacles = this.#obstacles.get(requester) ?? new Map<string, Obstacle>()
+    const obstacles = this.#obstacles.getOrInsert(requester, new Map())
     const obstacle = this.#obstacleIn(outcome, chunk.peer, requester)
-    this.#obstacles.set(requester, obstacles)
     if (obstacle === undefined) obstacles.delete(chunk.peer)
     else obstacles.set(chunk.peer, obstacle)
   }
@@ -421,8 +420,7 @@ export class AntiEntropy implements Service {
   }
 
   #startsWith(peer: string): number[] {
-    if (!this.#startedMs.has(peer)) this.#startedMs.set(peer, [])
-    return this.#startedMs.get(peer)!
+    return this.#startedMs.getOrInsert(peer, [])
   }
 
   #mayAsk(peer: string): boolean {
@@ -535,16 +533,12 @@ class SyncTimes {
   }
 
   found(peer: string, chunk: number): void {
-    const known = this.#atMs.get(peer) ?? []
-    known[chunk] = this.#clock.monotonicMs()
-    this.#atMs.set(peer, known)
+    this.#atMs.getOrInsert(peer, [])[chunk] = this.#clock.monotonicMs()
   }
 
   /** An exchange that this node led has repaired every difference that existed at `begunMs`. */
   completed(peer: string, chunk: number, begunMs: number): void {
-    const known = this.#begunMs.get(peer) ?? []
-    known[chunk] = begunMs
-    this.#begunMs.set(peer, known)
+    this.#begunMs.getOrInsert(peer, [])[chunk] = begunMs
     this.found(peer, chunk)
   }
 

@@ -6,16 +6,18 @@
 
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import type { AtomicOperation } from '../../../common/values/atomic-operation.js'
+import type { AtomicOperation, Hold } from '../../../common/values/atomic-operation.js'
 import { WireError } from '../../../formats/bytes.js'
 import type { Random } from '../../../ports/random.js'
 import type { Scheduler } from '../../../ports/scheduler.js'
 import { idOf } from '../../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../../protocol/atomic/floor.js'
 import { FENCED, ForwardedRequest, type NextStep } from '../../../protocol/atomic/forwarded-request.js'
+import { endsTransaction, isOfTransaction } from '../../../protocol/atomic/holds.js'
 import { atomicBucket, isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import {
   AtomicRound,
+  hasWaited,
   type Outlook,
   type RoundContext,
   type RoundOutcome,
@@ -26,9 +28,12 @@ import { OPERATION_REUSED } from '../../../protocol/coordinator/chosen-names.js'
 import { ForwardMachine, remoteFailure } from '../../../protocol/coordinator/forward.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { rowKeyIn } from '../../../protocol/groups/layout.js'
+import { type PauseMark, WAS_PAUSED } from '../../../protocol/liveness/pause-mark.js'
 import type { ForwardAtomic, ForwardAtomicDone, ForwardTicket } from '../../../wire/atomic.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
 import { OVERLOADED } from '../../1-base/api/refusals.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../../1-base/api/requests.js'
+import { BUG, type Bugs, callBack, contained } from '../../1-base/bugs.js'
 import type { MessageHandlers, Service } from '../../1-base/service.js'
 import { Waits } from '../../1-base/waits.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
@@ -38,21 +43,26 @@ import type { ClusterClock } from '../../3-cluster/time/cluster-clock.js'
 import type { ForwardHandler } from '../../5-requests/forward-handler.js'
 import type { Spared, SpareOwners } from '../../5-requests/spare-owners.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
+import { HeldKeys, type HoldEnder } from './held-keys.js'
 import { OverdueForwards } from './overdue-forwards.js'
 import { Tickets } from './tickets.js'
+import { UpdateLines } from './update-lines.js'
 import { Voter, type VoterDeps } from './voter.js'
 
 export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly clock: ClusterClock
-  readonly scheduler: Pick<Scheduler, 'afterTurn'>
+  readonly scheduler: Scheduler
   readonly random: Random
   readonly peers: Peers
+  readonly peerMonitor: { readonly freshMark: PauseMark }
   readonly conversations: Conversations
   readonly forwards: Pick<ForwardHandler, 'takeForward'>
   readonly spareOwners: SpareOwners
   readonly outbox: Pick<Outbox, 'hold'>
   readonly startupMembers: { readonly isTooSmall: boolean }
   readonly startingCores: { has(id: string): boolean }
+  readonly holdEnder: HoldEnder
   /** See `NodeOptions.atomicAllLead`. */
   readonly allLead: boolean
 }
@@ -67,8 +77,13 @@ interface Waiting extends RoundRequest {
   isSharing: boolean
   /** False while another owner is to lead the key. */
   mayPropose: boolean
+  outOfTurn: boolean
   /** Undefined once it is answered. */
   done: Done | undefined
+}
+
+interface Origin extends Pick<AtomicRequest, 'waitedMs'> {
+  readonly forwarded?: Pick<ForwardAtomic, 'ticket'>
 }
 
 interface RoundQueue {
@@ -86,6 +101,10 @@ const FORGOTTEN: Failure = {
 const GET: AtomicOperation = { kind: 'get' }
 const NONE: readonly never[] = []
 
+function waitsForHolds({ operation }: Waiting): boolean {
+  return operation.kind !== 'hold' || operation.waits
+}
+
 export class AtomicKeys implements Service {
   readonly handlers: MessageHandlers = {
     atomicAsk: (from, message) => this.#voter.ask(from, message),
@@ -102,8 +121,10 @@ export class AtomicKeys implements Service {
   /** Unanswered increments by key, also those that this node has forwarded. */
   readonly #increments = new Map<string, number>()
   readonly #streaks = new Streaks()
+  readonly #lines: UpdateLines<Waiting>
   readonly #overdue = new OverdueForwards()
   readonly #tickets: Tickets
+  readonly #heldKeys: HeldKeys<Waiting>
   #unanswered = 0
   #sharing = 0
   #lastClockBallot = 0
@@ -112,7 +133,14 @@ export class AtomicKeys implements Service {
     this.#deps = deps
     this.#voter = new Voter(deps)
     const { membership, clock, random } = deps
+    this.#lines = new UpdateLines(deps, (request) => this.#route(request))
     this.#tickets = new Tickets(clock, random)
+    this.#heldKeys = new HeldKeys(deps.holdEnder, (requests, failure) => {
+      for (const request of requests) {
+        if (failure?.code === 'QUORUM_UNMET') this.#fail(request, failure)
+        else this.#enqueue(request)
+      }
+    })
     this.#context = {
       self: membership.self,
       outlook: (rowKey) => this.#outlook(rowKey),
@@ -127,7 +155,7 @@ export class AtomicKeys implements Service {
   }
 
   get isBusy(): boolean {
-    return this.#unanswered > 0
+    return this.#unanswered + this.#heldKeys.size > 0
   }
 
   /**
@@ -138,13 +166,19 @@ export class AtomicKeys implements Service {
     return this.#sharing
   }
 
-  request({ bucket, key, operation, deadlineMs }: AtomicRequest, done: Done): void {
-    this.#take(rowKeyIn(this.#deps.membership, atomicBucket(bucket), key), operation, deadlineMs, done)
+  request({ bucket, key, operation, deadlineMs, waitedMs }: AtomicRequest, done: Done): void {
+    const rowKey = rowKeyIn(this.#deps.membership, atomicBucket(bucket), key)
+    this.#take(rowKey, operation, deadlineMs, done, { waitedMs })
   }
 
   /** A get, for watches. */
   read(rowKey: Uint8Array, deadlineMs: number, done: Done): void {
     this.#take(rowKey, GET, deadlineMs, done)
+  }
+
+  /** For GC, which has to wait for the end of a hold. */
+  endHold(rowKey: Uint8Array, hold: Hold): void {
+    this.#heldKeys.add(latin1(rowKey), rowKey, hold, this.#deps.clock.monotonicMs())
   }
 
   /** For restores. Records the first use and raises the floor. Call it until it returns true or a failure. */
@@ -153,6 +187,10 @@ export class AtomicKeys implements Service {
     if (electorates.floor < IN_USE) return advanceFirstUse(this.#deps) ?? false
     raiseFloor(wanted)
     return electorates.floor >= wanted
+  }
+
+  onBug(error: unknown): void {
+    this.#deps.bugs.report(error)
   }
 
   adopted(): void {
@@ -174,13 +212,17 @@ export class AtomicKeys implements Service {
     this.#overdue.tick(nowMs, this.#deps.guard.batchMs)
     this.#timeOut(({ deadlineMs }) => nowMs >= deadlineMs)
     this.#releaseHeld()
+    this.#heldKeys.tick(nowMs)
+    this.#lines.tick(nowMs)
   }
 
   abort(): void {
+    for (const read of this.#lines.clear()) this.#fail(read, TIMEOUT)
     this.#timeOut(() => true)
   }
 
   #timeOut(isDue: (request: Waiting) => boolean): void {
+    for (const request of this.#heldKeys.takeDue(isDue)) this.#fail(request, TIMEOUT)
     for (const queue of [...this.#queues.values()]) {
       for (const request of [...queue.running, ...queue.waiting].filter(isDue)) this.#fail(request, TIMEOUT)
       queue.waiting = queue.waiting.filter(({ done }) => done !== undefined)
@@ -192,9 +234,10 @@ export class AtomicKeys implements Service {
     operation: AtomicOperation,
     deadlineMs: number,
     done: Done,
-    forwarded?: Pick<ForwardAtomic, 'ticket'>,
+    { forwarded, waitedMs }: Origin = {},
   ): void {
-    if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
+    if (this.#unanswered >= limits.requestsInFlight && !endsTransaction(operation))
+      return done({ ...OVERLOADED, begun: false })
     const request = this.#open(rowKey, operation, forwarded?.ticket, deadlineMs, done)
     request.mayPropose = forwarded !== undefined
     if (operation.kind === 'increment') {
@@ -204,7 +247,7 @@ export class AtomicKeys implements Service {
       request.isSharing = others > 0 && forwarded === undefined
       if (request.isSharing) this.#sharing++
     }
-    this.#route(request)
+    this.#lines.add(request, waitedMs)
   }
 
   #open(
@@ -224,7 +267,9 @@ export class AtomicKeys implements Service {
       ticket,
       proposals: NONE,
       deadlineMs,
+      pauseMark: operation.kind === 'get' ? undefined : this.#deps.peerMonitor.freshMark,
       mayPropose: false,
+      outOfTurn: false,
       done,
     }
   }
@@ -232,46 +277,77 @@ export class AtomicKeys implements Service {
   #route(request: Waiting): void {
     const { allLead, electorates, membership } = this.#deps
     const { rowKey, operation } = request
-    request.mayPropose ||= allLead || this.#ownersAhead(request).length === 0
     const mayBeRead = () =>
-      operation.kind !== 'increment' && electorates.of(rowKey).holders.includes(membership.self)
-    if (request.mayPropose || mayBeRead()) this.#enqueue(request)
-    else this.#forward(request)
+      operation.kind !== 'increment' &&
+      !isOfTransaction(operation) &&
+      electorates.of(rowKey).holders.includes(membership.self)
+    try {
+      // A record has one writer as a rule, so a leader would only add a hop to each step.
+      request.mayPropose ||= allLead || 'isRecord' in operation || this.#ownersAhead(request).length === 0
+      if (request.mayPropose || mayBeRead()) this.#enqueue(request)
+      else this.#forward(request)
+    } catch (error) {
+      this.#threw([request], error)
+    }
   }
 
-  /** The owners before this node in the preference list that are reachable, and neither stopping nor sick. A sick node comes last. */
+  #threw(requests: readonly Waiting[], error: unknown): void {
+    this.onBug(error)
+    for (const request of requests) this.#answer(request, BUG)
+  }
+
+  /** The owners before this node in the preference list that are reachable, and not stopping, silent or sick. A sick node comes last. */
   #ownersAhead({ rowKey }: Waiting): readonly string[] {
     const { membership, peers } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
     const place = peers.health.isSick(membership.self) ? -1 : owners.indexOf(membership.self)
     if (place === 0) return NONE
     const isAble = (owner: string) =>
-      peers.isUp(owner) && !peers.isStopping(owner) && peers.health.mayLead(owner)
+      peers.isUp(owner) && !peers.isStopping(owner) && !peers.isSilent(owner) && peers.health.mayLead(owner)
     return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
   }
 
   /** If no owner ahead can serve the request, this node runs it. */
   #forward(request: Waiting, takesTicket = request.operation.kind !== 'get'): void {
-    const { conversations, peers, clock, membership } = this.#deps
-    const { rowKey, operation, deadlineMs } = request
+    const { conversations, peers, clock, membership, versions } = this.#deps
+    const { rowKey, operation, deadlineMs, pauseMark } = request
     const nowMs = clock.monotonicMs()
-    const targets = this.#ownersAhead(request).map((id) => {
-      return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
-    })
+    // The links know of a downgrade before the version in use falls.
+    const needed = isOfTransaction(operation)
+      ? WIRE_NEEDED.transactions
+      : 'retry' in operation
+        ? WIRE_NEEDED.updateNames
+        : 0
+    const canRead = (id: string) => needed === 0 || versions.wireWith(id) >= needed
+    const targets = this.#ownersAhead(request)
+      .filter(canRead)
+      .map((id) => {
+        return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
+      })
     const issued = takesTicket ? this.#tickets.issue() : undefined
     const ticket = issued ?? request.ticket
     const body = { type: 'forwardAtomic', rowKey, operation, ...(ticket && { ticket }) } as const
-    const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
+    const machine = new ForwardMachine(
+      conversations.nextId(),
+      body,
+      targets,
+      membership.ring.n,
+      deadlineMs,
+      pauseMark,
+    )
     const [hasTicket, isLock] = [issued !== undefined, operation.kind === 'lock']
     const forwarded = new ForwardedRequest<AtomicDone>({ hasTicket, isLock, deadlineMs })
     const take = (step: NextStep<AtomicDone>): void => {
       if (step.kind === 'wait') return
       if (step.kind !== 'inquire') return this.#afterForward(request, issued, step)
       this.counts.inquiries++
-      const told: Done = (outcome) => take(forwarded.inquiryEnded(outcome, clock.monotonicMs()))
+      const told: Done = (outcome) =>
+        outcome === BUG
+          ? this.#answer(request, BUG)
+          : take(forwarded.inquiryEnded(outcome, clock.monotonicMs()))
       this.#route(this.#open(rowKey, GET, issued, deadlineMs, told))
     }
-    const watched = this.#overdue.watch(nowMs, deadlineMs, () => {
+    const onOverdue = (): void => {
       const lateMs = clock.monotonicMs()
       if (lateMs >= deadlineMs) return
       const { awaited, mayBeApplied } = machine
@@ -279,9 +355,13 @@ export class AtomicKeys implements Service {
       const kind = forwarded.overdue(mayBeApplied)
       if (kind !== 'give-up') take({ kind })
       else for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)
-    })
+    }
+    const watched = this.#overdue.watch(nowMs, deadlineMs, onOverdue, () =>
+      machine.awaited.some(peers.isSilent),
+    )
     conversations.begin(machine, nowMs, (outcome) => {
       watched.onOverdue = undefined
+      if (outcome === BUG) return this.#answer(request, BUG)
       take(forwarded.forwardEnded(outcome, clock.monotonicMs()))
     })
   }
@@ -313,7 +393,7 @@ export class AtomicKeys implements Service {
       forward.ended()
       answer(outcome.status === 'ok' ? outcome : remoteFailure(outcome, outcome.begun !== false))
     }
-    this.#take(rowKey, operation, forward.deadlineMs, done, message)
+    this.#take(rowKey, operation, forward.deadlineMs, done, { forwarded: message })
   }
 
   get #holdsWrites(): boolean {
@@ -339,25 +419,38 @@ export class AtomicKeys implements Service {
     const queue = this.#queues.get(name)
     if (queue === undefined) {
       const first = { running: NONE, waiting: [request] }
-      if (operation.kind !== 'lock' || operation.step === 'renew') return this.#run(name, first)
-      // A release often comes together with the next acquisition, and one round does both.
+      // A release often comes together with the next acquisition, and a write with the next update's read. One round does both.
+      const isFollowed = operation.kind === 'lock' ? operation.step !== 'renew' : this.#lines.hasWaiting(name)
+      if (!isFollowed) return this.#run(name, first)
       this.#queues.set(name, first)
       return this.#deps.scheduler.afterTurn(() => this.#run(name, first))
     }
     // Increments have a bound of their own, and must not keep out the write that resets their counter.
-    const others = queue.waiting.length - (this.#increments.get(name) ?? 0)
-    if (others < limits.keyQueueOperations) queue.waiting.push(request)
+    const others = queue.waiting.length + this.#heldKeys.waitingFor(name) - (this.#increments.get(name) ?? 0)
+    if (others < limits.keyQueueOperations || endsTransaction(operation)) queue.waiting.push(request)
     else this.#fail(request, OVERLOADED)
   }
 
   /** A round takes only requests that came before it began. A later one might have to see a newer state. */
   #run(name: string, queue: RoundQueue): void {
-    const { conversations, clock } = this.#deps
+    if (this.#heldKeys.size > 0 && queue.waiting.some(({ operation }) => operation.kind === 'release'))
+      queue.waiting = [...this.#heldKeys.take(name), ...queue.waiting]
     const requests = queue.waiting.filter(({ done }) => done !== undefined)
     if (requests.length === 0) return void this.#queues.delete(name)
     this.#queues.set(name, queue)
     queue.running = requests
     queue.waiting = []
+    const failed = (error: unknown): void => {
+      this.endStreak(requests[0]!.rowKey)
+      this.#threw(requests, error)
+      this.#run(name, queue)
+    }
+    contained(() => this.#beginRound(name, queue, failed), failed)()
+  }
+
+  #beginRound(name: string, queue: RoundQueue, failed: (error: unknown) => void): void {
+    const { conversations, clock } = this.#deps
+    const requests = queue.running
     const mayPropose = requests.some((request) => request.mayPropose)
     const mayWrite =
       mayPropose && requests.some(({ operation, ticket }) => operation.kind !== 'get' || ticket)
@@ -370,17 +463,20 @@ export class AtomicKeys implements Service {
     const task = { id, rowKey, requests, mayPropose, signature, streak, spare: spared?.owners }
     const round = new AtomicRound(task, this.#context)
     this.counts.rounds++
-    conversations.begin(round, clock.monotonicMs(), (outcome) => {
+    const ended = (outcome: RoundOutcome): void => {
       spared?.answered()
       if (outcome.status === 'decided') this.#sendToLeftOut(round)
       this.counts.collisions += round.collisions
       this.counts.preparesSkipped += round.preparesSkipped
       // A kept state serves one accept. Two that went on from it would share a ballot.
-      if (round.streak === undefined && streak !== undefined) this.#streaks.end(name)
+      const hasThrown = outcome.status === 'error' && outcome.code === 'INTERNAL'
+      const isLast = 'isRecord' in requests[0]!.operation && endsTransaction(requests[0]!.operation)
+      if (hasThrown || isLast || (round.streak === undefined && streak !== undefined)) this.#streaks.end(name)
       else if (round.streak !== undefined && round.streak !== streak) this.#streaks.keep(name, round.streak)
       this.#ended(queue, outcome)
       this.#run(name, queue)
-    })
+    }
+    conversations.begin(round, clock.monotonicMs(), contained(ended, failed))
   }
 
   /** Only for increments. Other writes are often followed by a read, which would find the spare owner behind. */
@@ -417,23 +513,37 @@ export class AtomicKeys implements Service {
       for (const request of running) if (request.done !== undefined) this.#forward(request)
     } else {
       const later = new Set<Waiting>()
+      const blocked = new Map<Waiting, Hold>()
       outcome.verdicts.forEach((verdict, index) => {
         const request = outcome.requests[index] as Waiting
         if (verdict === 'later') later.add(request)
         else if (verdict === 'unknown') this.#fail(request, FORGOTTEN)
         else if (verdict === 'reused') this.#answer(request, { ...OPERATION_REUSED, begun: false })
         else if (verdict === 'fenced') this.#answer(request, FENCED)
-        else this.#answer(request, { status: 'ok', ...verdict })
+        else if (verdict.result === 'blocked' && waitsForHolds(request)) blocked.set(request, verdict.hold)
+        else
+          this.#answer(request, { status: 'ok', ...verdict, ...(request.outOfTurn && { outOfTurn: true }) })
       })
-      for (const request of running) if (!later.has(request)) this.#fail(request, TIMEOUT)
+      for (const request of running)
+        if (!later.has(request) && !blocked.has(request)) this.#fail(request, TIMEOUT)
       // A state without their proposals was chosen, so those can never take effect.
       for (const request of later) request.proposals = NONE
       queue.waiting = [...later, ...queue.waiting]
+      for (const [request, hold] of blocked) this.#awaitRelease(request, hold)
     }
+  }
+
+  /** Only the leader of a key sees its releases. */
+  #awaitRelease(request: Waiting, hold: Hold): void {
+    if (request.done === undefined) return
+    request.proposals = NONE
+    if (!request.mayPropose) return this.#forward(request)
+    this.#heldKeys.add(request.name, request.rowKey, hold, this.#deps.clock.monotonicMs(), request)
   }
 
   #fail(request: Waiting, failure: Failure): void {
     if (request.done === undefined) return
+    if (hasWaited(request)) return this.#answer(request, WAS_PAUSED)
     this.#answer(request, request.proposals.length > 0 ? failure : { ...failure, begun: false })
   }
 
@@ -442,13 +552,14 @@ export class AtomicKeys implements Service {
     if (done === undefined) return
     request.done = undefined
     this.#unanswered--
+    this.#lines.answered(request, outcome.status === 'ok' && request.mayPropose ? outcome : undefined)
     if (request.isSharing) this.#sharing--
     if (request.operation.kind === 'increment') {
       const left = this.#increments.get(request.name)! - 1
       if (left === 0) this.#increments.delete(request.name)
       else this.#increments.set(request.name, left)
     }
-    done(outcome)
+    callBack(done, outcome, this.#deps.bugs.report)
   }
 
   /** Reads take turns among the near owners. */

@@ -5,6 +5,7 @@
  * It learns a lock's state from the results of those steps, and from one watch of the key that all waiters share.
  * What it has learnt only suggests the next step, which a round decides. So an outdated state only costs a step.
  */
+
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
 import type { AtomicOperation, AtomicValue } from '../../../common/values/atomic-operation.js'
@@ -32,8 +33,10 @@ import type {
   Locks,
   Watch,
 } from '../../1-base/api/requests.js'
+import { BUG, type Bugs, callBack, contained } from '../../1-base/bugs.js'
 
 export interface LockWaitersDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly random: Pick<Random, 'bytes'>
@@ -236,6 +239,7 @@ export class LockWaiters implements Locks {
     waiter.isStepping = true
     line.stepping++
     const stepped = (): void => {
+      if (!waiter.isStepping) return
       waiter.isStepping = false
       line.stepping--
       if (waiter.done !== undefined) this.#reviewSoon(line)
@@ -258,8 +262,16 @@ export class LockWaiters implements Locks {
     line.isReviewDue = true
     this.#deps.scheduler.afterTurn(() => {
       line.isReviewDue = false
-      this.#review(line)
+      this.#guarded(line, () => this.#review(line))
     }, true)
+  }
+
+  /** A bug ends the waits for this lock. */
+  #guarded(line: Line, work: () => void): void {
+    contained(work, (error) => {
+      this.#deps.bugs.report(error)
+      for (const waiter of line.waiters.values()) this.#giveUp(line, waiter, BUG)
+    })()
   }
 
   /** Takes the steps that the newest state calls for. Their number is bounded, so a holder's steps always find room. */
@@ -288,7 +300,9 @@ export class LockWaiters implements Locks {
       const range = { bucket: atomicBucket(line.bucket), prefix: line.key, exact: true }
       // The key may have gone since the last step. Without this cursor, the watch would not show that.
       const cursor = keyCursor(undefined)
-      const watch = database.watch({ ...range, initial: true, cursor }, () => this.#drain(line))
+      const watch = database.watch({ ...range, initial: true, cursor }, () =>
+        this.#guarded(line, () => this.#drain(line)),
+      )
       if (watch.status === 'ok') line.watch = watch
       this.#drain(line)
       if (line.waiters.size === 0) return
@@ -357,7 +371,7 @@ export class LockWaiters implements Locks {
       line.watch = undefined
       this.#lines.delete(line.name)
     }
-    done(outcome)
+    callBack(done, outcome, this.#deps.bugs.report)
   }
 }
 

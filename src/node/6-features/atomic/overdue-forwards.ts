@@ -1,6 +1,8 @@
 /**
  * Notices owners that answer pings, but leave forwarded requests unanswered, as behind a congested link. A forward is
  * overdue while there is still time to serve it elsewhere. Its owner then leads no key for this node for a while.
+ *
+ * A forward to a silent owner (failure-detector.ts) is overdue at once: neither a disk nor a busy key can be the cause.
  */
 
 /** A forward is overdue after half of its time, within these bounds. Sooner, rounds would collide for a slow disk. */
@@ -19,6 +21,7 @@ interface Watched {
   patienceMs: number
   /** Up to this time, the wait has been taken from the patience. */
   countedMs: number
+  isOwnerSilent(): boolean
   /** The forwarder clears it when the answer comes. */
   onOverdue: (() => void) | undefined
 }
@@ -27,9 +30,9 @@ export class OverdueForwards {
   /** Each tick drops those that were answered. */
   #watched: Watched[] = []
 
-  watch(nowMs: number, deadlineMs: number, onOverdue: () => void): Watched {
+  watch(nowMs: number, deadlineMs: number, onOverdue: () => void, isOwnerSilent: () => boolean): Watched {
     const patienceMs = Math.min(MOST_PATIENCE_MS, Math.max(LEAST_PATIENCE_MS, (deadlineMs - nowMs) / 2))
-    const watched = { sinceMs: nowMs, patienceMs, countedMs: nowMs, onOverdue }
+    const watched = { sinceMs: nowMs, patienceMs, countedMs: nowMs, isOwnerSilent, onOverdue }
     this.#watched.push(watched)
     return watched
   }
@@ -41,9 +44,10 @@ export class OverdueForwards {
       watched.patienceMs -= Math.min(PUNCTUAL_MS, nowMs - watched.countedMs)
       watched.countedMs = nowMs
     }
-    const isOverdue = ({ patienceMs, sinceMs }: Watched) =>
-      patienceMs <= 0 && nowMs - sinceMs >= DISK_WRITES * diskWriteMs
+    const isOverdue = ({ patienceMs, sinceMs, isOwnerSilent }: Watched) =>
+      isOwnerSilent() || (patienceMs <= 0 && nowMs - sinceMs >= DISK_WRITES * diskWriteMs)
+    const overdue = open.filter(isOverdue)
     this.#watched = open.filter((watched) => !isOverdue(watched))
-    for (const watched of open) if (isOverdue(watched)) watched.onOverdue?.()
+    for (const watched of overdue) watched.onOverdue?.()
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import { WireError } from '../../../formats/bytes.js'
-import { liveCount } from '../../../kernel/index.js'
+import { liveCount, splitRowKey } from '../../../kernel/index.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { ballotsIn, decodeRegister, encodePromise, showAlike } from '../../../protocol/atomic/register.js'
 import { endOfBlock } from '../../../protocol/atomic/streak.js'
@@ -12,16 +12,22 @@ import type { Membership } from '../../../protocol/membership/membership.js'
 import { sameDigest } from '../../../protocol/membership/ring.js'
 import type { PendingVote } from '../../../protocol/replica/key-operation.js'
 import type { Ticket } from '../../../protocol/replica/read-gate.js'
+import { usesTransactions } from '../../../protocol/transactions/first-use.js'
+import { isRecordRowKey } from '../../../protocol/transactions/record.js'
 import type { AtomicAsk } from '../../../wire/atomic.js'
 import { type Message, ReplicaStatus } from '../../../wire/messages.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
+import type { Bugs } from '../../1-base/bugs.js'
 import type { InFlightTracker } from '../../1-base/in-flight-tracker.js'
 import type { Durability, StorageGuard } from '../../1-base/storage/index.js'
+import type { VersionNegotiation } from '../../2-local/peers/version-negotiation.js'
 import type { LocalRow, Replica } from '../../2-local/replica/replica.js'
 import type { Admission } from '../../5-requests/admission.js'
 import { statusOf } from '../../5-requests/replica-handler.js'
 import type { Electorates } from './electorates.js'
 
 export interface VoterDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly membership: Membership
   readonly electorates: Electorates
   readonly guard: StorageGuard
@@ -32,6 +38,9 @@ export interface VoterDeps {
   readonly durability: Durability
   /** True while a member joins a cluster that has promised to stay empty meanwhile. */
   holdsWrites(): boolean
+  readonly versions: Pick<VersionNegotiation, 'wireWith'>
+  /** Takes each state of a transaction's record that this node is asked to accept. */
+  sawRecord(id: Uint8Array, object: Uint8Array): void
   /** Queues a damaged row for recovery. */
   suspect(rowKey: Uint8Array): void
   reply(to: string, message: Message): void
@@ -54,6 +63,7 @@ export class Voter {
     if (isWrong || !isAtomicRowKey(rowKey) || (phase !== 'read' && ballot === 0))
       throw new WireError('a request for a vote is malformed')
     if (this.#isStale(ask) || holdsWrites()) return this.#decline(from, ask, ReplicaStatus.stale)
+    if (this.#passesHolds(from)) return this.#decline(from, ask, ReplicaStatus.unavailable)
     if (admission.isFlooded()) return this.#decline(from, ask, ReplicaStatus.overloaded)
     const ticket = membership.gate.ticket()
     if (phase === 'read') return this.#read(from, ask, ticket)
@@ -61,6 +71,7 @@ export class Voter {
     // A full disk still takes what adds no value. Otherwise the key could not be read or deleted.
     const fault = replica.refusal(() => !ask.addsValue || liveCount(object) === 0)
     if (fault !== undefined) return this.#decline(from, ask, statusOf(fault))
+    if (phase === 'accept' && isRecordRowKey(rowKey)) this.#deps.sawRecord(splitRowKey(rowKey).key, object)
     const vote: PendingVote = {
       keepsState: () => phase === 'prepare' || (!ask.addsValue && showAlike(vote.before?.object, object)),
       before: undefined,
@@ -78,6 +89,13 @@ export class Voter {
       durable: true,
       vote,
     })
+  }
+
+  /** True for a member that went back to 0.11.0 before it had heard of the first transaction. */
+  #passesHolds(peer: string): boolean {
+    const { membership, versions } = this.#deps
+    const isOld = peer !== membership.self && versions.wireWith(peer) < WIRE_NEEDED.transactions
+    return isOld && usesTransactions(membership.latest)
   }
 
   /** In the buffered modes a read sees rows that a crash would take back. */
@@ -100,6 +118,15 @@ export class Voter {
    * refill or a transfer read its rows.
    */
   #vote(to: string, ask: AtomicAsk, before: LocalRow, ticket: Ticket): void {
+    try {
+      this.#answer(to, ask, before, ticket)
+    } catch (error) {
+      this.#deps.bugs.report(error)
+      this.#decline(to, ask, ReplicaStatus.unavailable)
+    }
+  }
+
+  #answer(to: string, ask: AtomicAsk, before: LocalRow, ticket: Ticket): void {
     const { electorates, reply } = this.#deps
     if (this.#isStale(ask)) return this.#decline(to, ask, ReplicaStatus.stale)
     const abstention = this.#abstention(ask.rowKey, before, ticket)

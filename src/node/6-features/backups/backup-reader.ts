@@ -13,10 +13,12 @@ import type { Governor } from '../../../protocol/background/governor.js'
 import { decodeFallback } from '../../../protocol/hints/record.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
 import { digestText } from '../../../protocol/membership/ring.js'
+import { isRecordRowKey } from '../../../protocol/transactions/record.js'
 import type { CopiedRange, CopyRequest } from '../../1-base/api/administration.js'
 import type { Failure } from '../../1-base/api/requests.js'
 import type { StorageGuard } from '../../1-base/storage/index.js'
 import { lacksVersions, type Replica } from '../../2-local/replica/replica.js'
+import { committedPage, type RecordSource } from './committed-page.js'
 
 /** The fixed cost of a page's scan. Each row adds its read and checksum. */
 const PAGE_UNITS = 1
@@ -38,6 +40,7 @@ export interface BackupReaderDeps {
   readonly membership: Membership
   readonly replica: Replica
   readonly governor: Pick<Governor, 'may' | 'spend'>
+  readonly records: RecordSource
 }
 
 type Done = (outcome: CopiedRange | Failure) => void
@@ -73,6 +76,8 @@ export class BackupReader {
     const { governor, clock, scheduler, replica } = this.#deps
     // Most nodes hold no hints, and can skip the scan.
     if (request.of === 'kept' && replica.hints.isEmpty) this.#sendPage(request, EMPTY_PAGE, done)
+    // Records expire, so their pages do not wait. They slow down those of rows instead.
+    else if (request.of === 'transactions') this.#listCommitted(request, done)
     else if (governor.may('backup')) this.#scan(request, done)
     else if (clock.monotonicMs() >= request.deadlineMs) done(OVERLOADED)
     else scheduler.after(RETRY_MS, () => this.#wait(request, done))
@@ -81,6 +86,14 @@ export class BackupReader {
   #scan(request: CopyRequest, done: Done): void {
     if (request.of === 'kept') this.#scanFallbacks(request, done)
     else this.#scanRows(request, done)
+  }
+
+  #listCommitted(request: CopyRequest, done: Done): void {
+    committedPage(this.#deps.records, this.#deps.membership, request, (page) => {
+      if (page.status === 'error') return done(page)
+      this.#spend(page.rows.length)
+      this.#sendPage(request, { ...page, incomplete: false }, done)
+    })
   }
 
   #scanRows(request: CopyRequest, done: Done): void {
@@ -94,8 +107,9 @@ export class BackupReader {
       // The ring changed during the scan, so the page belongs to neither ring. Read it again.
       if (digestText(membership.ring.digest) !== ring) return this.#wait(request, done)
       const incomplete = !membership.gate.wasWhole(ticket) || damaged || rows.some(lacksVersions)
+      // A restored record would be finished before its keys are there.
       const intact = rows.flatMap(({ rowKey, row }) =>
-        row === 'unreadable' ? [] : [{ rowKey, object: rowObject(row) }],
+        row === 'unreadable' || isRecordRowKey(rowKey) ? [] : [{ rowKey, object: rowObject(row) }],
       )
       this.#sendPage(request, { rows: intact, next, incomplete }, done)
     })

@@ -44,6 +44,7 @@ import type { TombstoneGc } from '../../4-upkeep/tombstone-gc/tombstone-gc.js'
 import type { RequestPath } from '../../5-requests/request-path.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { BackupReader } from './backup-reader.js'
+import type { RecordSource } from './committed-page.js'
 import { Restorer } from './restorer.js'
 
 const NO_MEMBER: Failure = {
@@ -66,6 +67,7 @@ export interface BackupsDeps extends Pick<NodePorts, 'clock' | 'scheduler' | 'ne
   readonly requests: RequestPath
   readonly membershipService: MembershipService
   readonly atomicKeys: AtomicKeys
+  readonly records: RecordSource
   readonly tableRepair: TableRepair
   readonly tombstoneGc: TombstoneGc
   readonly memberProxy: MemberProxy
@@ -84,11 +86,11 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   #isStopped = false
 
   constructor(deps: BackupsDeps) {
-    const { clock, scheduler, guard, membership, governor } = deps
+    const { clock, scheduler, guard, membership, governor, records } = deps
     const { replica, conversations, coordinator } = deps.requests
     this.#deps = deps
     this.#memberProxy = deps.memberProxy
-    this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica })
+    this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica, records })
     const history = () => deps.tombstoneGc.history
     this.#restorer = new Restorer({
       clock,
@@ -149,7 +151,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     const { of, from, to = NOTHING, deadlineMs } = request
     this.#busyUntilMs = this.#deps.enter() + BUSY_MS
     const other = this.#other(request.member)
-    if (other === undefined) this.#reader.begin(request, done)
+    if (other === undefined || of === 'transactions') this.#reader.begin(request, done)
     else
       this.#memberProxy.pass(other, { kind: of, from, to }, deadlineMs, (outcome) =>
         done(read(outcome, (page) => ({ status: 'ok', page }))),

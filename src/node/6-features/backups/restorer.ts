@@ -7,6 +7,8 @@
  * it takes the key out of every round that this member has not yet confirmed. If the owners were read, their object is
  * merged into the write, so versions that they had removed stay removed.
  *
+ * The owners are also read for a row that could undo an update (src/protocol/backups/merged-row.ts).
+ *
  * Rows of atomic keys merge by their ballots, like any other copy of them. They wait until the cluster has recorded
  * that it uses such keys.
  */
@@ -15,15 +17,25 @@ import { latin1 } from '../../../common/encoding/bytes.js'
 import { isGroupedBucket } from '../../../common/groups.js'
 import { limits } from '../../../common/limits.js'
 import type { CopiedRow } from '../../../formats/backup-rows.js'
-import { decodeObject, joinObjects, liveCount, splitRowKey } from '../../../kernel/index.js'
+import {
+  decodeObject,
+  highestCounter,
+  joinObjects,
+  liveCount,
+  objectClock,
+  splitRowKey,
+} from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import type { Scheduler } from '../../../ports/scheduler.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import type { Governor } from '../../../protocol/background/governor.js'
+import { mayUndoUpdates, mergedRow, type Updating } from '../../../protocol/backups/merged-row.js'
 import { RestoreRowMachine } from '../../../protocol/backups/restore-row.js'
 import { rowKeyIn } from '../../../protocol/groups/layout.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
+import type { ClusterState } from '../../../protocol/membership/state.js'
 import type { GcHistory } from '../../../protocol/tombstone-gc/history.js'
+import { ballotActorOf, ceilingOf } from '../../../protocol/updates/ballots.js'
 import type { Restored, RestoreRequest } from '../../1-base/api/administration.js'
 import type { Failure } from '../../1-base/api/requests.js'
 import type { StorageGuard } from '../../1-base/storage/index.js'
@@ -70,6 +82,7 @@ interface Batch {
 export class Restorer {
   readonly #deps: RestorerDeps
   #batches = 0
+  #known: (Updating & { readonly state: ClusterState }) | undefined
 
   constructor(deps: RestorerDeps) {
     this.#deps = deps
@@ -180,27 +193,52 @@ export class Restorer {
   }
 
   #row(row: CopiedRow, request: RestoreRequest, done: AttemptDone): void {
-    const history = this.#deps.history()
-    const isFree = request.allowReaped || !history.hasGone(row.rowKey, history.since(request.mark))
-    if (isFree) this.#write(row, request, row.object, done)
-    else this.#readFirst(row, request, done)
+    const meetsUpdates = !isAtomicRowKey(row.rowKey) && mayUndoUpdates(row.object, this.#updating)
+    if (meetsUpdates) this.#readFirst(row, request, 'quorum', done)
+    else if (this.#isFree(row, request)) this.#write(row, request, row.object, done)
+    else this.#readFirst(row, request, undefined, done)
   }
 
-  #readFirst(row: CopiedRow, request: RestoreRequest, done: AttemptDone): void {
-    const { deadlineMs } = request
+  #isFree({ rowKey }: CopiedRow, request: RestoreRequest): boolean {
+    const history = this.#deps.history()
+    return request.allowReaped || !history.hasGone(rowKey, history.since(request.mark))
+  }
+
+  get #updating(): Updating {
+    const { latest } = this.#deps.membership
+    if (this.#known?.state !== latest)
+      this.#known = { state: latest, actor: ballotActorOf(latest), hasBallots: ceilingOf(latest) > 0 }
+    return this.#known
+  }
+
+  /** With `r` the read is strict, so that it finds the key's updates. */
+  #readFirst(
+    row: CopiedRow,
+    request: RestoreRequest,
+    r: 'quorum' | 'all' | undefined,
+    done: AttemptDone,
+  ): void {
+    const { rowKey, object: saved } = row
     // Fallbacks hold no atomic keys.
-    const sloppy = !isAtomicRowKey(row.rowKey)
-    const order = { rowKey: row.rowKey, r: undefined, sloppy, deadlineMs, forwarded: false }
+    const sloppy = r === undefined && !isAtomicRowKey(rowKey)
+    const order = { rowKey, r, sloppy, deadlineMs: request.deadlineMs, forwarded: false }
     this.#deps.coordinator.read(order, (outcome) => {
-      if (outcome.status === 'error') done('failed')
-      else {
-        const { object } = outcome
-        const joined = object === undefined ? row.object : joinObjects(object, row.object)
-        if (joined === undefined) done('failed')
-        else if (object !== undefined && Buffer.compare(joined, object) === 0) done('known')
-        else if (addsValue(object, joined)) done('held')
-        else this.#write(row, request, joined, done)
-      }
+      if (outcome.status === 'error') return done('failed')
+      const { object } = outcome
+      const cluster = this.#updating
+      const joined = object === undefined ? saved : joinObjects(object, saved)
+      const merged = r === undefined ? joined : mergedRow(saved, object, cluster)
+      if (joined === undefined || merged === undefined) return done('failed')
+      const isFree = r !== undefined && this.#isFree(row, request)
+      const isKnown = object !== undefined && Buffer.compare(merged, object) === 0
+      // What looks like an update of another history may be a failed one, which only one owner has.
+      const hasBallot = (one?: Uint8Array) =>
+        one !== undefined && highestCounter(objectClock(one), cluster.actor) > 0
+      const isInDoubt = !isKnown && Buffer.compare(merged, joined) !== 0 && [saved, object].every(hasBallot)
+      if (isKnown && !isFree) done('known')
+      else if (!isFree && addsValue(object, merged)) done('held')
+      else if (isInDoubt && r !== 'all') this.#readFirst(row, request, 'all', done)
+      else this.#write(row, request, merged, done)
     })
   }
 

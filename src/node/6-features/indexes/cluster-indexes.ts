@@ -7,8 +7,10 @@ import type { Clock } from '../../../ports/clock.js'
 import {
   CREATED,
   CREATED_GROUPED,
+  CREATED_TUPLES,
   DROPPED,
   definitionOf,
+  hasSeveralFields,
   type IndexDefinition,
   indexName,
   isCreated,
@@ -16,10 +18,13 @@ import {
 import { hasMajorities } from '../../../protocol/membership/majorities.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../../protocol/membership/state.js'
+import { digest64, digestText } from '../../../protocol/membership/table.js'
 import type { IndexReport } from '../../../wire/space.js'
+import { WIRE_NEEDED } from '../../../wire/versions.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../../1-base/api/administration.js'
 import type { Condition } from '../../1-base/api/cluster-view.js'
 import type { Failure } from '../../1-base/api/requests.js'
+import type { VersionNegotiation } from '../../2-local/peers/version-negotiation.js'
 import type { RegisterService } from '../../3-cluster/membership/register-service.js'
 import { REPORT, type Reported, type SpaceReports } from '../space/space-reports.js'
 import type { IndexBuilder } from './index-builder.js'
@@ -29,13 +34,23 @@ export interface ClusterIndexesDeps {
   readonly membership: Membership
   readonly peers: { isUp(id: string): boolean }
   readonly register: Pick<RegisterService, 'set' | 'onChange'>
+  readonly versions: Pick<VersionNegotiation, 'inUse'>
   readonly builder: Pick<IndexBuilder, 'define'>
   readonly reports: Pick<SpaceReports, 'ask'>
+}
+
+const OLD_MEMBER: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'An index of several fields can be created only once all members run 0.12.0 or later. Nothing was changed.',
 }
 
 export class ClusterIndexes {
   /** As this node knows them. Undefined until it has read its record. */
   definitions: readonly IndexDefinition[] | undefined
+  /** Of the definitions. It tells a viewer when to list them again. */
+  digest = ''
   readonly #deps: ClusterIndexesDeps
 
   constructor(deps: ClusterIndexesDeps) {
@@ -43,6 +58,7 @@ export class ClusterIndexes {
     deps.register.onChange = (register) => {
       const names = register.filter(isCreated).map(({ name }) => name)
       this.definitions = names.map(definitionOf)
+      this.digest = digestText(digest64(Buffer.from(JSON.stringify(names))))
       deps.builder.define(names, register.length > 0)
     }
   }
@@ -53,8 +69,10 @@ export class ClusterIndexes {
     const { bucket, grouped, kind, deadlineMs } = change
     const defined = this.#definitionsOf(bucket)
     const exists = defined.map(indexName).includes(indexName(change))
-    const created = grouped ? CREATED_GROUPED : CREATED
+    const created = hasSeveralFields(change) ? CREATED_TUPLES : grouped ? CREATED_GROUPED : CREATED
     if (kind === 'create' && !exists) {
+      if (created === CREATED_TUPLES && this.#deps.versions.inUse.wire < WIRE_NEEDED.severalFields)
+        return done(OLD_MEMBER)
       if (defined.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
       if ((this.definitions?.length ?? 0) >= limits.indexes) return done(tooMany('cluster', limits.indexes))
     }

@@ -4,10 +4,10 @@
  */
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import type { Clock } from '../../../ports/clock.js'
 import type { Log } from '../../../ports/log.js'
 import type { Random } from '../../../ports/random.js'
 import type { Governor } from '../../../protocol/background/governor.js'
+import { fieldText } from '../../../protocol/indexes/extract.js'
 import type { IndexReport } from '../../../wire/space.js'
 import { RECORDS } from '../../1-base/records.js'
 import type { Service } from '../../1-base/service.js'
@@ -15,7 +15,6 @@ import { BUILD_ID_BYTES, type Build, type IndexBuilds } from '../../2-local/repl
 import { buildStep, type StepDeps, type StepDone, type Sweep, sweepStep, WAITS } from './index-steps.js'
 
 export interface IndexBuilderDeps extends StepDeps {
-  readonly clock: Clock
   readonly random: Pick<Random, 'bytes'>
   readonly log: Log
   readonly governor: Pick<Governor, 'mayPage' | 'pageBegan' | 'pageEnded' | 'pageSize'>
@@ -130,7 +129,7 @@ export class IndexBuilder implements Service {
       if (newest?.isBuilt === false) continue
       for (const replaced of own) replaced.isDropped = true
       if (newest?.isSuspect)
-        this.#deps.log.warn('index-rebuilding', { field: newest.path.join('.'), grouped: newest.grouped })
+        this.#deps.log.warn('index-rebuilding', { field: fieldText(newest.path), grouped: newest.grouped })
       if (newest === undefined || newest.isSuspect)
         this.#builds.add(latin1(this.#deps.random.bytes(BUILD_ID_BYTES)), name)
     }
@@ -161,8 +160,7 @@ export class IndexBuilder implements Service {
 
   #jobOf(work: Build | Sweep): Job {
     const nowMs = this.#deps.clock.monotonicMs()
-    if (!this.#jobs.has(work)) this.#jobs.set(work, { dueMs: nowMs, waitsFor: '', sinceMs: nowMs, keys: 0 })
-    return this.#jobs.get(work)!
+    return this.#jobs.getOrInsert(work, { dueMs: nowMs, waitsFor: '', sinceMs: nowMs, keys: 0 })
   }
 
   #step(): void {
@@ -190,7 +188,7 @@ export class IndexBuilder implements Service {
     if (waitsFor === '') Object.assign(job, { waitsFor, dueMs: nowMs, keys: job.keys + keys })
     else Object.assign(job, { waitsFor, dueMs: nowMs + RETRY_MS, sinceMs: nowMs + RETRY_MS, keys: 0 })
     if ('isBuilt' in work && work.isBuilt && !work.isDropped) {
-      log.info('index-built', { field: work.path.join('.'), grouped: work.grouped, keys: work.keys })
+      log.info('index-built', { field: fieldText(work.path), grouped: work.grouped, keys: work.keys })
       this.#reconcile()
     }
     this.#step()

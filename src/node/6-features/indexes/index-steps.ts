@@ -1,17 +1,22 @@
 /** One step of a build, and one of a sweep. index-builder.ts decides when they run. */
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
+import type { Clock } from '../../../ports/clock.js'
 import { type LayoutSource, rowKeyIn } from '../../../protocol/groups/layout.js'
 import { filedTerms } from '../../../protocol/indexes/extract.js'
+import { showsMeeting } from '../../../protocol/indexes/meetings.js'
 import type { Membership } from '../../../protocol/membership/membership.js'
 import { afterPrefix, entryBytes } from '../../1-base/storage/format.js'
 import type { IndexPage, StorageGuard } from '../../1-base/storage/index.js'
 import { BUILD_ID_BYTES, type Build, entriesFor } from '../../2-local/replica/index-builds.js'
 import { type Replica, readEach } from '../../2-local/replica/replica.js'
 import type { Rebuilder } from '../../4-upkeep/repair/rebuilder.js'
+import type { MergeWriter } from '../../5-requests/merge-writer.js'
 
 export interface StepDeps {
+  readonly clock: Clock
   readonly guard: StorageGuard
+  readonly merges: Pick<MergeWriter, 'writeEarlier'>
   readonly membership: LayoutSource & Pick<Membership, 'ring' | 'self'>
   readonly replica: Pick<Replica, 'readMany' | 'readOwn' | 'indexBuilds'>
   readonly rebuilder: Pick<Rebuilder, 'isMissingElsewhere'>
@@ -26,9 +31,12 @@ export const WAITS = {
   scan: 'its database to be readable',
   row: 'the repair of a damaged row',
   keyIndex: 'the repair of its key index',
+  owners: 'a majority of the owners of a document',
 } as const
 
 const NOTHING = new Uint8Array(0)
+const MERGES_IN_STEP = 32
+const MERGE_MS = 5_000
 
 /**
  * Files the next keys of the bucket. A commit files all terms of its key while the index is not built, so the step
@@ -56,6 +64,7 @@ export function buildStep(deps: StepDeps, build: Build, maxRows: number, done: S
 function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: number }, done: StepDone): void {
   const { guard, membership, replica, rebuilder } = deps
   const filed: { key: string; entries: string[] }[] = []
+  const merged: Uint8Array[] = []
   let [rowBytes, bytes, waitsFor] = [0, 0, '']
   const write = (): void => {
     if (guard.stats.fences > page.fences) return done(0, WAITS.writes)
@@ -96,13 +105,31 @@ function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: numb
       }
       const key = latin1(page.keys[at]!)
       const entries = entriesFor(build, key, object && filedTerms(object, [build.path])[0])
+      if ('paths' in build.path && object && showsMeeting(object)) merged.push(rowKeys[at]!)
       filed.push({ key, entries })
       rowBytes += object?.length ?? 0
       bytes += entryBytes(entries)
-      return rowBytes + bytes < limits.indexStepBytes
+      return rowBytes + bytes < limits.indexStepBytes && merged.length < MERGES_IN_STEP
     },
-    done: passLostRow,
+    done: () => writeMerges(deps, merged, (areStored) => (areStored ? passLostRow() : done(0, WAITS.owners))),
   })
+}
+
+/** Does for the writes that have met before the index existed what their coordinators do now. */
+function writeMerges(
+  { clock, membership, merges }: StepDeps,
+  rowKeys: readonly Uint8Array[],
+  done: (areStored: boolean) => void,
+): void {
+  const own = rowKeys.filter((rowKey) => membership.ring.holdersOf(rowKey).includes(membership.self))
+  let [left, areStored] = [own.length, true]
+  if (left === 0) return done(true)
+  const deadlineMs = clock.monotonicMs() + MERGE_MS
+  for (const rowKey of own)
+    merges.writeEarlier(rowKey, deadlineMs, (isStored) => {
+      areStored &&= isStored
+      if (--left === 0) done(areStored)
+    })
 }
 
 export interface Sweep {

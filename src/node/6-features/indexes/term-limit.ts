@@ -7,9 +7,15 @@ import type { Coordinator } from '../../5-requests/coordinator.js'
 
 export type Put = Pick<WriteRequest, 'bucket' | 'key' | 'value' | 'deadlineMs'>
 
-/** A term takes at least a digit and a comma. */
-export function mayHaveTooManyTerms(value: Uint8Array): boolean {
-  return value.length > 2 * limits.indexTerms
+const OPENING_BRACKET = 0x5b
+
+/** A term takes at least a digit and a comma. In an index of several fields, the elements of two arrays multiply. */
+export function mayHaveTooManyTerms(value: Uint8Array, hasTuples = false): boolean {
+  return value.length > 2 * limits.indexTerms || (hasTuples && hasTwoArrays(value))
+}
+
+function hasTwoArrays(value: Uint8Array): boolean {
+  return value.indexOf(OPENING_BRACKET) !== value.lastIndexOf(OPENING_BRACKET)
 }
 
 /** Calls `write` at once unless the value is beyond the limit. Then the stored one is read, since it may be larger still. */
@@ -21,7 +27,9 @@ export function withinTermLimit(
 ): void {
   const paths = replica.indexBuilds.pathsOf(bucket, key)
   const after = (path: Path) => termsOfValue(value, path)
-  if (paths.length === 0 || !hasManyCommas(value) || !excessOfTerms(paths, after, () => [])) return write()
+  const mayMultiply = paths.some((path) => 'paths' in path) && hasTwoArrays(value)
+  if (paths.length === 0 || !(mayMultiply || hasManyCommas(value)) || !excessOfTerms(paths, after, () => []))
+    return write()
   coordinator.get({ bucket, key, deadlineMs }, (found) => {
     if (found.status === 'error') return refuse({ ...found, begun: false })
     const excess = excessOfTerms(paths, after, (path) => (found.object ? shownTerms(found.object, path) : []))

@@ -58,8 +58,7 @@ function foundIn(answers: Answers<'firstKeys'>, ring: Ring): Found {
   const [complete, buckets] = [new Set<string>(), new Map<string, Map<string, KeyState>>()]
   for (const [member, message] of answers) {
     for (const { bucket, first } of message.buckets) {
-      const firsts = buckets.get(latin1(bucket)) ?? new Map()
-      buckets.set(latin1(bucket), firsts.set(member, first))
+      buckets.getOrInsert(latin1(bucket), new Map()).set(member, first)
     }
     if (!message.incomplete) complete.add(member)
   }

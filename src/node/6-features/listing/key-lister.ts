@@ -2,9 +2,10 @@
 
 import { compareShort, latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import { DIGEST_BYTES, liveCount, makeRowKeys, objectDigest, versionDigest } from '../../../kernel/index.js'
+import { DIGEST_BYTES, liveCount, objectDigest, versionDigest } from '../../../kernel/index.js'
 import type { Clock } from '../../../ports/clock.js'
 import { senderOf } from '../../../protocol/coordinator/list.js'
+import { pageDigest } from '../../../protocol/coordinator/page-digest.js'
 import { showsConflict, visibleVersions } from '../../../protocol/documents/versions.js'
 import { placesByGroup, rowKeyIn } from '../../../protocol/groups/layout.js'
 import { indexName } from '../../../protocol/indexes/definitions.js'
@@ -23,6 +24,7 @@ import {
   ReplicaStatus,
 } from '../../../wire/messages.js'
 import type { PositionSpan } from '../../../wire/scans.js'
+import { type Bugs, contained } from '../../1-base/bugs.js'
 import type { MessageHandlers, Service } from '../../1-base/service.js'
 import {
   type FirstKey,
@@ -32,10 +34,18 @@ import {
   type StorageGuard,
 } from '../../1-base/storage/index.js'
 import type { Build } from '../../2-local/replica/index-builds.js'
+import { NotedRow } from '../../2-local/replica/noted-row.js'
 import { PageTime } from '../../2-local/replica/page-time.js'
-import { type LocalRow, type Replica, readEach, readEachNow } from '../../2-local/replica/replica.js'
+import {
+  type ListedRow,
+  type LocalRow,
+  type Replica,
+  readEach,
+  readEachNow,
+} from '../../2-local/replica/replica.js'
 
 export interface KeyListerDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly clock: Clock
   readonly guard: StorageGuard
   readonly replica: Replica
@@ -45,6 +55,8 @@ export interface KeyListerDeps {
 
 /** A further step scans this many more keys for each ended row so far. */
 const STEP_GROWTH = 3
+/** The part of the storage's queue of scans that waves may fill. Beyond it, each page scans one span at a time. */
+const WAVE_SHARE = 1 / 32
 const NOTHING = new Uint8Array(0)
 const WHOLE_PREFIX = { start: NOTHING, end: NOTHING, reverse: false, valueBytes: 0, skipped: [] } as const
 const EMPTY_PAGE = {
@@ -67,10 +79,14 @@ export class KeyLister implements Service {
       ),
   }
   readonly #deps: KeyListerDeps
+  #spansInFlight = 0
 
   constructor(deps: KeyListerDeps) {
     this.#deps = deps
   }
+
+  /** The asker gets no answer, and goes on as it does without any member. */
+  readonly onBug = (error: unknown): void => this.#deps.bugs.report(error)
 
   #listIndex(asker: string, question: ListIndex): void {
     const { bucket, field, prefix } = question
@@ -106,6 +122,7 @@ export class KeyLister implements Service {
       isWanted: scan.time.isAwaited,
       isListing: true,
       endedByMs: omitsEnded ? this.#deps.clock.wallMs() : undefined,
+      isAtOnce: question.digest !== undefined && spans === undefined,
     }
     this.#scanSpans(range, spans, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
@@ -131,10 +148,10 @@ export class KeyLister implements Service {
     })
   }
 
-  /** Scans one span after the other, until the page is full. Without spans, it scans the whole range. */
+  /** Scans the spans in waves, until the page is full. Without spans, it scans the whole range. */
   #scanSpans(range: IndexRange, spans: ListIndex['spans'], done: (page: IndexPage) => void): void {
     const { guard } = this.#deps
-    if (spans === undefined) return guard.scanIndex(range, done)
+    if (spans === undefined) return guard.scanIndex(range, contained(done, this.onBug))
     const { after, reverse } = range
     const isPassed = ({ prefix }: PositionSpan) =>
       after !== undefined && Buffer.compare(prefix, after.subarray(0, prefix.length)) === (reverse ? 1 : -1)
@@ -148,18 +165,45 @@ export class KeyLister implements Service {
         page.report?.(own)
       }
     }
-    const take = (page: IndexPage): void => {
-      keys.push(...page.keys)
-      if (page.keys.length > 0) pages.push(page)
-      else page.report?.([])
-      const span = left.pop()
-      if (span === undefined || page.next !== undefined || page.failed) return done({ ...page, keys, report })
-      if (keys.length === range.maxRows || page.damaged)
-        return done({ ...page, keys, report, next: keys.at(-1) })
+    const count = left.length
+    const take = (wave: readonly IndexPage[]): void => {
+      let end: Omit<IndexPage, 'keys'> | undefined
+      for (const page of wave) {
+        const taken = end ? [] : page.keys.slice(0, range.maxRows - keys.length)
+        keys.push(...taken)
+        if (taken.length > 0) pages.push(page)
+        else page.report?.([])
+        if (end) continue
+        const isWhole = taken.length === page.keys.length
+        const isLast = left.length === 0 && page === wave.at(-1)
+        if (isWhole && (isLast || page.next !== undefined || page.failed)) end = page
+        else if (keys.length === range.maxRows || page.damaged) end = { ...page, next: keys.at(-1) }
+      }
+      if (end || left.length === 0)
+        return done({ next: undefined, damaged: false, failed: false, ...end, keys, report })
       const maxRows = range.maxRows - keys.length
-      guard.scanIndex({ ...range, ...span, end: unlessEmpty(span.end), maxRows }, take)
+      // As many as will fill the page, if they are like those before.
+      const wanted = Math.ceil(((count - left.length) * maxRows) / (keys.length + 1))
+      const room = Math.floor(WAVE_SHARE * limits.storageQueueScans) - this.#spansInFlight
+      const next = left.splice(-Math.max(1, Math.min(wanted, room))).reverse()
+      this.#scanAll(
+        next.map((span) => ({ ...range, ...span, end: unlessEmpty(span.end), maxRows })),
+        take,
+      )
     }
-    take({ keys: [], next: undefined, damaged: false, failed: false })
+    take([])
+  }
+
+  #scanAll(ranges: readonly IndexRange[], done: (pages: readonly IndexPage[]) => void): void {
+    const pages: IndexPage[] = []
+    let left = ranges.length
+    this.#spansInFlight += left
+    for (const [at, range] of ranges.entries())
+      this.#deps.guard.scanIndex(range, (page) => {
+        pages[at] = page
+        this.#spansInFlight--
+        if (--left === 0) contained(done, this.onBug)(pages)
+      })
   }
 
   #scan(time: PageTime): Scan {
@@ -176,21 +220,22 @@ export class KeyLister implements Service {
   ): void {
     const { membership } = this.#deps
     const { asker, question, build, scan, keys } = draft
-    const { bucket, valueBytes, skipped } = question
-    const rowKeys = makeRowKeys(
+    const { bucket, valueBytes, skipped, digest } = question
+    const named = {
       bucket,
-      build ? page.keys.map(keyAt) : page.keys,
-      placesByGroup(membership, bucket),
-    )
+      keys: build ? page.keys.map(keyAt) : page.keys,
+      byGroup: placesByGroup(membership, bucket),
+    }
     const met = hasSeveralTerms(draft) ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
-    const sends = (rowKey: Uint8Array) =>
-      valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
+    const sends = (row: ListedRow) =>
+      valueBytes > 0 &&
+      (digest ? asker : senderOf(membership.ring.ownersOf(row.rowKey), asker, skipped)) === membership.self
     const hasEnded: boolean[] = []
-    readEachNow(this.#deps, rowKeys, {
+    readEachNow(this.#deps, named, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
-      lane: rowKeys.length > limits.quickScanRows ? 'job' : 'page',
+      lane: page.keys.length > limits.quickScanRows ? 'job' : 'page',
       isWanted: (ahead = 0) => scan.time.mayGrow((draft.last ? 1 : 0) + ahead),
       each: (row, index) => {
         const key = page.keys[index]!
@@ -200,37 +245,40 @@ export class KeyLister implements Service {
         draft.last = { key, endedRow: isEnded ? row : undefined }
         if (isEnded) draft.ended++
         // A key with several terms is decided at its first entry.
-        else if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size)
+        else if (met !== undefined && met.size === met.add(latin1(named.keys[index]!)).size)
           keys.push(unknownState(key))
         else {
           const state = stateOf(key, row)
           // Larger ones are read by key, and only if the page has room for them.
-          const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
-          keys.push(isSent ? withObject(state, object) : state)
+          const isSent = state.live && object.length <= limits.largeValueBytes && sends(row)
+          keys.push(isSent ? withObject(state, object, row) : state)
           if (state.live) draft.liveBytes += object.length
         }
         return !isFull(draft)
       },
       done: () => done(hasEnded),
+      failed: this.onBug,
     })
   }
 
   #answer({ asker, question, scan, keys, last }: Draft, isDamaged: boolean, done: boolean): void {
     const { membership, reply } = this.#deps
-    const { id, ring, bucket, valueBytes } = question
+    const { id, ring, bucket, valueBytes, digest } = question
     if (!scan.time.isAwaited()) return
     // Under a newer ring, rows may have been dropped meanwhile.
     if (!mayScan(membership.ring, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
     // The last key tells how far the page reaches.
     if (!done && last?.endedRow) keys.push(this.#statesIn(bucket, valueBytes > 0)(last.key, last.endedRow))
+    const isSame = Boolean(digest?.length) && compareShort(pageDigest({ keys, done }), digest!) === 0
     reply(asker, {
       type: 'keyPage',
       id,
       status: ReplicaStatus.ok,
       incomplete: !membership.gate.wasWhole(scan.ticket) || isDamaged,
       state: cutoverReport(membership.self, scan.ring, membership.ring),
-      keys,
+      keys: isSame ? [] : keys,
       done,
+      isSame: isSame || undefined,
     })
   }
 
@@ -245,10 +293,10 @@ export class KeyLister implements Service {
     const [from, to] = [Buffer.from(asked.from), Buffer.from(asked.to)]
     guard.scanBuckets(
       { from, to, limit: Math.min(asked.limit, limits.listPageBuckets) },
-      (found) => {
+      contained((found) => {
         if (time.isAwaited())
           done(found ?? [], found === undefined || !membership.gate.wasWhole(ticket), scan)
-      },
+      }, this.onBug),
       time.isAwaited,
     )
   }
@@ -275,6 +323,7 @@ export class KeyLister implements Service {
         return true
       },
       done: () => this.#deps.reply(asker, { type: 'firstKeys', id, incomplete, buckets }),
+      failed: this.onBug,
     })
   }
 
@@ -282,13 +331,11 @@ export class KeyLister implements Service {
   #statesIn(bucket: Uint8Array, isExact: boolean): (key: Uint8Array, row: LocalRow) => KeyState {
     const { clock, membership } = this.#deps
     const [wallMs, newest] = [clock.wallMs(), propertiesOf(membership, bucket)?.newest === true]
-    return (key, { object, known, incomplete }) => {
+    return (key, row) => {
+      const { object, known, incomplete } = row
       if (!known || incomplete || object === undefined) return unknownState(key)
       const visible = visibleVersions(object, wallMs, newest)
-      // From the pool: a small array of its own would have to leave the heap for each native call.
-      const digest = Buffer.allocUnsafe(DIGEST_BYTES)
-      if (isExact) objectDigest(object, digest)
-      else versionDigest(object, digest)
+      const digest = isExact && row instanceof NotedRow ? row.digest : newDigest(object, isExact)
       const values = liveCount(visible)
       return { key, live: values > 0, conflict: values > 1 && showsConflict(visible), digest }
     }
@@ -337,9 +384,21 @@ function unknownState(key: Uint8Array): KeyState {
   return { key, live: false, conflict: false, digest: NOTHING }
 }
 
+function newDigest(object: Uint8Array, isExact: boolean): Uint8Array {
+  // From the pool: a small array of its own would have to leave the heap for each native call.
+  const digest = Buffer.allocUnsafe(DIGEST_BYTES)
+  if (isExact) objectDigest(object, digest)
+  else versionDigest(object, digest)
+  return digest
+}
+
 /** A spread would cost more than the digest. */
-function withObject({ key, live, conflict = false, digest }: KeyState, object: Uint8Array): KeyState {
-  return { key, live, conflict, digest, object }
+function withObject(
+  { key, live, conflict = false, digest }: KeyState,
+  object: Uint8Array,
+  row: ListedRow,
+): KeyState {
+  return { key, live, conflict, digest, object, note: row instanceof NotedRow ? row : undefined }
 }
 
 function unlessEmpty(bound: Uint8Array): Uint8Array | undefined {

@@ -10,6 +10,7 @@ import type { Clock } from '../../../ports/clock.js'
 import { isAtomicBucket } from '../../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../../protocol/atomic/register.js'
 import {
+  commonVoters,
   type ListEffect,
   type ListedPart,
   ListMachine,
@@ -20,7 +21,7 @@ import { resolveQuorum } from '../../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../../protocol/effects.js'
 import { placesByGroup, rowKeyIn } from '../../../protocol/groups/layout.js'
-import { placerOf, positionBounds } from '../../../protocol/indexes/query.js'
+import { positionBounds } from '../../../protocol/indexes/query.js'
 import { isOneTerm, keyAt } from '../../../protocol/indexes/terms.js'
 import { type Count, countedOwners, digestToAsk } from '../../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../../protocol/membership/membership.js'
@@ -29,6 +30,7 @@ import type { ListIndex, ListKeys, ListRange } from '../../../wire/messages.js'
 import { WIRE_NEEDED } from '../../../wire/versions.js'
 import { OVERLOADED, outOfRange } from '../../1-base/api/refusals.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../../1-base/api/requests.js'
+import { BUG, type Bugs } from '../../1-base/bugs.js'
 import type { PeerUnavailable, Service } from '../../1-base/service.js'
 import { Waits } from '../../1-base/waits.js'
 import { type Conversations, staleRingPauseMs } from '../../2-local/peers/conversations.js'
@@ -38,13 +40,16 @@ import type { VersionNegotiation } from '../../2-local/peers/version-negotiation
 import { timed } from '../../2-local/replica/page-time.js'
 import type { Coordinator } from '../../5-requests/coordinator.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
+import { notedPlacer } from './noted-placer.js'
+import { PartQuery } from './part-query.js'
 import type { SpareMembers } from './spare-members.js'
 
 export interface ListingDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly clock: Clock
   readonly membership: Membership
   readonly peers: Pick<Peers, 'isUp' | 'isConnected' | 'health' | 'lateAfterMs'>
-  readonly versions: Pick<VersionNegotiation, 'inUse' | 'wireWith'>
+  readonly versions: Pick<VersionNegotiation, 'wireWith'>
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
@@ -119,12 +124,6 @@ const NO_ATOMIC_R: Failure = {
   message: 'A listing of atomic keys takes no r: it needs a majority of all owners.',
 }
 
-const ONE_OF_TOO_EARLY: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message: 'The condition oneOf needs 0.11.0 or later on every member.',
-}
-
 /** False if the shorter question `listKeys` serves it. */
 function needsRanges({ start, end, reverse, goesBack, values }: ListRequest): boolean {
   return Boolean(start?.length || end?.length || reverse || goesBack || values)
@@ -159,7 +158,9 @@ export class Listing implements Service {
   }
 
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
-    const { membership } = this.#deps
+    const { membership, clock } = this.#deps
+    if (request.query?.isInPart)
+      return new PartQuery(request, (one, then) => this.begin(one, clock.monotonicMs(), then), done).begin()
     const { n } = membership.ring
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
@@ -217,6 +218,10 @@ export class Listing implements Service {
         this.#run(id, (_, out) => machine.cutShort(out))
   }
 
+  onBug(error: unknown): void {
+    this.#deps.bugs.report(error)
+  }
+
   abort(): void {
     for (const round of [...this.#rounds.values()]) this.#ended(round, { status: 'error', code: 'TIMEOUT' })
   }
@@ -256,23 +261,22 @@ export class Listing implements Service {
     const scope = scopeOf(membership, page.request)
     const asked = this.#asked(scope, page.borrows ? 'quorum' : page.r)
     const { voters } = asked
-    if (query?.only && !this.#allKnow('oneOf', asked.members)) return page.done(ONE_OF_TOO_EARLY)
     const begunMs = clock.monotonicMs()
-    const mayOmit = !conflicts && this.#allKnow('omitsEnded', asked.members)
     // The delete of an atomic key may never be chosen, and then the owner that was not asked has the value.
     const isExact = isAtomicBucket(bucket) && needsValues(page.request)
-    const needsAll = isExact && mayOmit && page.rounds > 0 && page.mayNeedAll && this.#areAllWell(asked)
+    const needsAll = isExact && !conflicts && page.rounds > 0 && page.mayNeedAll && this.#areAllWell(asked)
     const r = needsAll ? 'all' : page.r
     const members =
       page.spares && !needsAll ? this.#deps.spareMembers.leaveOut(asked, begunMs) : asked.members
     if (!needsAll) page.spares = members.length < asked.members.length
-    const question = this.#question(id, page, members, asked, isExact ? needsAll : mayOmit)
+    const question = this.#question(id, page, members, asked, isExact ? needsAll : !conflicts)
     // Export and other callers that name no R must go on while every partition has a majority.
     const needsHalf = page.borrows && page.request.r === 'local'
     const machine = new ListMachine({
       id,
       members,
       question,
+      first: this.#mayCompare(asked, members) ? membership.self : undefined,
       reverse: descends(page.request),
       limit: wantedBy(page) * (startsOver(page.request) ? ROUND_GROWTH ** page.rounds : 1),
       r,
@@ -285,7 +289,11 @@ export class Listing implements Service {
         return voters && { voters, halfOf: needsHalf ? counted('local') : undefined }
       },
       conflicts,
-      query: query && { place: placerOf(query, reverse), after: startOf(page), isOneTerm: isOneTerm(query) },
+      query: query && {
+        place: notedPlacer(query, reverse),
+        after: startOf(page),
+        isOneTerm: isOneTerm(query),
+      },
       visible: needsValues(page.request)
         ? (stored) => {
             const visible = visibleVersions(stored, clock.wallMs(), newest)
@@ -313,16 +321,18 @@ export class Listing implements Service {
     })
     this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))
+    this.#run(id, (_, out) => machine.askOthers(out))
   }
 
-  /** A member that was just downgraded says so on its link before gossip does. */
-  #allKnow(feature: keyof typeof WIRE_NEEDED, members: readonly string[]): boolean {
-    const { versions, peers, membership } = this.#deps
-    const isOld = (member: string) =>
-      member !== membership.self &&
-      peers.isConnected(member) &&
-      versions.wireWith(member) < WIRE_NEEDED[feature]
-    return versions.inUse.wire >= WIRE_NEEDED[feature] && !members.some(isOld)
+  /** True if these members should have the same page as this node. They are up, so the round outlasts its start. */
+  #mayCompare({ scope, voters }: Asked, members: readonly string[]): boolean {
+    const { membership, peers, versions } = this.#deps
+    const { self } = membership
+    const owners = commonVoters(voters)
+    const compares = (id: string) =>
+      owners?.includes(id) &&
+      (id === self || (peers.isUp(id) && versions.wireWith(id) >= WIRE_NEEDED.pageDigests))
+    return !isMoving(scope) && members.length > 1 && members.includes(self) && members.every(compares)
   }
 
   #areAllWell({ scope, members }: Asked): boolean {
@@ -359,7 +369,7 @@ export class Listing implements Service {
     page: Page,
     members: Asked['members'],
     { scope, share }: Asked,
-    omits: boolean,
+    omitsEnded: boolean,
   ): ListKeys | ListRange | ListIndex {
     const { membership, peers } = this.#deps
     const { ring, self } = membership
@@ -374,8 +384,6 @@ export class Listing implements Service {
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
     const digest = digestToAsk(ring)
-    // A member of 0.10.0 refuses the field, and the spans of `oneOf` need it.
-    const omitsEnded = omits || (query?.only === undefined ? undefined : false)
     const common = { id, ring: digest, bucket, prefix, after, limit, omitsEnded }
     if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
@@ -401,17 +409,23 @@ export class Listing implements Service {
     if (round === undefined) return
     const { machine, page } = round
     const out: ListEffect[] = []
-    step(machine, out)
-    for (const effect of out) {
-      if (!this.#rounds.has(id)) return
-      if (effect.kind === 'done') this.#ended(round, effect.outcome)
-      else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
-      else if (effect.kind === 'send')
-        this.#deps.perform({
-          ...effect,
-          message: timed(this.#deps.clock, effect.message, machine.deadlineMs),
-        })
-      else if (effect.kind !== 'close') this.#deps.perform(effect)
+    try {
+      step(machine, out)
+      for (const effect of out) {
+        if (!this.#rounds.has(id)) return
+        if (effect.kind === 'done') this.#ended(round, effect.outcome)
+        else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
+        else if (effect.kind === 'send')
+          this.#deps.perform({
+            ...effect,
+            message: timed(this.#deps.clock, effect.message, machine.deadlineMs),
+          })
+        else if (effect.kind !== 'close') this.#deps.perform(effect)
+      }
+    } catch (error) {
+      this.onBug(error)
+      if (this.#rounds.has(id)) this.#forget(round)
+      page.done(BUG)
     }
   }
 

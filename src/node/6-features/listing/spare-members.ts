@@ -52,10 +52,8 @@ export class SpareMembers {
     const choices = near.length < others.length ? others.filter((member) => !near.includes(member)) : near
     const first = choices[this.#turn++ % choices.length]!
     if (late.length > 0) return without([...late, first, ...choices, ...near], { members, voters })
-    const known = this.#known.get(voters) ?? new Map<string, readonly string[]>()
-    if (!known.has(first))
-      this.#known.set(voters, known.set(first, without([first, ...choices, ...near], { members, voters })))
-    return known.get(first)!
+    const known = this.#known.getOrInsertComputed(voters, () => new Map())
+    return known.getOrInsertComputed(first, () => without([first, ...choices, ...near], { members, voters }))
   }
 }
 

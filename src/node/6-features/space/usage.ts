@@ -128,8 +128,7 @@ export class ClusterUsage {
     const byName = new Map<string, Reported[]>()
     for (const [id, report] of reports) {
       const name = factsOf(this.#deps.membership.state, id)?.name ?? id
-      const others = byName.get(hostName(name)) ?? []
-      byName.set(hostName(name), [...others, isReport(report) ? report : `${name} ${report}`])
+      byName.getOrInsert(hostName(name), []).push(isReport(report) ? report : `${name} ${report}`)
     }
     return [...byName.keys()].sort().map((name) => memberUsage(name, byName.get(name)!))
   }

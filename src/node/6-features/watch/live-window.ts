@@ -10,6 +10,9 @@
  *     a  c  d │ f  g        a page from the edge fills it up
  *
  * So a change beyond the edge is ignored, unless a page is being read: window-source.ts lays it over that page.
+ *
+ * The client takes what has changed in batches. One that was made while the window was full, or had all keys that match,
+ * ends a *step*: the client then has a state of the query. `ready` ends the first step.
  */
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
@@ -17,6 +20,7 @@ import type { IndexQuery } from '../../../protocol/indexes/query.js'
 import { hasTerm } from '../../../protocol/indexes/terms.js'
 import type { Failure, ListRequest, Watch, WatchEvent, WindowRequest } from '../../1-base/api/requests.js'
 import { type BacklogMemory, type Change, detach, sizeOf } from './backlog.js'
+import { type Entry, SortedPositions } from './sorted-positions.js'
 
 /** A state at one of its positions. All windows that show it there get the same one. */
 export interface Placed extends Change {
@@ -36,6 +40,8 @@ export interface WindowPage {
 
 export interface WindowHost {
   readonly memory: BacklogMemory
+  /** The time of the last tick. */
+  readonly tickedMs: number
   /** `done` gets no page if it is to be asked for again. */
   read(window: LiveWindow, after: string | undefined, limit: number, done: (page?: WindowPage) => void): void
   /** Calls `wake` when the present step is over. */
@@ -43,18 +49,17 @@ export interface WindowHost {
   closed(window: LiveWindow): void
 }
 
-interface Entry {
-  readonly name: string
-  readonly position: string
-}
-
 /** Measured: what a window takes at least, and each of its keys beside its bytes. */
 const WINDOW_BYTES = 2_000
 const ENTRY_BYTES = 160
 /** No page is read while the client has this much to take. */
 const AHEAD_BYTES = 1024 * 1024
+/** After this many pages in one step, keys leave only in the next. Steady deletes would keep a step from ever ending. */
+const PATIENT_PAGES = 2
 /** A window has no cursor that could spare a later one its query. */
 const NO_CURSOR = new Uint8Array(0)
+const READY = { type: 'ready', cursor: NO_CURSOR } as const
+const MARK = { type: 'cursor', cursor: NO_CURSOR } as const
 
 const tooManyKeys = (): Failure => ({
   status: 'error',
@@ -62,14 +67,25 @@ const tooManyKeys = (): Failure => ({
   message: `More than ${limits.windowKeys} keys match, which is too many for a live window. Give it a limit.`,
 })
 
+const tooManyBytes = (keys: number): Failure => ({
+  status: 'error',
+  code: 'TOO_LARGE',
+  message: `This node has ${limits.windowBytes / 2 ** 20} MiB for live windows, which is too little for ${keys} of these keys. Give the window a lower limit, or the node more memory.`,
+})
+
 export class LiveWindow implements Watch {
   readonly status = 'ok'
-  readonly listing: Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse' | 'query'>
+  readonly listing: Pick<
+    ListRequest,
+    'bucket' | 'prefix' | 'start' | 'end' | 'reverse' | 'query' | 'goesBack'
+  >
   readonly query: IndexQuery | undefined
   /** Equal for windows that can share their pages. */
   readonly name: string
   /** Its memory, with the values that other windows hold too. */
   bytes = 0
+  isAmid = false
+  readonly holder: WindowRequest['holder']
   readonly #host: WindowHost
   readonly #wake: () => void
   readonly #start: string
@@ -78,39 +94,57 @@ export class LiveWindow implements Watch {
   readonly #limit: number | undefined
   /** `restart` waits for the first page, so that a query which fails shows nothing. */
   #phase: 'unread' | 'restarting' | 'filling' | 'ready' | 'closed' = 'unread'
-  /** In the order of the listing. */
-  readonly #order: Entry[] = []
+  /** In the order in which it is read. */
+  readonly #order: SortedPositions
   readonly #entries = new Map<string, Entry>()
-  /** Undefined before the first page. */
+  /** Its keys lie behind this position. */
+  readonly #floor: string | undefined
+  /** Undefined at the start of the range. */
   #edge: string | undefined
   /** No key lies beyond the edge. */
   #isWhole = false
   #isReading = false
-  /** What the client has still to take. Keys leave first, so it never has more than the limit. */
+  /** For the next batch. Keys leave first, so it never has more than the limit. */
   readonly #gone = new Set<string>()
   readonly #waiting = new Map<string, Placed>()
   /** The waiting keys that the client does not have yet. */
   readonly #unknown = new Set<string>()
+  /** What is left of the batch, the next last. A text is the name of a key that has left. */
+  #batch: (string | Placed | typeof READY | typeof MARK)[] = []
+  #endsStep = false
+  /** Of the waiting states and the batch. */
   #waitingBytes = 0
-  /** Once it has been full: how many states at most come before `ready`. Later changes must not put that off. */
-  #beforeReady: number | undefined
+  /** The pages that have come in this step, and whether one has since the batch was made. */
+  #pages = 0
+  #hasRead = false
+  /** The keys that leave when this step has ended. */
+  readonly #leaving = new Set<string>()
+  #unreadSinceMs: number
   #urgent: WatchEvent | undefined
   #isAsleep = false
 
-  constructor(host: WindowHost, { bucket, prefix, window }: WindowRequest, wake: () => void) {
-    const { start, end, reverse, query, limit } = window
+  constructor(host: WindowHost, { bucket, prefix, window, holder }: WindowRequest, wake: () => void) {
+    const { start, end, reverse, query, limit, page } = window
+    const goesBack = page?.goesBack === true
     this.#host = host
+    this.holder = holder
+    this.#unreadSinceMs = host.tickedMs
     this.#wake = () => {
       if (this.#phase !== 'closed' || this.#urgent !== undefined) wake()
     }
-    this.listing = { bucket, prefix, start, end, reverse, query }
+    this.listing = { bucket, prefix, start, end, reverse, query, goesBack }
+    this.#order = new SortedPositions(reverse !== goesBack)
+    this.#edge = page?.after && latin1(page.after)
+    this.#floor = page?.behind ? latin1(page.behind) : this.#edge
+    // A position that is not sealed may only narrow what the cursor allows.
+    if (this.#floor !== undefined && this.#isBeforeEdge(this.#floor)) this.#floor = this.#edge
     this.query = query
     this.#start = latin1(start)
     this.#end = latin1(end)
     this.#reverse = reverse
     this.#limit = limit
     const terms = query?.only && [...query.only]
-    this.name = JSON.stringify([latin1(prefix), this.#start, this.#end, reverse, query, terms])
+    this.name = JSON.stringify([latin1(prefix), this.#start, this.#end, reverse, goesBack, query, terms])
     this.#count(WINDOW_BYTES + 3 * this.name.length)
   }
 
@@ -118,8 +152,23 @@ export class LiveWindow implements Watch {
     return this.#phase !== 'closed'
   }
 
+  get isReady(): boolean {
+    return this.#phase === 'ready'
+  }
+
+  /** For how long its client could have taken an event, and has not. */
+  get unreadMs(): number {
+    return this.#isAsleep ? 0 : this.#host.tickedMs - this.#unreadSinceMs
+  }
+
+  /** Of the values that wait for its client: as many bytes as one page may have brought. */
+  get pageBytes(): number {
+    return Math.min(this.#waitingBytes, AHEAD_BYTES + limits.valueBytesCeiling)
+  }
+
   next(): WatchEvent | undefined {
     const event = this.#next()
+    this.#unreadSinceMs = this.#host.tickedMs
     this.#isAsleep = event === undefined
     this.#fill()
     return event
@@ -130,6 +179,7 @@ export class LiveWindow implements Watch {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
     for (const name of this.#waiting.keys()) this.#unqueue(name)
+    for (const left of this.#batch.splice(0)) if (isPlaced(left)) this.#hold(left, -1)
     this.#count(-this.bytes)
     this.#host.closed(this)
   }
@@ -152,9 +202,9 @@ export class LiveWindow implements Watch {
   }
 
   /** Asks for a page, if there is room for more keys. */
-  #fill(): void {
-    const room = (this.#limit ?? limits.windowKeys + 1) - this.#order.length
-    const isHeld = this.#isReading || this.#waitingBytes > AHEAD_BYTES || this.#phase === 'closed'
+  #fill(aheadBytes = AHEAD_BYTES): void {
+    const room = (this.#limit ?? limits.windowKeys + 1) - this.#entries.size
+    const isHeld = this.#isReading || this.#waitingBytes > aheadBytes || this.#phase === 'closed'
     if (room <= 0 || this.#isWhole || isHeld) return
     const after = this.#edge
     this.#isReading = true
@@ -162,28 +212,51 @@ export class LiveWindow implements Watch {
       this.#isReading = false
       if (this.#phase === 'closed') return
       // If the edge has moved in, keys between it and the page are missing.
-      if (page !== undefined && this.#edge === after) this.#addPage(page, room)
+      if (page !== undefined && this.#edge === after) this.#addPage(page)
       this.#settle()
     })
   }
 
-  #addPage({ items, next, overtaken }: WindowPage, room: number): void {
+  #addPage({ items, next, overtaken }: WindowPage): void {
     this.#edge = next ?? this.#edge
     this.#isWhole = next === undefined
-    // If the page's state of a key that is here is newer, the watch has still to show it.
-    for (const item of items) if (!overtaken.has(item.name) && !this.#entries.has(item.name)) this.#put(item)
+    this.#hasRead = true
+    this.#pages++
+    for (const item of items) {
+      const { name, position } = item
+      // If the page's state of a key that is here is newer, the watch has still to show it.
+      if (this.#has(name) || !this.#isBehindFloor(position)) continue
+      if (!overtaken.has(name)) this.#put(item)
+      else if (this.#keepsKeys) {
+        this.#put(item)
+        this.#leaving.add(name)
+      }
+    }
     // Those before the old edge were taken when they came.
-    for (const [name, places] of overtaken) if (!this.#entries.has(name)) this.#apply(name, places)
+    for (const [name, places] of overtaken) if (!this.#has(name)) this.#apply(name, places)
     if (this.#phase === 'unread') this.#phase = 'restarting'
-    if (this.#isWhole || items.length === room) this.#beforeReady ??= this.#waiting.size
+  }
+
+  #has(name: string): boolean {
+    return this.#entries.has(name) && !this.#leaving.has(name)
+  }
+
+  get #keepsKeys(): boolean {
+    return this.#pages >= PATIENT_PAGES && this.#limit !== undefined
   }
 
   /** False if it does not touch the window. */
   #apply(name: string, places: readonly Placed[]): boolean {
     const placed = this.#matchOf(name, places)
-    const isWithin = placed !== undefined && (this.#isWhole || this.#isBeforeEdge(placed.position))
+    const isWithin =
+      placed !== undefined &&
+      (this.#isWhole || this.#isBeforeEdge(placed.position)) &&
+      this.#isBehindFloor(placed.position)
     if (isWithin) this.#put(placed)
-    return isWithin || this.#remove(name)
+    else if (!this.#entries.has(name)) return false
+    else if (this.#keepsKeys) this.#leaving.add(name)
+    else this.#remove(name)
+    return true
   }
 
   /** The first that matches, in the direction of the listing. */
@@ -197,33 +270,23 @@ export class LiveWindow implements Watch {
   }
 
   #isBeforeEdge(position: string): boolean {
-    return this.#edge !== undefined && !this.#precedes(this.#edge, position)
+    return this.#edge !== undefined && !this.#order.precedes(this.#edge, position)
   }
 
-  #precedes(one: string, other: string): boolean {
-    return this.#reverse ? one > other : one < other
-  }
-
-  /** The index of the first entry that does not precede the position. */
-  #indexOf(position: string): number {
-    let [low, high] = [0, this.#order.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#precedes(this.#order[middle]!.position, position)) low = middle + 1
-      else high = middle
-    }
-    return low
+  #isBehindFloor(position: string): boolean {
+    return this.#floor === undefined || this.#order.precedes(this.#floor, position)
   }
 
   #put(placed: Placed): void {
     const { name, position } = placed
     const before = this.#entries.get(name)
+    this.#leaving.delete(name)
     if (before === undefined) this.#unknown.add(name)
     if (before?.position !== position) {
       if (before !== undefined) this.#unlist(before)
       const entry = { name, position }
       this.#entries.set(name, entry)
-      this.#order.splice(this.#indexOf(position), 0, entry)
+      this.#order.add(entry)
       this.#count(bytesOf(entry))
     }
     const replaced = this.#waiting.get(name)
@@ -233,18 +296,16 @@ export class LiveWindow implements Watch {
     this.#hold(placed, 1)
   }
 
-  #remove(name: string): boolean {
-    const entry = this.#entries.get(name)
-    if (entry === undefined) return false
-    this.#unlist(entry)
+  #remove(name: string): void {
+    this.#unlist(this.#entries.get(name)!)
     this.#entries.delete(name)
+    this.#leaving.delete(name)
     if (!this.#unknown.has(name)) this.#gone.add(name)
     this.#unqueue(name)
-    return true
   }
 
   #unlist(entry: Entry): void {
-    this.#order.splice(this.#indexOf(entry.position), 1)
+    this.#order.delete(entry)
     this.#count(-bytesOf(entry))
   }
 
@@ -256,14 +317,14 @@ export class LiveWindow implements Watch {
   }
 
   #settle(): void {
-    if (this.#order.length > limits.windowKeys && this.#limit === undefined) return this.end(tooManyKeys())
-    while (this.#order.length > this.#limit!) {
-      this.#remove(this.#order.at(-1)!.name)
-      this.#edge = this.#order.at(-1)!.position
+    const entries = this.#entries
+    if (entries.size > limits.windowKeys && this.#limit === undefined) return this.end(tooManyKeys())
+    while (entries.size > this.#limit!) {
+      this.#remove(this.#order.last!.name)
+      this.#edge = this.#order.last!.position
       this.#isWhole = false
     }
-    // Writes may fill it while a page is read, and that page is then dropped.
-    if (this.#order.length === this.#limit) this.#beforeReady ??= this.#waiting.size
+    if (this.bytes - this.#waitingBytes > limits.windowBytes) return this.end(tooManyBytes(entries.size))
     this.#fill()
     this.#rouse()
   }
@@ -276,29 +337,46 @@ export class LiveWindow implements Watch {
       this.#phase = 'filling'
       return { type: 'restart' }
     }
-    for (const name of this.#gone) {
-      this.#gone.delete(name)
-      return {
-        type: 'change',
-        key: Buffer.from(name, 'latin1'),
-        object: undefined,
-        holders: 0,
-        cursor: undefined,
-      }
+    if (this.#batch.length === 0) this.#beginBatch()
+    const taken = this.#batch.pop()
+    if (taken === undefined) return undefined
+    if (taken === READY) this.#phase = 'ready'
+    this.isAmid = this.isReady && !(this.#endsStep && this.#batch.length === 0)
+    if (isPlaced(taken)) this.#hold(taken, -1)
+    if (typeof taken !== 'string') return taken
+    return {
+      type: 'change',
+      key: Buffer.from(taken, 'latin1'),
+      object: undefined,
+      holders: 0,
+      cursor: undefined,
     }
-    const isFilled = this.#phase === 'filling' && this.#beforeReady !== undefined
-    if (isFilled && (this.#waiting.size === 0 || this.#beforeReady!-- === 0)) {
-      this.#phase = 'ready'
-      return { type: 'ready', cursor: NO_CURSOR }
-    }
-    const [placed] = this.#waiting.values()
-    if (placed !== undefined) this.#unqueue(placed.name)
-    return placed
+  }
+
+  #beginBatch(): void {
+    const endsStep = this.#isWhole || this.#entries.size === this.#limit
+    this.#endsStep = endsStep
+    this.#batch = [...this.#gone, ...this.#waiting.values()]
+    for (const names of [this.#gone, this.#waiting, this.#unknown]) if (names.size > 0) names.clear()
+    // Without a change, a mark tells that the step is over, or that the first one is getting on.
+    const needsMark = this.#batch.length === 0 && (this.isReady ? endsStep && this.isAmid : this.#hasRead)
+    if (endsStep && !this.isReady) this.#batch.push(READY)
+    else if (needsMark) this.#batch.push(MARK)
+    this.#batch.reverse()
+    // Steady writes of large values must not keep the step's pages from being read.
+    if (!endsStep && !this.#hasRead) this.#fill(Number.POSITIVE_INFINITY)
+    this.#hasRead = false
+    if (!endsStep) return
+    this.#pages = 0
+    if (this.#leaving.size === 0) return
+    for (const name of this.#leaving) this.#remove(name)
+    if (this.#batch.length === 0) this.#beginBatch()
   }
 
   #rouse(): void {
     if (!this.#isAsleep) return
     this.#isAsleep = false
+    this.#unreadSinceMs = this.#host.tickedMs
     this.#host.wakeSoon(this.#wake)
   }
 
@@ -315,6 +393,10 @@ export class LiveWindow implements Watch {
     this.bytes += bytes
     this.#waitingBytes += bytes
   }
+}
+
+function isPlaced(taken: string | WatchEvent): taken is Placed {
+  return typeof taken !== 'string' && taken.type === 'change'
 }
 
 function bytesOf({ name, position }: Entry): number {

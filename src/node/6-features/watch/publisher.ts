@@ -36,6 +36,7 @@ import {
   type WatchScan,
   type WatchSubscribe,
 } from '../../../wire/messages.js'
+import { type Bugs, contained } from '../../1-base/bugs.js'
 import { RECORDS, validStamp } from '../../1-base/records.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../../1-base/service.js'
 import type { ReopenReport } from '../../1-base/storage/index.js'
@@ -48,6 +49,7 @@ import { HistoryKeeper, type HistoryKeeperDeps } from './history-keeper.js'
 import { Pacer } from './pacer.js'
 
 export interface PublisherDeps extends HistoryKeeperDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly replica: Replica
@@ -148,13 +150,25 @@ export class Publisher implements Service {
 
   /** Called with rows that reads can see now. */
   committed(commits: readonly KeyCommit[]): void {
-    for (const commit of commits) {
-      const { rowKey, row, expiryMs } = commit
-      if (row === undefined) continue
-      if (!this.#isFilling(commit) && !changesOnlyBallots(commit)) this.#changed(rowKey, row)
-      this.#expiry?.committed(rowKey, row, expiryMs)
+    try {
+      for (const commit of commits) {
+        const { rowKey, row, expiryMs } = commit
+        if (row === undefined) continue
+        if (!this.#isFilling(commit) && !changesOnlyBallots(commit)) this.#changed(rowKey, row)
+        this.#expiry?.committed(rowKey, row, expiryMs)
+      }
+      this.#flush()
+    } catch (error) {
+      for (const { rowKey } of commits) this.#log.append(rowKey)
+      this.onBug(error)
     }
-    this.#flush()
+  }
+
+  /** A notice may be lost, so all subscribers replay the log. */
+  readonly onBug = (error: unknown): void => {
+    this.#deps.bugs.report(error)
+    empty(this.#found)
+    for (const subscriber of [...this.#subscribers.values()]) this.#drop(subscriber)
   }
 
   away({ kind, to }: PeerUnavailable): void {
@@ -421,7 +435,7 @@ export class Publisher implements Service {
         isWanted: time.isAwaited,
         isListing: true,
       },
-      ({ keys, next, ...page }) => {
+      contained(({ keys, next, ...page }) => {
         // A page that goes on but shows no key does not tell how far it reaches.
         if (page.failed || (next !== undefined && keys.length === 0))
           return answer({ status: ReplicaStatus.unavailable })
@@ -455,8 +469,9 @@ export class Publisher implements Service {
               state: cutoverReport(membership.self, began, membership.ring),
             })
           },
+          failed: this.#deps.bugs.report,
         })
-      },
+      }, this.#deps.bugs.report),
     )
   }
 }

@@ -31,6 +31,7 @@ import {
   type WatchReplayed,
 } from '../../../wire/messages.js'
 import type { Failure, Listed, ListRequest } from '../../1-base/api/requests.js'
+import type { Bugs } from '../../1-base/bugs.js'
 import type { Service } from '../../1-base/service.js'
 import type { Conversations } from '../../2-local/peers/conversations.js'
 import type { Peers } from '../../2-local/peers/peers.js'
@@ -40,6 +41,9 @@ import type { Listing } from '../listing/listing.js'
 import type { SpareMembers } from '../listing/spare-members.js'
 
 export interface QuorumReadsDeps {
+  readonly bugs: Pick<Bugs, 'guard'>
+  /** Called when a bug has left a read without its result. */
+  onLost(): void
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly membership: Membership
@@ -111,8 +115,8 @@ export class QuorumReads implements Service {
 
   constructor(deps: QuorumReadsDeps) {
     this.#deps = deps
-    this.#keyJobs = new Jobs(deps.scheduler, limits.bulkConcurrency, always)
-    this.#pageJobs = new Jobs(deps.scheduler, limits.watchPagesAtOnce, deps.hasRoom)
+    this.#keyJobs = new Jobs(deps, limits.bulkConcurrency, always)
+    this.#pageJobs = new Jobs(deps, limits.watchPagesAtOnce, deps.hasRoom)
   }
 
   /** Reads a key when its turn has come, if `begins` then returns true. */
@@ -136,9 +140,11 @@ export class QuorumReads implements Service {
     begins: () => boolean,
     done: (page: Listed | Failure) => void,
   ): void {
-    const { listing, clock } = this.#deps
+    const { listing, clock, bugs } = this.#deps
     this.#pageJobs.add(begins, (finish) =>
-      listing.begin({ deadlineMs: this.#deadlineMs, ...request }, clock.monotonicMs(), finish(done)),
+      bugs.guard(this.#deadlineMs, finish(done), (answer) =>
+        listing.begin({ deadlineMs: this.#deadlineMs, ...request }, clock.monotonicMs(), answer),
+      ),
     )
   }
 
@@ -406,16 +412,16 @@ type Finish = <Result>(done: (result: Result) => void) => (result: Result) => vo
 
 /** Runs a few jobs at a time, in order, and never from within `add`. Watches and their open keys bound the queue. */
 class Jobs {
-  readonly #scheduler: Scheduler
+  readonly #deps: QuorumReadsDeps
   readonly #waiting = new Fifo<{ readonly begins: () => boolean; readonly run: (finish: Finish) => void }>()
   readonly #mayBegin: () => boolean
   #free: number
   #isScheduled = false
 
   /** While `mayBegin` is false the jobs wait for a later `schedule`. */
-  constructor(scheduler: Scheduler, atOnce: number, mayBegin: () => boolean) {
+  constructor(deps: QuorumReadsDeps, atOnce: number, mayBegin: () => boolean) {
     this.#mayBegin = mayBegin
-    this.#scheduler = scheduler
+    this.#deps = deps
     this.#free = atOnce
   }
 
@@ -424,24 +430,33 @@ class Jobs {
     this.schedule()
   }
 
-  readonly #finish: Finish = (done) => (result) => {
-    this.#free++
-    this.schedule()
-    done(result)
+  #run(job: (finish: Finish) => void): void {
+    const { bugs, clock, onLost } = this.#deps
+    const ended = (outcome: 'read' | Failure): void => {
+      this.#free++
+      this.schedule()
+      if (outcome !== 'read') onLost()
+    }
+    this.#free--
+    bugs.guard(clock.monotonicMs() + limits.defaultTimeoutMs, ended, (end) =>
+      job((done) => (result) => {
+        end('read')
+        done(result)
+      }),
+    )
   }
 
   schedule(): void {
     if (this.#isScheduled || this.#free === 0 || this.#waiting.length === 0 || !this.#mayBegin()) return
     this.#isScheduled = true
-    this.#scheduler.afterTurn(() => {
+    this.#deps.scheduler.afterTurn(() => {
       this.#isScheduled = false
       // Counted first, because a job may finish at once.
       for (let left = this.#free; left > 0 && this.#waiting.length > 0;) {
         const { begins, run } = this.#waiting.shift()!
         if (!begins()) continue
         left--
-        this.#free--
-        run(this.#finish)
+        this.#run(run)
       }
     })
   }

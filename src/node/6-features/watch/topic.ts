@@ -60,8 +60,11 @@ export interface TopicDeps {
   readonly keptPages: { bytes: number }
   /** Connected and not suspected. */
   isUp(member: string): boolean
+  /** Sick or silent. */
   isSick(member: string): boolean
   /** Ticks the topic for as long as it `needsTicks`. */
+  /** Runs `work`. If it throws, the topic's watches end. */
+  guard(topic: Topic, work: () => void): void
   startTicks(topic: Topic): void
   /** Calls `expire` when the topic's `nextExpiryMs` has come. */
   startTimer(topic: Topic): void
@@ -340,7 +343,8 @@ export class Topic {
 
   /** The states after the key `after`, read from now on or after the moment `liveSince`. */
   scan(after: Uint8Array, liveSince: number | undefined, done: PageTaker): void {
-    const read: PageRead = (begins, wasRead) => this.#deps.reads.scan(this.range, after, begins, wasRead)
+    const read: PageRead = (begins, wasRead) =>
+      this.#deps.reads.scan(this.range, after, begins, this.#guarded(wasRead))
     this.#hasRead = true
     if (this.range.exact) this.#pages.read('key', read, done)
     else this.#pages.scan(after, liveSince, read, done)
@@ -351,7 +355,7 @@ export class Topic {
     const name = replay.once === undefined ? JSON.stringify([...replay.from]) : Symbol('of one watcher')
     this.#pages.read(
       name,
-      (begins, wasRead) => this.#deps.reads.replay(this.range, replay, begins, wasRead),
+      (begins, wasRead) => this.#deps.reads.replay(this.range, replay, begins, this.#guarded(wasRead)),
       done,
     )
   }
@@ -422,11 +426,15 @@ export class Topic {
     reads.key(
       key.rowKey,
       () => this.#keys.has(key),
-      (read) => {
+      this.#guarded((read) => {
         this.#keys.wasRead(key, read, clock.monotonicMs(), this.#effects)
         this.#drain()
-      },
+      }),
     )
+  }
+
+  #guarded<Result>(take: (result: Result) => void): typeof take {
+    return (result) => this.#deps.guard(this, () => take(result))
   }
 
   #show(key: ChangedKey, object: Uint8Array | undefined, isWritten: boolean, basis: Basis): void {

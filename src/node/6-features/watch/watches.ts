@@ -4,6 +4,7 @@
  *
  * Ticks go only to the topics and watchers that wait for something, so a quiet watch takes no processor time.
  */
+
 import { limits } from '../../../common/limits.js'
 import type { Clock } from '../../../ports/clock.js'
 import { hasMajorities } from '../../../protocol/membership/majorities.js'
@@ -11,6 +12,7 @@ import type { GapReport } from '../../../protocol/watch/gaps.js'
 import { keptRange, nameOfRange, RangeIndex } from '../../../protocol/watch/ranges.js'
 import type { KeyRange, WatchChanges } from '../../../wire/messages.js'
 import type { Failure, WatchRequest } from '../../1-base/api/requests.js'
+import { BUG, type Bugs, contained } from '../../1-base/bugs.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../../1-base/service.js'
 import type { Peers } from '../../2-local/peers/peers.js'
 import { Feeds, type FeedsDeps } from './feeds.js'
@@ -23,6 +25,7 @@ import { SICK_FEED_MS, Topic, type TopicDeps } from './topic.js'
 import type { Watcher, WatcherHost } from './watcher.js'
 
 export interface WatchesDeps extends FeedsDeps, GapReportsDeps {
+  readonly bugs: Pick<Bugs, 'report'>
   readonly peers: Peers
   readonly reads: QuorumReads
   /** See `limits.watchQueueKeys`. */
@@ -49,12 +52,19 @@ const tooLarge = (): Failure => ({
 
 const STOPPING: Failure = { status: 'error', code: 'NOT_READY', message: 'The node is stopping.' }
 
+const INTERRUPTED: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'This node has met a bug. Watch again from the last cursor.',
+}
+
 export class Watches implements Service, WatcherHost {
+  /** Notices come unasked, so they do not show that their sender hears this node. */
+  readonly handlers: MessageHandlers = { watchChanges: (from, message) => this.#received(from, message) }
   readonly replyHandlers: MessageHandlers = {
-    watchChanges: (from, message) => this.#received(from, message),
     watchDropped: (from, { id }) => {
       const feed = this.#feeds.get(id)
-      if (feed?.member === from) feed.topic.dropped(feed)
+      if (feed?.member === from) this.#guard(feed.topic, () => feed.topic.dropped(feed))
     },
   }
   readonly clock: Clock
@@ -88,7 +98,7 @@ export class Watches implements Service, WatcherHost {
   constructor(deps: WatchesDeps) {
     this.#deps = deps
     this.#wakeAll = new Pacer(deps, () => {
-      for (const wake of this.#wakes.splice(0)) wake()
+      for (const wake of this.#wakes.splice(0)) contained(wake, deps.bugs.report)()
     })
     this.maxKeys = deps.watchQueueKeys
     const { clock, membership, reads } = deps
@@ -100,9 +110,10 @@ export class Watches implements Service, WatcherHost {
       membership,
       reads,
       isUp: (member) => this.#isUp(member),
-      isSick: deps.peers.health.isSick,
+      isSick: (member) => deps.peers.health.isSick(member) || deps.peers.isSilent(member),
       feeds: this.#feeds,
       keptPages: { bytes: 0 },
+      guard: (topic, work) => this.#guard(topic, work),
       startTicks: (topic) => this.#tickedTopics.add(topic),
       startTimer: (topic) => {
         if (topic.listeners.size > 0) this.#timed.add(topic)
@@ -157,6 +168,26 @@ export class Watches implements Service, WatcherHost {
     for (const watcher of this.#watchers) watcher.end(STOPPING)
   }
 
+  onBug(error: unknown): void {
+    this.#deps.bugs.report(error)
+    this.interrupt()
+  }
+
+  /** After a bug that may have made any watch miss a change. Their clients go on from their cursors. */
+  interrupt(): void {
+    for (const watcher of this.#watchers) watcher.end(INTERRUPTED)
+  }
+
+  /** A bug ends the watches of this topic. */
+  #guard(topic: Topic, work: () => void): void {
+    try {
+      work()
+    } catch (error) {
+      this.#deps.bugs.report(error)
+      for (const watcher of this.#watchers) if (watcher.topic === topic) watcher.end(BUG)
+    }
+  }
+
   closed(watcher: Watcher): void {
     const { topic } = watcher
     this.#watchers.delete(watcher)
@@ -164,7 +195,7 @@ export class Watches implements Service, WatcherHost {
     this.#count(watcher, 0)
     topic.listeners.delete(watcher)
     if (topic.listeners.size > 0) return
-    topic.close()
+    contained(() => topic.close(), this.#deps.bugs.report)()
     this.#count(topic, 0)
     for (const topics of [this.#tickedTopics, this.#busy, this.#timed]) topics.delete(topic)
     this.#index.delete(topic)
@@ -209,7 +240,7 @@ export class Watches implements Service, WatcherHost {
     this.tickedMs = nowMs
     if (this.#timed.size > 0) this.#expire(nowMs)
     for (const topic of isSweep ? this.#tickedTopics : this.#busy) {
-      topic.tick(nowMs)
+      this.#guard(topic, () => topic.tick(nowMs))
       if (!topic.needsTicks) this.#tickedTopics.delete(topic)
     }
     for (const topic of this.#busy) if (!topic.isBusy) this.#busy.delete(topic)
@@ -227,7 +258,7 @@ export class Watches implements Service, WatcherHost {
     for (const watcher of this.#tickedWatchers) {
       if (left-- === 0) return
       this.#tickedWatchers.delete(watcher)
-      if (watcher.needsTicks) watcher.tick(nowMs)
+      if (watcher.needsTicks) this.#guard(watcher.topic, () => watcher.tick(nowMs))
       if (watcher.needsTicks) this.#tickedWatchers.add(watcher)
     }
   }
@@ -251,7 +282,7 @@ export class Watches implements Service, WatcherHost {
     if (wallMs < this.#nextExpiryMs) return
     this.#nextExpiryMs = Number.POSITIVE_INFINITY
     for (const topic of this.#timed) {
-      if (topic.nextExpiryMs <= wallMs) topic.expire(wallMs, nowMs)
+      if (topic.nextExpiryMs <= wallMs) this.#guard(topic, () => topic.expire(wallMs, nowMs))
       if (topic.nextExpiryMs === Number.POSITIVE_INFINITY) this.#timed.delete(topic)
       this.#nextExpiryMs = Math.min(this.#nextExpiryMs, topic.nextExpiryMs)
     }
@@ -296,8 +327,10 @@ export class Watches implements Service, WatcherHost {
     if (feed?.member !== from) return reply(from, { type: 'watchCancel', id: message.id })
     // Every replica tells of a change.
     this.#wakeAll.count(message.notices.length / membership.ring.n)
-    feed.topic.received(feed, message)
-    if (message.notices.length > 0) this.#busy.add(feed.topic)
+    this.#guard(feed.topic, () => {
+      feed.topic.received(feed, message)
+      if (message.notices.length > 0) this.#busy.add(feed.topic)
+    })
   }
 }
 

@@ -8,8 +8,7 @@
  */
 import { latin1 } from '../../../common/encoding/bytes.js'
 import { limits } from '../../../common/limits.js'
-import { shownTerms } from '../../../protocol/indexes/extract.js'
-import { type IndexQuery, positionAt } from '../../../protocol/indexes/query.js'
+import { type IndexQuery, isAside, positionAt, termsFor } from '../../../protocol/indexes/query.js'
 import { isMoving } from '../../../protocol/membership/scope.js'
 import type { Failure, Listed } from '../../1-base/api/requests.js'
 import { type BacklogMemory, type Change, sizeOf } from './backlog.js'
@@ -18,7 +17,7 @@ import type { QuorumReads } from './quorum-reads.js'
 import { isFound } from './topic.js'
 import type { Watcher } from './watcher.js'
 
-export interface SourceHost extends Pick<WindowHost, 'memory' | 'wakeSoon' | 'closed'> {
+export interface SourceHost extends Pick<WindowHost, 'memory' | 'tickedMs' | 'wakeSoon' | 'closed'> {
   readonly reads: Pick<QuorumReads, 'list'>
   /** Calls what `wakeSoon` has gathered. */
   wakeAll(): void
@@ -63,6 +62,10 @@ export class WindowSource implements WindowHost {
     this.wakeSoon = host.wakeSoon
   }
 
+  get tickedMs(): number {
+    return this.#host.tickedMs
+  }
+
   get isEmpty(): boolean {
     return this.#windows.size === 0
   }
@@ -74,9 +77,7 @@ export class WindowSource implements WindowHost {
 
   add(window: LiveWindow): void {
     const { query } = window
-    const alike = this.#windows.get(orderOf(query)) ?? { query, all: new Set() }
-    this.#windows.set(orderOf(query), alike)
-    alike.all.add(window)
+    this.#windows.getOrInsertComputed(orderOf(query), () => ({ query, all: new Set() })).all.add(window)
   }
 
   closed(window: LiveWindow): void {
@@ -175,13 +176,13 @@ export class WindowSource implements WindowHost {
 }
 
 function orderOf(query: IndexQuery | undefined): string {
-  return query === undefined ? '' : `${query.group ? 'grouped' : 'plain'} ${query.field}`
+  return query === undefined ? '' : `${query.group ? 'grouped' : 'plain'} ${isAside(query)} ${query.field}`
 }
 
 function placesOf(change: Change, query: IndexQuery | undefined): Placed[] {
   if (!isFound(change)) return []
   if (query === undefined) return [placed(change, change.name)]
-  const terms = shownTerms(change.object!, query.field.split('.')).sort()
+  const terms = termsFor(query, change.object!).sort()
   return terms.map((term) => placed(change, latin1(positionAt(term, change.key, query.group)), term))
 }
 

@@ -1,17 +1,21 @@
 /** The live windows that this node serves, and their bounds. Each (live-window.ts) is fed by the source of its prefix. */
+
 import { limits } from '../../../common/limits.js'
 import { noIndex } from '../../../protocol/coordinator/list.js'
 import { type IndexDefinition, indexName } from '../../../protocol/indexes/definitions.js'
 import { nameOfRange } from '../../../protocol/watch/ranges.js'
 import type { KeyRange } from '../../../wire/messages.js'
 import type { Failure, Watch, WindowRequest } from '../../1-base/api/requests.js'
+import { BUG, type Bugs } from '../../1-base/bugs.js'
 import type { Service } from '../../1-base/service.js'
 import { LiveWindow } from './live-window.js'
 import type { Watches } from './watches.js'
+import { makeRoom } from './window-room.js'
 import { type SourceHost, WindowSource } from './window-source.js'
 
 export interface WindowsDeps {
-  readonly watches: Pick<Watches, 'begin'>
+  readonly bugs: Pick<Bugs, 'report'>
+  readonly watches: Pick<Watches, 'begin' | 'onBug'>
   readonly reads: SourceHost['reads']
   /** The indexes that this node knows. It is another list after each change. */
   indexes(): readonly IndexDefinition[] | undefined
@@ -23,6 +27,7 @@ const tooLarge = () =>
 
 export class Windows implements Service, SourceHost {
   readonly memory = { bytes: 0 }
+  tickedMs = 0
   readonly reads: SourceHost['reads']
   readonly #deps: WindowsDeps
   /** By the name of their range. */
@@ -31,6 +36,8 @@ export class Windows implements Service, SourceHost {
   readonly #windows = new Map<LiveWindow, string>()
   readonly #wakes: (() => void)[] = []
   #indexes: readonly IndexDefinition[] | undefined
+  /** A window was refused for lack of memory since the last tick. */
+  #isRoomWanted = false
 
   constructor(deps: WindowsDeps) {
     this.#deps = deps
@@ -47,7 +54,10 @@ export class Windows implements Service, SourceHost {
     const factor = 1 + (headroom - 1) * limits.watchReserve
     if (this.size >= limits.windows * factor)
       return overloaded(`This node serves ${limits.windows} live windows already.`)
-    if (this.memory.bytes >= limits.windowBytes * factor) return tooLarge()
+    if (this.memory.bytes >= limits.windowBytes * factor) {
+      this.#isRoomWanted = true
+      return tooLarge()
+    }
     // Its index may be newer than the last tick, and gone by the next.
     this.#endDropped()
     const range = watchedRange(request)
@@ -58,7 +68,7 @@ export class Windows implements Service, SourceHost {
     const window = new LiveWindow(source, request, wake)
     source.add(window)
     this.#windows.set(window, name)
-    if (known === undefined) source.follow()
+    if (known === undefined) this.#follow(source)
     return window
   }
 
@@ -74,25 +84,41 @@ export class Windows implements Service, SourceHost {
     if (this.#sources.get(name)!.isEmpty) this.#sources.delete(name)
   }
 
+  /** Each window follows a watch, and ends with it. */
+  onBug(error: unknown): void {
+    this.#deps.watches.onBug(error)
+  }
+
   adopted(): void {
     for (const source of this.#sources.values()) if (source.isOutdated) source.end()
   }
 
-  tick(): void {
+  tick(nowMs: number): void {
+    this.tickedMs = nowMs
     this.#endDropped()
-    this.#endLargest()
+    makeRoom(this.#windows, this.memory, this.#isRoomWanted, tooLarge)
+    this.#isRoomWanted = false
     this.wakeAll()
   }
 
   #addSource(name: string, range: KeyRange, headroom: number): WindowSource | Failure {
     const watch = this.#deps.watches.begin({ ...range, initial: false, cursor: undefined, headroom }, () => {
-      source.follow()
+      this.#follow(source)
       this.wakeAll()
     })
     if (watch.status === 'error') return watch
     const source: WindowSource = new WindowSource(this, watch)
     this.#sources.set(name, source)
     return source
+  }
+
+  #follow(source: WindowSource): void {
+    try {
+      source.follow()
+    } catch (error) {
+      this.#deps.bugs.report(error)
+      source.end(BUG)
+    }
   }
 
   /** An index that is missing here may only be too new, so it must have been there before. */
@@ -107,14 +133,6 @@ export class Windows implements Service, SourceHost {
       if (query && dropped.has(indexName({ bucket, field: query.field, grouped: !!query.group })))
         window.end(noIndex(bucket, query))
     }
-  }
-
-  /** Windows grow after they were admitted: by their keys, and by the values that a slow client has not taken. */
-  #endLargest(): void {
-    // From here on nobody is admitted. Ending some frees the reserve of the callers that have few windows.
-    if (this.memory.bytes < limits.windowBytes * (1 + limits.watchReserve)) return
-    for (const window of [...this.#windows.keys()].sort((one, other) => other.bytes - one.bytes))
-      if (this.memory.bytes > limits.windowBytes) window.end(tooLarge())
   }
 }
 

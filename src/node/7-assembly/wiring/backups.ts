@@ -3,9 +3,11 @@
 import { encodeSpaceReport } from '../../../wire/space.js'
 import { MemberProxy } from '../../2-local/peers/member-proxy.js'
 import { FirstToken } from '../../3-cluster/tokens/first-token.js'
+import { HostTokens } from '../../3-cluster/tokens/host-tokens.js'
 import { OpenMembers } from '../../4-upkeep/health/open-members.js'
 import { ClusterActivity } from '../../6-features/activity/cluster-activity.js'
 import { Backups } from '../../6-features/backups/backups.js'
+import type { Listing } from '../../6-features/listing/listing.js'
 import type { Base } from './base.js'
 import type { Atomic, Settings } from './clients.js'
 import type { Cluster } from './cluster.js'
@@ -17,7 +19,7 @@ import { wireSpace } from './space.js'
 export function wireBackups(
   base: Base,
   cluster: Cluster,
-  { atomicKeys, tokens }: Atomic & Settings,
+  { atomicKeys, transactions, tokens, listing }: Atomic & Settings & { readonly listing: Listing },
   repair: Repair & Handoff & Health,
   { tombstoneGc }: Gc,
 ) {
@@ -54,6 +56,10 @@ export function wireBackups(
     requests,
     membershipService,
     atomicKeys,
+    records: {
+      list: (request, done) => listing.begin(request, clock.monotonicMs(), done),
+      finish: (id, done) => transactions.finish(id, done),
+    },
     tableRepair: repair.tableRepair,
     tombstoneGc,
     memberProxy,
@@ -61,12 +67,13 @@ export function wireBackups(
     enter,
     lacksMembership,
   })
-  const space = wireSpace(base, repair, memberProxy)
+  const space = wireSpace(base, repair, memberProxy, membershipService.versions)
   const { activitySource: source, busyPercent } = base.hooks
   const thread = () => ({ busyPercent: busyPercent(), lateMs: requests.admission.meanLateMs })
   const activity = new ClusterActivity({ membership, peers, memberProxy, source, thread })
   const openMembers = new OpenMembers({ membership, peers, memberProxy, tokens, options: base.options })
   const isOpenByDefault = base.options.tokenRule?.isOpenByDefault === true
   const firstToken = new FirstToken({ clock, membership, peers, memberProxy, tokens, isOpenByDefault })
-  return { memberProxy, backups, activity, openMembers, firstToken, ...space }
+  const hostTokens = new HostTokens({ membership, tokens })
+  return { memberProxy, backups, activity, openMembers, firstToken, hostTokens, ...space }
 }

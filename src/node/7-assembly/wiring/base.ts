@@ -7,6 +7,7 @@ import { Membership } from '../../../protocol/membership/membership.js'
 import type { Message } from '../../../wire/messages.js'
 import type { ActivitySource } from '../../1-base/api/administration.js'
 import type { ClusterView } from '../../1-base/api/cluster-view.js'
+import { Bugs } from '../../1-base/bugs.js'
 import { newCounts } from '../../1-base/metrics.js'
 import type { NodeOptions, NodePorts, StartFailure } from '../../1-base/options.js'
 import type { Service } from '../../1-base/service.js'
@@ -58,6 +59,7 @@ export interface NodeHooks {
 export function lastingParts(ports: InnerPorts) {
   return {
     counts: newCounts(),
+    bugs: new Bugs(ports),
     clientOutcomes: new ClientOutcomes(ports.clock),
     foreignCluster: new ForeignClusterCheck(ports),
     episodes: new Map<string, Episode>(),

@@ -16,11 +16,14 @@ import { askBucketNames } from '../../6-features/listing/bucket-names.js'
 import { KeyLister } from '../../6-features/listing/key-lister.js'
 import { Listing } from '../../6-features/listing/listing.js'
 import { SpareMembers } from '../../6-features/listing/spare-members.js'
+import { Sweeper } from '../../6-features/transactions/sweeper.js'
+import { Transactions } from '../../6-features/transactions/transactions.js'
 import type { Base } from './base.js'
 import type { Cluster } from './cluster.js'
 
 interface Later {
   readonly rebuilder: Rebuilder
+  readonly listing: Listing
 }
 
 export type Settings = ReturnType<typeof wireSettings>
@@ -31,7 +34,7 @@ export function wireSettings(base: Base, { membershipService }: Cluster) {
   const { tokenRule } = base.options
   const { clock, log } = base.ports
   const { outbox, wake } = base.requests
-  const buckets = new BucketSettings(membership, (bucket, properties) =>
+  const buckets = new BucketSettings(membership, peers, (bucket, properties) =>
     membershipService.setBucket(bucket, properties),
   )
   const tokens = new TokenService({
@@ -63,19 +66,44 @@ export function wireSettings(base: Base, { membershipService }: Cluster) {
   return { buckets, tokens, tokenMonitor, groups, largeGroups }
 }
 
-export function wireAtomic(base: Base, { membershipService }: Cluster, later: Later) {
+export function wireAtomic(base: Base, { membershipService, peerMonitor }: Cluster, later: Later) {
   const { guard, options, membership, peers, startupMembers } = base
   const { clock, scheduler, random } = base.ports
   const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
   const adoptions = new Adoptions({ clock, membership, reply })
   const raiseFloor = (floor: number) => membershipService.raiseFloor(floor)
-  const atomicKeys = new AtomicKeys({
+  const electorates = new Electorates(membership)
+  const transactions = new Transactions({
+    bugs: base.bugs,
+    clock,
+    scheduler,
+    random,
+    guard,
+    membership,
+    electorates,
+    peers,
+    peerMonitor,
+    versions: membershipService.versions,
+    offer: (state) => membershipService.offer(state),
+    atomicKeys: { request: (request, done): void => atomicKeys.request(request, done) },
+  })
+  const sweeper = new Sweeper({
+    bugs: base.bugs,
+    clock,
+    membership,
+    peers,
+    transactions,
+    list: (request, done) => later.listing.begin(request, clock.monotonicMs(), done),
+  })
+  const atomicKeys: AtomicKeys = new AtomicKeys({
+    bugs: base.bugs,
     clock,
     scheduler,
     random,
     guard,
     membership,
     peers,
+    peerMonitor,
     conversations,
     replica,
     reads,
@@ -88,21 +116,20 @@ export function wireAtomic(base: Base, { membershipService }: Cluster, later: La
     adoptions,
     raiseFloor,
     spareOwners: coordinator.spareOwners,
-    electorates: new Electorates(membership),
+    electorates,
+    holdEnder: transactions,
+    sawRecord: (id, object) => sweeper.saw(id, object),
     durability: options.durability,
+    versions: membershipService.versions,
     allLead: options.atomicAllLead === true,
     holdsWrites: () => membershipService.holdsWrites,
     suspect: (rowKey) => later.rebuilder.suspect(rowKey),
   })
-  return { adoptions, atomicKeys, raiseFloor }
+  return { adoptions, atomicKeys, transactions, sweeper, raiseFloor }
 }
 
-export function wireListing(
-  base: Base,
-  { membershipService: { versions } }: Cluster,
-  { atomicKeys }: Atomic,
-) {
-  const { guard, membership, peers } = base
+export function wireListing(base: Base, { membershipService }: Cluster, { atomicKeys }: Atomic) {
+  const { guard, membership, peers, bugs } = base
   const { clock } = base.ports
   const { conversations, coordinator, replica, perform, reply } = base.requests
   const { steadyMs = limits.steadyMs } = base.options
@@ -111,12 +138,13 @@ export function wireListing(
   return {
     spareMembers,
     bucketNames: askBucketNames.bind(undefined, { clock, membership, conversations }),
-    keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
+    keyLister: new KeyLister({ bugs, clock, guard, replica, membership, reply }),
     listing: new Listing({
+      bugs,
       clock,
       membership,
       peers,
-      versions,
+      versions: membershipService.versions,
       coordinator,
       spareMembers,
       atomicKeys,

@@ -24,7 +24,8 @@ export function wireMembership(base: Base, later: Later) {
   const { guard, options, hooks, membership, peers, counts } = base
   const { clock, random, scheduler, log, audit, network } = base.ports
   const { replica, outbox, reply, wake } = base.requests
-  const peerMonitor = new PeerMonitor(clock.monotonicMs(), {
+  const peerMonitor = new PeerMonitor({
+    clock,
     random,
     log,
     peers,

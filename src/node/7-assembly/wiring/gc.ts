@@ -1,6 +1,7 @@
 /** What frees space: tombstone GC, the removal of expired values, and the pruning of version vectors. */
 
 import { limits } from '../../../common/limits.js'
+import { holdIn } from '../../../protocol/atomic/holds.js'
 import { PrunableFingerprints } from '../../2-local/replica/prunable-fingerprints.js'
 import { ExpiryBacklog } from '../../4-upkeep/health/expiry-backlog.js'
 import { gcTimings, TombstoneGc } from '../../4-upkeep/tombstone-gc/tombstone-gc.js'
@@ -48,6 +49,11 @@ export function wireGc(
     begun: started.history,
     progress,
     raiseFloor,
+    awaitsHold: (rowKey, object) => {
+      const hold = holdIn(rowKey, object)
+      if (hold !== undefined) atomicKeys.endHold(rowKey, hold)
+      return hold !== undefined
+    },
   })
   const expiryBacklog = new ExpiryBacklog({ clock, guard, replica, governor, tombstoneGc, ...timings })
   return { prunable, tombstoneGc, expiryBacklog }

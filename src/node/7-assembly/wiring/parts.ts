@@ -47,6 +47,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     get identity(): Identity['identity'] { return identity.identity },
     get progress(): Identity['progress'] { return identity.progress },
     get rebuilder(): Repair['rebuilder'] { return repair.rebuilder },
+    get listing(): NodeParts['listing'] { return listing.listing },
     get jobs(): Repair['jobs'] { return repair.jobs },
     get prunable(): Gc['prunable'] { return gc.prunable },
     get tombstoneGc(): Gc['tombstoneGc'] { return gc.tombstoneGc },
@@ -68,7 +69,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   const backups = wireBackups(
     base,
     cluster,
-    { ...atomic, ...settings },
+    { ...atomic, ...settings, ...listing },
     { ...repair, ...handoff, ...health },
     gc,
   )
@@ -111,8 +112,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // Before those that write when the storage reopens, so that no row overtakes its record.
     parts.indexBuilder,
     parts.requests.inFlight,
-    parts.listing,
-    parts.keyLister,
+    ...[parts.listing, parts.keyLister],
     parts.buckets,
     parts.tokens,
     parts.tokenMonitor.lastUses,
@@ -127,14 +127,15 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.pace,
     parts.secondCopy,
     parts.memberProxy,
-    ...[parts.openMembers, parts.firstToken],
+    ...[parts.openMembers, parts.firstToken, parts.hostTokens],
     parts.identity,
     parts.progress,
     parts.rollback,
     parts.membershipService,
     parts.prunable,
     parts.adoptions,
-    parts.atomicKeys,
+    // Before the atomic keys, so that the end of a run stops them before it fails their steps.
+    ...[parts.transactions, parts.sweeper, parts.atomicKeys],
     parts.rebuilder,
     // After the rebuilder, whose plan it follows.
     parts.pageReceiver,

@@ -1,6 +1,7 @@
 /** What shows the use of the disks, compacts them on request, and builds indexes. */
 
 import type { MemberProxy } from '../../2-local/peers/member-proxy.js'
+import type { VersionNegotiation } from '../../2-local/peers/version-negotiation.js'
 import { ClusterIndexes } from '../../6-features/indexes/cluster-indexes.js'
 import { IndexBuilder } from '../../6-features/indexes/index-builder.js'
 import { Compaction } from '../../6-features/space/compaction.js'
@@ -14,6 +15,7 @@ export function wireSpace(
   base: Base,
   { antiEntropy, rebuilder, hintReplay, transfers, indexRegister: register }: Repair & Handoff & Health,
   memberProxy: MemberProxy,
+  versions: VersionNegotiation,
 ) {
   const { guard, membership, peers, governor } = base
   const { clock, scheduler, log, engine } = base.ports
@@ -28,6 +30,7 @@ export function wireSpace(
     membership: base.membership,
     replica,
     rebuilder,
+    merges: coordinator.merges,
     governor,
     keyIndexHasGaps: () => antiEntropy.treeStore.indexHasGaps,
     keysByBucket: () =>
@@ -59,7 +62,7 @@ export function wireSpace(
     },
     wasCompacting,
   )
-  const indexes = new ClusterIndexes({ ...shared, register, builder, reports })
+  const indexes = new ClusterIndexes({ ...shared, register, builder, reports, versions })
   const usage = new ClusterUsage({ ...shared, reports })
   return { spaceReports: reports, compaction, usage, indexes, indexBuilder: builder }
 }

@@ -1,6 +1,7 @@
 /** The services of watches: a replica's side, the reads, and the watches and live windows that the node serves. */
 
 import { limits } from '../../../common/limits.js'
+import { containedScheduler } from '../../1-base/bugs.js'
 import type { ClusterIndexes } from '../../6-features/indexes/cluster-indexes.js'
 import type { Listing } from '../../6-features/listing/listing.js'
 import type { SpareMembers } from '../../6-features/listing/spare-members.js'
@@ -24,8 +25,9 @@ export function wireWatches(
   { antiEntropy }: Repair,
   { listing, spareMembers, indexes }: Queries,
 ) {
-  const { guard, started, membership, peers } = base
-  const { clock, scheduler } = base.ports
+  const { guard, started, membership, peers, bugs } = base
+  const { clock } = base.ports
+  const scheduler = containedScheduler(base.ports.scheduler, (error) => watches.onBug(error))
   const { conversations, coordinator, replica, outbox, perform, reply } = base.requests
   const {
     changeLogBytes = limits.changeLogBytes,
@@ -36,6 +38,7 @@ export function wireWatches(
   } = base.options
   const isConnected = (member: string) => member === membership.self || peers.isConnected(member)
   const deps = {
+    bugs,
     clock,
     scheduler,
     guard,
@@ -60,8 +63,9 @@ export function wireWatches(
     spareMembers,
     watchPageBytes,
     hasRoom: () => watches.hasRoom,
+    onLost: () => watches.interrupt(),
   })
-  const watches = new Watches({ ...deps, reads, watchQueueKeys })
-  const windows = new Windows({ watches, reads, indexes: () => indexes.definitions })
+  const watches: Watches = new Watches({ ...deps, reads, watchQueueKeys })
+  const windows = new Windows({ bugs, watches, reads, indexes: () => indexes.definitions })
   return { publisher, watchReads: reads, watches, windows }
 }

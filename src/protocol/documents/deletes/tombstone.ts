@@ -23,12 +23,14 @@ import {
   siblingCount,
 } from '../../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../../effects.js'
+import { type EndedRoot, withEndedRoots } from '../../updates/blind-deletes.js'
 import { type Document, markOf, NEVER_MS, ROOT_PATH } from '../document.js'
 import { decodeCarried, encodeCarried, encodeDocument, type Skip } from '../encoding/format.js'
 import { EMPTY_FIELD } from '../fields.js'
 import { withoutOldNames } from '../names.js'
 import { documentToRemove, hasRemains, isDocument, mayBeJsonObject } from '../origins.js'
 import { cutsOf } from '../totals.js'
+import { updatesAfter } from '../updates/failed-updates.js'
 import { withDelete } from './deletes.js'
 
 export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
@@ -54,18 +56,30 @@ export class TombstoneWrite implements Deriver {
   readonly #asked: DerivedWrite
   readonly #removed: readonly Sibling[]
   readonly #wins: boolean
+  readonly #ended: readonly EndedRoot[]
 
   /**
    * `removed` are the siblings that the coordinator has read and the context covers. A change may have replaced them since.
-   * With `wins` the remains record the delete, so that it wins over conditional changes (deletes.ts).
+   * With `wins` the remains record the delete, so that it wins over conditional changes (deletes.ts). `ended` does the
+   * same for the updates of a plain key.
    */
-  constructor(asked: DerivedWrite, removed: readonly Sibling[], wins = false) {
+  constructor(
+    asked: DerivedWrite,
+    removed: readonly Sibling[],
+    wins = false,
+    ended: readonly EndedRoot[] = [],
+  ) {
+    this.#ended = ended
     this.#wins = wins
     this.#asked = asked
     this.#removed = removed
   }
 
   derive(object: Uint8Array, actor: Uint8Array): DerivedWrite {
+    return withEndedRoots(this.#withRemains(object, actor), this.#ended, object)
+  }
+
+  #withRemains(object: Uint8Array, actor: Uint8Array): DerivedWrite {
     const { write, context } = this.#asked
     try {
       const hasTombstones = object.length > 0 && liveCount(object) < siblingCount(object)
@@ -106,6 +120,8 @@ function remainsOf(siblings: readonly Sibling[], wins: boolean): Document {
     // A touch of a deleted put must not extend the next document.
     puts: document.puts.map((put) => ({ ...put, expiryMs: NEVER_MS })),
     cuts: [...document.cuts, ...cuts].slice(-limits.documentCuts),
+    updates: updatesAfter(document, { replaceAll: {} }),
+    expiry: undefined,
     root: EMPTY_FIELD,
   }
 }

@@ -8,12 +8,23 @@ import {
   type ExactUpdate,
   HASH_BYTES,
   type NameBlock,
+  type NamedExpiry,
+  type Naming,
   NEVER_MS,
   type Put,
   type Term,
   type Writer,
 } from '../document.js'
-import { NO_FIELDS, ORIGIN, readExtension, readField, Target, writeExtension, writeField } from '../fields.js'
+import {
+  NO_FIELDS,
+  ORIGIN,
+  readExtension,
+  readField,
+  type Source,
+  Target,
+  writeExtension,
+  writeField,
+} from '../fields.js'
 import { NAME_BYTES } from '../names.js'
 import { Output, readAmount } from './output.js'
 
@@ -69,16 +80,19 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
     out.varint(last - first)
     out.amount(amount)
   }
-  writeBeginning(out, document)
+  writeBeginning(target, document)
   const fieldsAt = out.length
   writeField(document.root, target)
   return { value: out.written, fieldBytes: out.length - fieldsAt }
 }
 
-function writeBeginning(out: Output, { begunMs, puts, writers, creators, updates }: Document): void {
+function writeBeginning(target: Target, document: Document): void {
+  const { begunMs, puts, writers, creators, updates, expiry } = document
+  const { out } = target
   const conditional = writers.filter(({ isConditional }) => isConditional)
   const conditionalPuts = puts.filter(({ isConditional }) => isConditional)
-  const hasDeleteRecord = conditional.length + creators.length + conditionalPuts.length + updates.length > 0
+  const hasUpdates = updates.length > 0 || expiry !== undefined
+  const hasDeleteRecord = conditional.length + creators.length + conditionalPuts.length > 0 || hasUpdates
   if (begunMs === 0 && puts.length === 0 && !hasDeleteRecord) return
   writeExtension(out, NO_FIELDS, () => {
     out.u48(begunMs)
@@ -98,17 +112,40 @@ function writeBeginning(out: Output, { begunMs, puts, writers, creators, updates
       out.varint(written)
       out.varint(deleted)
     }
-    if (conditionalPuts.length + updates.length === 0) return
+    if (conditionalPuts.length === 0 && !hasUpdates) return
     out.varint(conditionalPuts.length)
     for (const put of conditionalPuts) out.varint(puts.indexOf(put))
-    if (updates.length === 0) return
+    if (!hasUpdates) return
     out.varint(updates.length)
     for (const { term, number, ballot } of updates) {
       out.u48(term)
       out.varint(number)
       out.varint(ballot)
     }
+    if (expiry === undefined && updates.every(({ trace }) => trace === undefined)) return
+    for (const { trace } of updates) {
+      const gap = out.gap()
+      if (trace === undefined) continue
+      writeField(trace, target)
+      out.fill(gap, out.length - gap)
+    }
+    if (expiry !== undefined) writeExpiry(target, expiry)
   })
+}
+
+function writeExpiry(target: Target, { named, touchMs, touchedUntilMs }: NamedExpiry): void {
+  const { out } = target
+  out.varint(named.length)
+  for (const { term, number, endMs, write } of named) {
+    out.varint(target.positionOf(term))
+    out.varint(number)
+    out.varint(endMs % NEVER_MS)
+    out.u48(write.mark)
+    out.varint(write.counter)
+  }
+  if (touchMs === 0) return
+  out.varint(touchMs)
+  out.varint(touchedUntilMs)
 }
 
 /** The origin of the document in these bytes; undefined if they do not begin like one. */
@@ -153,13 +190,15 @@ export function decodeDocument(value: Uint8Array): Document {
   })
   const ids = [ORIGIN, ...terms.map(({ id }) => id)]
   if (new Set(ids).size < ids.length) reader.fail('A term is listed twice')
+  const source = { bytes, terms: ids }
   const extension = readExtension(reader)
   const { begunMs, puts } = readBeginning(extension)
   return {
     origin,
     puts,
     creators: readDeleteRecord(extension, writers, puts),
-    updates: readUpdates(extension),
+    updates: readUpdates(extension, source),
+    expiry: readExpiry(extension, source),
     begunMs,
     time,
     unswept,
@@ -167,7 +206,7 @@ export function decodeDocument(value: Uint8Array): Document {
     terms,
     names,
     cuts,
-    root: readField({ bytes, terms: ids }, reader, 0),
+    root: readField(source, reader, 0),
   }
 }
 
@@ -207,15 +246,39 @@ function readDeleteRecord(reader: Reader | undefined, writers: Writer[], puts: P
   return creators
 }
 
-/** Documents that no exact update has written lack this part. */
-function readUpdates(reader: Reader | undefined): ExactUpdate[] {
+/** Documents that no exact update has written lack this part. 0.11.0 wrote no traces, and drops them. */
+function readUpdates(reader: Reader | undefined, source: Source): ExactUpdate[] {
   const updates: ExactUpdate[] = []
   if (reader === undefined || reader.left === 0) return updates
   for (let left = reader.varint(); left > 0; left--) {
     if (updates.length === limits.documentEntries) reader.fail('Too many updates')
     updates.push({ term: reader.u48(), number: reader.varint(), ballot: reader.varint() })
   }
-  return updates
+  if (reader.left === 0) return updates
+  return updates.map(({ term, number, ballot }) => {
+    const length = reader.varint() - 1
+    return {
+      term,
+      number,
+      ballot,
+      trace: length < 0 ? undefined : readField(source, reader.within(length), 0),
+    }
+  })
+}
+
+/** 0.11.0 wrote none of this, and drops it. */
+function readExpiry(reader: Reader | undefined, { terms }: Source): NamedExpiry | undefined {
+  if (reader === undefined || reader.left === 0) return undefined
+  const time = () => Math.min(reader.varint(), NEVER_MS)
+  const named: Naming[] = []
+  for (let left = reader.varint(); left > 0; left--) {
+    if (named.length === limits.documentEntries) reader.fail('Too many namings')
+    const term = terms[reader.varint()] ?? reader.fail('The term of a naming is not listed')
+    const [number, endMs] = [reader.varint(), time() || NEVER_MS]
+    named.push({ term, number, endMs, write: { mark: reader.u48(), counter: reader.varint() } })
+  }
+  const isTouched = reader.left > 0
+  return { named, touchMs: isTouched ? time() : 0, touchedUntilMs: isTouched ? time() : 0 }
 }
 
 /** The attributes of a document's tombstone (tombstone.ts). */

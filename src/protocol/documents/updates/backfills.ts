@@ -5,7 +5,7 @@
  *     read        [{ id: 'ann' }, { id: 'bob' }]                     the update removes bob
  *     backfilled  [{ id: 'ann', role: 1 }, { id: 'bob', role: 1 }]   no element equals the removed one
  *
- * The cells of a backfill are those with the earliest stamp (`fill` in apply.ts).
+ * The cells of a backfill are those with the earliest stamp (`#fill` in update-merge.ts).
  */
 
 import { RotundaError } from '../../../common/errors.js'

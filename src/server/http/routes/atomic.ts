@@ -177,6 +177,7 @@ export const putAtomic = defineRoute({
       operation: operationOf(exchange),
       ttlMs: query.ttl,
       expiresAtMs: query.expiresAt,
+      ageMs: query.age,
       deadlineMs: sinceMs + query.timeout,
     }
     const creates = expects === ABSENT

@@ -17,7 +17,7 @@ import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { definitionJson } from '../../../protocol/indexes/definitions.js'
 import { withCallback } from '../../buckets.js'
-import { type Overwritten, overwrite } from '../../overwrite.js'
+import { bucketNameOf, type Overwritten, overwrite } from '../../overwrite.js'
 import {
   badParameter,
   flag,
@@ -32,7 +32,8 @@ import {
 import { EFFECTS } from '../../restore-effects.js'
 import { refuseReservedBucket } from '../../values.js'
 import { auditedName } from '../audit.js'
-import { jsonHeaders, uncachedHeaders } from '../headers.js'
+import type { Exchange } from '../exchange.js'
+import { jsonHeaders, uncachedHeaders, userAgentOf } from '../headers.js'
 import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { BYTES, COUNT, fits, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
@@ -70,6 +71,14 @@ function hexId(description: string): Parameter<string | undefined> {
   }
 }
 
+/** The commands before 0.12.0 would tear transactions, and report success. Throws BAD_PARAM. */
+function refuseOldCommand({ request, server }: Exchange): void {
+  if (server.database.usesTransactions && /^rotunda\/0\.(\d|1[01])\./.test(userAgentOf(request)))
+    throw badParameter(
+      'This cluster has used transactions, so its backups and restores need the command of 0.12.0 or later',
+    )
+}
+
 /** One page of a range of row keys. */
 export const readBackupPage = defineRoute({
   method: 'GET',
@@ -80,11 +89,10 @@ export const readBackupPage = defineRoute({
   description: "Only this member's rows: a backup combines those of all owners, as `rotunda backup` does.",
   query: {
     member: MEMBER,
-    of: word('Rows with their objects, rows with digests of them, or hints for owners that are down.', [
-      'rows',
-      'digests',
-      'kept',
-    ]),
+    of: word(
+      'Rows with their objects, rows with digests of them, hints for owners that are down, or the committed transactions of the whole cluster.',
+      ['rows', 'digests', 'kept', 'transactions'],
+    ),
     from: rowKey('The first row key, in hex. Default: the very first.'),
     to: rowKey('Where to stop, exclusive. Default: after the last row.'),
     timeout: TIMEOUT,
@@ -99,6 +107,7 @@ export const readBackupPage = defineRoute({
   },
   errors: ['NOT_PASSED_ON', 'STORAGE_DAMAGED'],
   work({ exchange, query, sinceMs }) {
+    refuseOldCommand(exchange)
     const { member, of = 'rows', from = new Uint8Array(0), to, timeout } = query
     const request = { member, of, from, to, deadlineMs: sinceMs + timeout }
     exchange.ask<CopiedRange>(
@@ -118,10 +127,13 @@ export const listBucketProperties = defineRoute({
     200: {
       description: 'Each with the properties that are set, as `PUT /v1/buckets/{bucket}` takes them.',
       content: inJson(
-        object({
-          buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })),
-          indexes: listOf(INDEX_DEFINITION),
-        }),
+        object(
+          {
+            buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })),
+            indexes: listOf(INDEX_DEFINITION),
+          },
+          { transactions: { const: true, description: 'Present once the cluster has used transactions.' } },
+        ),
       ),
     },
   },
@@ -129,8 +141,9 @@ export const listBucketProperties = defineRoute({
   work({ exchange }) {
     const buckets = exchange.server.database.savedBuckets()
     const indexes = exchange.server.database.indexes()?.map(definitionJson)
+    const transactions = exchange.server.database.usesTransactions || undefined
     if (buckets === undefined || indexes === undefined) exchange.fail('NOT_READY')
-    else sendJson(exchange, { buckets, indexes })
+    else sendJson(exchange, { buckets, indexes, transactions })
   },
 })
 
@@ -262,6 +275,7 @@ export const restoreRows = defineRoute({
   },
   errors: ['NOT_PASSED_ON'],
   work({ exchange, query, body: rows, sinceMs }) {
+    refuseOldCommand(exchange)
     const { member, history: mark, reaped, floor: atomicFloor, timeout } = query
     if (atomicFloor !== undefined && member !== undefined)
       throw badParameter('The parameter floor is for the whole cluster, and is not given with member')
@@ -293,7 +307,8 @@ export const overwriteKeys = defineRoute({
   description:
     'Each key is read from a strict quorum, and written with that context if it differs. A row without an object deletes its key. The same rows may be sent again.',
   query: {
-    bucket: rawText('The bucket to write to, percent-encoded. Required.'),
+    bucket: rawText('The bucket to write to, percent-encoded. Required without `allBuckets`.'),
+    allBuckets: flag('Write each row to the bucket that it is from.', false),
     values: word('keep: write only keys that have no value.', ['replace', 'keep'], 'replace'),
     writtenAfter: number(
       'Only keys that were written or deleted after this time, in milliseconds since 1970, or are gone without a trace.',
@@ -348,10 +363,14 @@ export const overwriteKeys = defineRoute({
     },
   },
   work({ exchange, query, body: rows, sinceMs }) {
+    refuseOldCommand(exchange)
     const { server, audited } = exchange
     const { values, writtenAfter: writtenAfterMs, writtenBefore: writtenBeforeMs } = query
-    const bucket = bucketIn(query.bucket ?? '')
-    if (bucket.length > limits.atomicBucketBytes && rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
+    if (query.allBuckets && query.bucket !== undefined)
+      throw badParameter('Give only one of bucket and allBuckets')
+    const bucket = query.allBuckets ? undefined : bucketIn(query.bucket ?? '')
+    if (bucket === undefined) for (const { rowKey } of rows) refuseReservedBucket(bucketNameOf(rowKey))
+    else if (bucket.length > limits.atomicBucketBytes && rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
       throw badParameter(`The name of a bucket of atomic keys has at most ${limits.atomicBucketBytes} bytes`)
     const what = {
       ...auditedRestore(query, bucket),

@@ -150,7 +150,7 @@ export const putBucket = defineRoute({
   needs: 'admin',
   summary: 'Set the properties of a bucket',
   description:
-    'They replace the previous properties; omitted ones take their defaults. The node answers once a second member has them on its disk too.',
+    'Omitted properties stay as they are, and null resets one. The node answers once the healthy members have them too.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'BucketProperties',
@@ -162,6 +162,11 @@ export const putBucket = defineRoute({
   admits: true,
   answers: { 200: { ...SHOWN[200], headers: WARNING_HEADER } },
   work({ exchange, bucket, query, body: { r, w, sloppy, resolve, ttlSeconds }, sinceMs }) {
+    const named = { r, w, sloppy, newest: resolve, ttlMs: ttlSeconds } satisfies Record<
+      keyof BucketView,
+      unknown
+    >
+    const kept = (Object.keys(named) as (keyof BucketView)[]).filter((name) => named[name] === undefined)
     const ttlMs = ttlMsOf(ttlSeconds)
     const properties = {
       ...(r == null ? {} : { r }),
@@ -170,7 +175,7 @@ export const putBucket = defineRoute({
       ...(resolve === 'newest' ? { newest: true } : {}),
       ...(ttlMs === undefined ? {} : { ttlMs }),
     }
-    const request = { bucket, properties, deadlineMs: sinceMs + query.timeout }
+    const request = { bucket, properties, kept, deadlineMs: sinceMs + query.timeout }
     exchange.ask<BucketSet>(
       (done) => exchange.server.database.setBucket(request, done),
       (set) => sendProperties(exchange, bucket, set),
@@ -250,6 +255,7 @@ export const clearBucket = defineRoute({
     }
     if (cursor === undefined) {
       authorizeClear(server, caller, { bucket, prefix })
+      exchange.refuseIfWaited()
       return new FullClear(exchange, { bucket, prefix, w }, timeout).start()
     }
     exchange.carryOut('clear', { bucket, prefix, cursor, w, deadlineMs: sinceMs + timeout }, (step) =>

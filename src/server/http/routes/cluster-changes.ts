@@ -1,6 +1,6 @@
 /** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies, repair and acknowledge-loss, and GET /v1/cluster/plan. */
 
-import { LABEL_PATTERN, limits } from '../../../common/limits.js'
+import { LABEL_PATTERN, LABEL_RULE, limits } from '../../../common/limits.js'
 import { LOSS_FORECAST, PLAN, type PlanJson } from '../../../common/status/cluster-json.js'
 import { MAX_WEIGHT, MIN_WEIGHT } from '../../../kernel/index.js'
 import type {
@@ -53,7 +53,7 @@ const BY = field<string>(
     pattern: LABEL_PATTERN,
     description: 'The name under which the new machine will join; no member has it.',
   },
-  'is the name of the new machine: 1 to 64 letters, digits, dots, hyphens and underscores',
+  `is the name of the new machine: ${LABEL_RULE}`,
 )
 
 const toggle = (description: string) =>
@@ -68,7 +68,20 @@ const FORCE_FIT = toggle(
 const LOSE_DATA = toggle(
   'Go ahead although the member has, or may have, the last copy of partitions. Only a backup brings their keys back.',
 )
+const ONE_COPY = toggle('Go ahead although a single member remains, so that each write is on one disk only.')
 const CANCEL = toggle('Take back a leave that has not ended.')
+
+const BASIS = optional(
+  field<string>(
+    {
+      type: 'string',
+      pattern: '^[0-9a-f]{16}$',
+      description:
+        'The `basis` of a plan. If the cluster has changed since, the request is refused with the reason `plan-outdated`. So it is safe to repeat.',
+    },
+    'is the 16 hex digits that a plan gives',
+  ),
+)
 
 export const WEIGHT = field<number>(
   { type: 'number', minimum: MIN_WEIGHT, maximum: MAX_WEIGHT },
@@ -76,8 +89,8 @@ export const WEIGHT = field<number>(
 )
 
 export const ZONE = field<string>(
-  { type: 'string', maxLength: limits.zoneBytes },
-  `is a text of at most ${limits.zoneBytes} bytes`,
+  { type: 'string', maxLength: limits.zoneBytes, pattern: '^[^\\x00-\\x1f\\x7f-\\x9f]*$' },
+  `is a text of at most ${limits.zoneBytes} bytes, without control characters`,
 )
 
 /** The valid range depends on the cluster, so the node checks it. The schemas below only document bounds. */
@@ -137,9 +150,11 @@ function change({ kind, summary, description, schema, example, fields }: Change)
       name: schema,
       what: 'A change',
       example,
-      fields,
+      fields: { ...fields, basis: BASIS },
       surplus: (name) =>
-        ofMember ? `${kind} takes no ${name}` : `This request takes only ${Object.keys(fields)}, not ${name}`,
+        ofMember
+          ? `${kind} takes no ${name}`
+          : `This request takes only ${Object.keys(fields).join(', ')} and basis, not ${name}`,
     }),
     admits: true,
     answers: {
@@ -149,10 +164,11 @@ function change({ kind, summary, description, schema, example, fields }: Change)
         content: inJson(CHANGED),
       },
     },
-    errors:
-      'force' in fields
-        ? ['NOT_FOUND', fields.force === FORCE ? 'QUORUM_UNMET' : 'STORAGE_FULL']
-        : ['NOT_FOUND'],
+    errors: [
+      'NOT_FOUND',
+      ...(fields.force === FORCE || 'oneCopy' in fields ? (['QUORUM_UNMET'] as const) : []),
+      ...(fields.force === FORCE_FIT ? (['STORAGE_FULL'] as const) : []),
+    ],
     work({ exchange, query, body, sinceMs }) {
       // The fields of each kind are those of its request.
       const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
@@ -175,7 +191,7 @@ export const leave = change({
     'Its partitions are transferred to other members, and it stops by itself. Several members, with commas, leave together.',
   schema: 'MemberNamed',
   example: { member: 'n2' },
-  fields: { ...MEMBER, force: FORCE_FIT, cancel: CANCEL },
+  fields: { ...MEMBER, force: FORCE_FIT, oneCopy: ONE_COPY, cancel: CANCEL },
 })
 
 export const remove = change({

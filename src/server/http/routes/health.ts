@@ -2,6 +2,7 @@
 
 import { word } from '../../parameter.js'
 import type { Exchange } from '../exchange.js'
+import { userAgentOf } from '../headers.js'
 import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
 
@@ -74,10 +75,8 @@ export const showSettled = defineRoute({
 })
 
 /** A manifest may lack the parameter, and a removal must not take all their pods out of service. */
-function isFromKubernetes({ request: { rawHeaders } }: Exchange): boolean {
-  return rawHeaders.some(
-    (name, at) => /^user-agent$/i.test(name) && rawHeaders[at + 1]?.startsWith('kube-probe/'),
-  )
+function isFromKubernetes({ request }: Exchange): boolean {
+  return userAgentOf(request).startsWith('kube-probe/')
 }
 
 /** HAProxy checks with OPTIONS by default. */

@@ -23,6 +23,7 @@ import {
   LOCK64_PATH,
   PROPERTIES_PATH,
   SOCKET_PATH,
+  TRANSACTIONS_PATH,
   VALUE_PATH,
   VALUE64_PATH,
 } from '../url.js'
@@ -54,8 +55,10 @@ import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
 import { setPace } from './pace.js'
+import { advanceRotation, redeemRotation } from './rotation.js'
 import { COMPACTION_ROUTES, showUsage } from './space.js'
 import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'
+import { runTransaction } from './transactions.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 import { withWatch } from './watch.js'
 
@@ -106,6 +109,7 @@ const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   'atomic.replace': putAtomic,
   'atomic.delete': deleteAtomic,
   'atomic.increment': incrementAtomic,
+  transaction: runTransaction,
   'lock.acquire': acquireLock,
   'lock.renew': renewLock,
   'lock.release': releaseLock,
@@ -130,6 +134,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [ATOMIC_BUCKET64_PATH]: operationsAt('keys'),
   [LOCK_PATH]: operationsAt('lock'),
   [LOCK64_PATH]: operationsAt('lock'),
+  [TRANSACTIONS_PATH]: operationsAt('transactions'),
   [EXPLAIN_PATH]: [explainKey],
   '/v1/buckets': operationsAt('buckets'),
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
@@ -167,6 +172,8 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/invitations': [listInvitations, makeInvitation],
   '/v1/invitations/revoke': [revokeInvitation],
   '/v1/invitations/redeem': [redeemInvitation],
+  '/v1/rotation/redeem': [redeemRotation],
+  '/v1/rotation/advance': [advanceRotation],
   [SOCKET_PATH]: [askForUpgrade],
   '/metrics': [showMetrics],
   '/health/live': [showLive, forHaproxy(showLive)],
@@ -190,4 +197,4 @@ export function methodsOf(path: string): readonly string[] | undefined {
 }
 
 const METHODS = new Map<string, string[]>()
-for (const { path, method } of ROUTES) METHODS.set(path, [...(METHODS.get(path) ?? []), method])
+for (const { path, method } of ROUTES) METHODS.getOrInsert(path, []).push(method)

@@ -65,8 +65,8 @@ function changeIndex(name: 'index.create' | 'index.drop', summary: string, descr
 
 export const createIndex = changeIndex(
   'index.create',
-  'Create an index on a field',
-  'Existing keys are indexed in the background. It may be repeated.',
+  'Create an index on up to four fields',
+  'Several fields each get a dot before them and commas between: .city,.status. Existing keys are indexed in the background. It may be repeated.',
 )
 export const dropIndex = changeIndex(
   'index.drop',

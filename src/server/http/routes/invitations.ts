@@ -8,7 +8,7 @@ import type { MemberView } from '../../../node/1-base/api/cluster-view.js'
 import { type InvitationRecord, type Invitations, invitationId } from '../../invitations.js'
 import type { Exchange } from '../exchange.js'
 import { badBody, defineRoute, type Field, field, inJson, jsonBody, sendJson } from '../route.js'
-import { COUNT, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
+import { COUNT, FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
 
 const SHOWN = object({
   id: TEXT,
@@ -25,7 +25,7 @@ function invitationJson(record: InvitationRecord): Json {
   return { id: invitationId(record), endsAt, hosts, usedBy: uses.map(({ name }) => name) }
 }
 
-function secretBits(description: string): Field<string> {
+export function secretBits(description: string): Field<string> {
   const schema = { type: 'string', pattern: '^[0-9a-f]{64}$', description }
   return { ...field<string>(schema, 'has 64 hex digits'), isRedacted: true }
 }
@@ -35,22 +35,22 @@ function count(most: number): Field<number> {
 }
 
 /** Throws NOT_READY unless the node serves: expiry goes by the cluster's time. */
-function membersOf({ server: { database } }: Exchange): readonly MemberView[] {
+export function membersOf({ server: { database } }: Exchange): readonly MemberView[] {
   if (database.cluster().waitsFor !== undefined)
     throw new RotundaError('NOT_READY', database.notReady.message)
   return database.cluster().members.filter(({ name, status }) => status !== 'removed' && !isCoreName(name))
 }
 
-function answerWhenSaved(exchange: Exchange, invitations: Invitations, content: Json): void {
+export function answerWhenSaved(exchange: Exchange, saved: Pick<Invitations, 'save'>, content: Json): void {
   exchange.ask(
     (done) =>
-      void invitations.save().then(
+      void saved.save().then(
         () => done({ status: 'ok' }),
         ({ code }: NodeJS.ErrnoException) =>
           done({
             status: 'error',
             code: 'NOT_READY',
-            message: `The member cannot write its invitations (${code}).`,
+            message: `The member cannot write to its data directory (${code}).`,
           }),
       ),
     () => sendJson(exchange, content),
@@ -95,7 +95,7 @@ export const listInvitations = defineRoute({
   method: 'GET',
   operation: 'cluster',
   needs: 'operator',
-  summary: "This member's invitations that have not expired",
+  summary: "This member's invitations that have not ended",
   answers: { 200: { content: inJson(object({ invitations: listOf(INVITATION) })) } },
   work({ exchange }) {
     sendJson(exchange, { invitations: exchange.server.invitations?.valid.map(invitationJson) ?? [] })
@@ -132,6 +132,7 @@ const JOINED = object({
   caKey: TEXT,
   join: listOf(TEXT, 'The peer addresses of some members.'),
   settings: { type: 'object', description: 'Settings that all members should share.' },
+  isMember: { ...FLAG, description: 'A member that is down has this name.' },
 })
 
 /** The node finds the other members through any of them. */
@@ -168,6 +169,14 @@ export const redeemInvitation = defineRoute({
     })
     const { secret, ports } = invitations
     const join = members.slice(0, SEEDS).map(({ peerAddress }) => peerAddress)
-    answerWhenSaved(exchange, invitations, { secret, ...ports.authority(), join, settings: ports.settings })
+    // A place that is only reserved needs an empty directory.
+    const isMember = membersOf(exchange).some((member) => member.name === name && member.address !== '')
+    answerWhenSaved(exchange, invitations, {
+      secret,
+      ...ports.authority(),
+      join,
+      settings: ports.settings,
+      isMember,
+    })
   },
 })

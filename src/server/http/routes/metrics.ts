@@ -41,14 +41,13 @@ function nodeFamilies(measurements: Measurements): MetricFamily[] {
   const families = new Map<string, MetricFamily>()
   for (const [text, value] of measurements) {
     const { name, labels } = splitSeries(text)
-    const family = families.get(name) ?? {
+    const family = families.getOrInsert(name, {
       name: PREFIX + name,
       help: METRICS[name],
       type: name.endsWith('_total') ? 'counter' : 'gauge',
       values: [],
-    }
+    })
     family.values.push({ labels, value })
-    families.set(name, family)
   }
   return [...families.values()]
 }
@@ -247,9 +246,7 @@ async function allFamilies(server: ServerState): Promise<readonly MetricFamily[]
   for (const { core, families: others } of (await server.sharing?.metricsOfOthers?.()) ?? [])
     for (const family of others) {
       const values = family.values.map((sample) => ({ ...sample, labels: { ...sample.labels, core } }))
-      const own = families.get(family.name)
-      if (own === undefined) families.set(family.name, { ...family, values })
-      else own.values.push(...values)
+      families.getOrInsert(family.name, { ...family, values: [] }).values.push(...values)
     }
   return [...families.values()]
 }

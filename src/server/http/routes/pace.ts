@@ -58,9 +58,7 @@ export const setPace = defineRoute({
     const request = { pace, forMs: forSeconds * 1_000, deadlineMs: sinceMs + query.timeout }
     exchange.ask<PaceSet>(
       (done) => exchange.server.database.setPace(request, done),
-      // The command of 0.10.0 refuses an answer without `notFollowing`.
-      (outcome) =>
-        sendJson(exchange, project(PACE_SET, { ...outcome, notFollowing: [] }), warningHeader(outcome)),
+      (outcome) => sendJson(exchange, project(PACE_SET, outcome), warningHeader(outcome)),
     )
   },
 })

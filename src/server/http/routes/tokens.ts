@@ -22,6 +22,7 @@ import { TTL_SECONDS } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import {
   badBody,
+  checkedLater,
   defineRoute,
   type Field,
   field,
@@ -288,16 +289,12 @@ function tokenNamed({ server }: Exchange, named: string): TokenRecord {
   return token
 }
 
-/** `narrowRequestOf` checks the values, for both transports. */
-function described(schema: Json, isOptional: boolean): Field<unknown> {
-  return { schema, read: (value) => value, isOptional }
-}
-
 const ENTRY = closedObject(
   { bucket: TEXT },
   {
     key: TEXT,
-    prefix: { ...TEXT, description: 'Instead of key. Empty: all keys of the bucket.' },
+    prefix: { ...TEXT, minLength: 1, description: 'Instead of key: the keys that begin with this.' },
+    all: { ...FLAG, description: 'Instead of key or prefix. true: all keys of the bucket.' },
     write: { ...FLAG, description: 'Allow writes too. Default: false.' },
     atomic: {
       ...FLAG,
@@ -305,12 +302,6 @@ const ENTRY = closedObject(
     },
   },
 )
-
-const SEPARATES_ATOMIC = {
-  ...FLAG,
-  description:
-    'False while a member runs 0.10.0: each entry of this token then covers both plain and atomic keys.',
-}
 
 export const narrowToken = defineRoute({
   ...ofOperation('narrow'),
@@ -322,8 +313,11 @@ export const narrowToken = defineRoute({
     what: 'A description of a narrow token',
     example: { subject: 'alice', allow: [{ bucket: 'carts', key: 'alice', write: true }] },
     fields: {
-      subject: described({ ...TEXT, description: 'The user. Each gets a fair share under overload.' }, true),
-      ttlSeconds: described(
+      subject: checkedLater(
+        { ...TEXT, description: 'The user. Each gets a fair share under overload.' },
+        true,
+      ),
+      ttlSeconds: checkedLater(
         {
           type: 'number',
           minimum: TTL_SECONDS.minimum,
@@ -332,18 +326,21 @@ export const narrowToken = defineRoute({
         },
         true,
       ),
-      allow: described({ type: 'array', minItems: 1, maxItems: limits.narrowEntries, items: ENTRY }, false),
+      allow: checkedLater(
+        { type: 'array', minItems: 1, maxItems: limits.narrowEntries, items: ENTRY },
+        false,
+      ),
     },
     surplus: (name) => `A narrow token has no property ${name}, only subject, ttlSeconds and allow`,
     // JSON may take six bytes for one.
     maxBytes: 8 * limits.narrowTermsBytes,
   }),
   answers: {
-    200: { content: inJson(object({ token: TEXT, expiresAt: TIME, separatesAtomic: SEPARATES_ATOMIC })) },
+    200: { content: inJson(object({ token: TEXT, expiresAt: TIME })) },
   },
   work({ exchange, body }) {
-    exchange.carryOut('narrow', narrowRequestOf(body), ({ token, expiresAt, separatesAtomic }) =>
-      sendJson(exchange, { token, expiresAt, separatesAtomic }),
+    exchange.carryOut('narrow', narrowRequestOf(body), ({ token, expiresAt }) =>
+      sendJson(exchange, { token, expiresAt }),
     )
   },
 })

@@ -290,6 +290,12 @@ const IF_UNCHANGED = {
   schema: FLAG,
 }
 
+const KEEP_EXPIRY = {
+  description:
+    "true: keep the key's expiry, also if it is touched or set meanwhile. It needs Rotunda-Context, and the expiry of that read as expiresAt or ttl=none.",
+  schema: FLAG,
+}
+
 export const putValue: Route = {
   ...PUT,
   summary: 'Write a key',
@@ -299,6 +305,7 @@ export const putValue: Route = {
   headers: {
     ...WRITE_HEADERS,
     'Rotunda-If-Unchanged': IF_UNCHANGED,
+    'Rotunda-Keep-Expiry': KEEP_EXPIRY,
     'Rotunda-Operation-Digest': OPERATION_DIGEST,
     'Content-Encoding': CONTENT_ENCODING,
     Accept: ACCEPT,
@@ -344,16 +351,16 @@ function writeValue(exchange: Exchange): void {
     strict,
   } = PUT_QUERY.read(target)
   refuseWriteConditions(exchange, true)
-  const condition = exchange.request.fields['rotunda-if-unchanged'] ?? 'false'
-  if (condition !== 'true' && condition !== 'false')
-    refuseHeader('Rotunda-If-Unchanged', 'takes true or false. Nothing was written.')
+  const ifUnchanged = isTrue('Rotunda-If-Unchanged', exchange.request.fields['rotunda-if-unchanged'])
+  const keepsExpiry = isTrue('Rotunda-Keep-Expiry', exchange.request.fields['rotunda-keep-expiry'])
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, server.valueBytes, (value) => {
     const given = {
       replaces: replace,
-      ifUnchanged: condition === 'true',
+      ifUnchanged,
+      keepsExpiry,
       seen,
       bucket,
       key,
@@ -447,4 +454,9 @@ function removeValue(exchange: Exchange): void {
   const operation = operationOf(exchange)
   const given = { bucket, key, context, operation, ageMs: age, w, deadlineMs, isOrdered, isStrict }
   exchange.carryOut('delete', given, (written) => answerWritten(exchange, bucket, key, written))
+}
+
+function isTrue(header: string, value = 'false'): boolean {
+  if (value !== 'true' && value !== 'false') refuseHeader(header, 'takes true or false. Nothing was written.')
+  return value === 'true'
 }

@@ -28,7 +28,7 @@ const EVENTS =
   'With Accept: text/event-stream, it is a watch: the events restart, change, ready, cursor and error, each with JSON as its data. A refusal that may pass, such as NOT_READY, is then an error event with the status 200.'
 
 const WINDOWS =
-  ' With index, start, end, reverse or limit, the watch is a live window: it follows the first keys of that listing, and each change that is found has its position.'
+  ' With index, start, end, reverse, limit or page, the watch is a live window: it follows the first keys of that listing, and each change that is found has its position.'
 
 /** Text written at a time. The event loop turns between two writes. */
 const WRITE_CHARS = 256 * 1024
@@ -47,7 +47,11 @@ export function withWatch(route: Route, exact: boolean): Route {
   return {
     ...route,
     // For the OpenAPI document. Each kind of request refuses the parameters of the other.
-    query: new Query({ ...OF_KEY.parameters, ...query?.parameters }),
+    query: new Query({
+      ...OF_KEY.parameters,
+      ...(!exact && { page: PARAMETERS.watch.page }),
+      ...query?.parameters,
+    }),
     headers: { ...headers, 'Last-Event-ID': lastId },
     description: `${description}\n\n${EVENTS}${exact ? '' : WINDOWS}`.trim(),
     answerWithEvents: (exchange) => watch(exchange, exact),
@@ -62,7 +66,15 @@ function watch(exchange: Exchange, exact: boolean): void {
   const live = ofPrefix && windowOf((name) => ofPrefix[name], { ...ofPrefix, exact })
   refuseBody(exchange)
   const lastId = request.fields['last-event-id']
-  new StreamedWatch(exchange, { bucket, prefix, exact, initial, cursor: lastId || cursor, live })
+  new StreamedWatch(exchange, {
+    bucket,
+    prefix,
+    exact,
+    initial,
+    cursor: lastId || cursor,
+    live,
+    page: ofPrefix?.page,
+  })
 }
 
 class StreamedWatch {

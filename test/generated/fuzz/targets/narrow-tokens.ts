@@ -22,7 +22,7 @@ const terms: Target = {
 const requests: Target = {
   name: 'narrow-requests',
   seeds: () => [Buffer.from(JSON.stringify(WANTED))],
-  words: ['null', '[]', '{}', '"\\ud800"', '"key":', '"prefix":""'],
+  words: ['null', '[]', '{}', '"\\ud800"', '"key":', '"prefix":""', '"all":true'],
   run(bytes) {
     const fields = Object(decoded(() => JSON.parse(bytes.toString()), SyntaxError))
     const request = decoded(() => narrowRequestOf(fields), RotundaError)

@@ -25,6 +25,7 @@ import {
 import * as hints from '../../../../src/protocol/hints/record.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { decodeCovered } from '../../../../src/protocol/replica/rebuild.js'
+import { decodeRecord, encodeRecord } from '../../../../src/protocol/transactions/record.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
 const TARGETS = ['1'.repeat(32), '2'.repeat(32)]
@@ -121,11 +122,13 @@ const registers: Target = {
   seeds: () => {
     const { names } = withName(NO_NAMES, Buffer.alloc(8, 1), 299)
     const state = { version: 299, attributes: Buffer.of(1, 0, 0), wallMs: 5, names, horizon: 7 }
+    const hold = { transaction: Buffer.alloc(16, 2), attempt: 200, stamp: 300, writes: true }
     return [
       encodePromise(300),
       encodeRemoved(300),
       encodeAccepted(300, { ...state, value: Buffer.from('12'), expiryMs: 1_000 }),
       encodeAccepted(300, { ...state, value: undefined, expiryMs: 0 }, someReceipts()),
+      encodeAccepted(300, { ...state, value: undefined, expiryMs: 0, hold }),
     ]
   },
   run(bytes) {
@@ -137,4 +140,28 @@ const registers: Target = {
   },
 }
 
-export const RECORDS: readonly Target[] = [hintRecords, notes, sealed, registers, receipts]
+const transactions: Target = {
+  name: 'transaction-records',
+  seeds: () => {
+    const head = { digest: Buffer.alloc(16, 1), begunMs: 900 }
+    const key = { bucket: Buffer.from('b'), key: Buffer.from('k') }
+    const write = { value: Buffer.from('12'), attributes: Buffer.of(1, 0, 0), expiryMs: 1_000 }
+    const parts = [write, { ...write, value: undefined }, undefined].map((one) => ({
+      ...key,
+      stamp: 7,
+      write: one,
+    }))
+    return [
+      encodeRecord({ state: 'pending', ...head, keys: [key, key] }),
+      encodeRecord({ state: 'committed', ...head, attempt: 5, parts }),
+      encodeRecord({ state: 'aborted', ...head, failed: [0, 2] }),
+    ]
+  },
+  run(bytes) {
+    const record = decoded(() => decodeRecord(bytes), WireError)
+    if (record !== undefined && Buffer.compare(encodeRecord(record), bytes) !== 0)
+      throw new Error('a record has two encodings')
+  },
+}
+
+export const RECORDS: readonly Target[] = [hintRecords, notes, sealed, registers, receipts, transactions]

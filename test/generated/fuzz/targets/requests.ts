@@ -17,6 +17,7 @@ import { Head, HeadFields } from '../../../../src/server/http/request.js'
 import { bucketOf, classify, decodeBase64url, keyOf } from '../../../../src/server/http/url.js'
 import { PARAMETERS } from '../../../../src/server/operation-parameters.js'
 import { TokenSealer } from '../../../../src/server/sealed-token.js'
+import { listsOf } from '../../../../src/server/transactions.js'
 import * as fields from '../../../../src/server/websocket/fields.js'
 import {
   BadFrame,
@@ -42,6 +43,28 @@ const REQUESTS = [
   { id: 2, op: 'get', bucket64: 'Yg', key64: '_w', r: 'quorum', timeout: 100, values: false },
   { id: 20, op: 'atomic.replace', bucket: 'b', key: 'k', value: 'MQ==', version: 10, operation: 'o', ttl: 1 },
   { id: 21, op: 'atomic.increment', bucket: 'b', key: 'k', increment: -2 },
+  {
+    id: 22,
+    op: 'transaction',
+    operation: 'o',
+    age: 5,
+    checks: [
+      { bucket: 'b', key: 'k', version: 10 },
+      { bucket: 'b', key: 'l', version: null },
+    ],
+    writes: [
+      { bucket: 'b', key: 'k', value: 'MQ==', ttl: 1, meta: { a: 'b' } },
+      { bucket: 'c', key: 'k', delete: true },
+    ],
+  },
+  {
+    id: 23,
+    op: 'transaction',
+    reads: [
+      { bucket64: 'Yg', key64: '_w' },
+      { bucket: 'b', key: 'k' },
+    ],
+  },
   { id: 3, op: 'list', bucket: 'b', prefix: 'p', limit: 10, cursor: 'x' },
   { id: 3, op: 'list', bucket: 'b', start: 'a', end: 'z', reverse: true, values: true, r: 'local' },
 ]
@@ -56,6 +79,9 @@ const WORDS = [
     'key64',
     'prefix',
     'operation',
+    'checks',
+    'writes',
+    'reads',
     'null',
   ],
   ...['"', '{', '}', '[', ']', ',', ':', '\\u0000', '\\ud800', '1e999', '-0'],
@@ -64,6 +90,15 @@ const WORDS = [
 const READERS = new Map<unknown, ((request: fields.Fields) => unknown)[]>(
   Object.entries(READ).map(([op, readers]) => [op, Object.values(readers)]),
 )
+
+/** The node relies on distinct keys, and on no read beside a write. */
+function readLists(request: fields.Fields): void {
+  const { parts, writes } = listsOf(limits, request)
+  const names = new Set(parts.map(({ bucket, key }) => `${bucket.join()}/${key.join()}`))
+  if (names.size !== parts.length || names.size === 0) throw new Error('the keys are none, or not distinct')
+  if (writes !== parts.some(({ write }) => write) || (writes && parts.some(({ reads }) => reads)))
+    throw new Error('a transaction is taken for another kind')
+}
 
 /** Every field as each operation reads it. */
 function readFields(requests: readonly unknown[]): void {
@@ -78,6 +113,7 @@ function readFields(requests: readonly unknown[]): void {
       () => fields.textField(one, 'context'),
       () => fields.operationField(one),
       () => fields.attributesField(one),
+      () => readLists(one),
     ])
       decoded<unknown>(read, RotundaError)
     for (const read of READERS.get(one.op) ?? READERS.get('list')!)

@@ -84,7 +84,6 @@ const HELLO: Hello = {
   storageMin: 1,
   storageMax: 1,
   build: '0.1.0',
-  births: true,
   encrypts: true,
 }
 const NONCE = new Uint8Array(32).fill(5)

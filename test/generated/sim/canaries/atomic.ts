@@ -137,7 +137,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
       spanMs: 6_000,
       atomicKeys: 3,
     }),
-    patch('src/protocol/atomic/floor.js', ' && promiseIn(object) <= floorOf(state)', ''),
+    patch('src/protocol/atomic/floor.js', ' || promised > floorOf(state)', ''),
   ),
   canary(
     'hidden-expiry',
@@ -150,6 +150,12 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'The repeat of a write is not recognised by its name.',
     RIVALS,
     patch(DECIDE, 'const named = ', 'const named = undefined, unused = '),
+  ),
+  scripted(
+    'no-voids',
+    'A create that was held up counts after its retry was refused.',
+    'a create that was held up does not count after its retry was refused',
+    patch(DECIDE, 'operation.retry !== undefined', 'false'),
   ),
   canary(
     'no-horizon',

@@ -198,7 +198,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'An append out of sorted order writes the whole array, so a concurrent one is lost.',
     APART,
     {
-      file: at('apply'),
+      file: at('updates/update-merge'),
       find: "withCell({ ...set, cells }, { ...array, role: 'order' })",
       replace: 'fieldOf(array)',
     },
@@ -237,7 +237,13 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'touch-only-in-place',
     'A touch raises the expiry of a version, and a concurrent change replaces that version.',
     plus(APART, ['expiry']),
-    { file: at('shared-expiry'), find: 'siblings.filter(isTouch)', replace: '[]' },
+    { file: at('shared-expiry'), find: 'touches = siblings.filter(isTouch)', replace: 'touches = []' },
+  ),
+  canary(
+    'kept-expiry-beats-named-one',
+    'Concurrent versions get the latest of their expiries, also one that a change has only kept.',
+    plus(APART, ['expiry']),
+    { file: at('named-expiry'), find: 'if (isWhole)', replace: 'if (true)' },
   ),
   {
     name: 'object-beats-later-value',
@@ -286,7 +292,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       file: 'unit/protocol/documents/document-tombstones',
       title: 'a touch that a change has overtaken at its own node holds through the next change',
     },
-    patches: [{ file: at('document-write'), find: 'withSharedExpiry(object)', replace: 'object' }],
+    patches: [{ file: at('document-write'), find: 'withTrueExpiry(object)', replace: 'object' }],
   },
   {
     name: 'stamp-is-bare-clock',
@@ -295,7 +301,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       file: 'unit/protocol/documents/document-changes',
       title: 'a value from a slow clock is later than those that it replaced',
     },
-    patches: [{ file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' }],
+    patches: [{ file: at('edit'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' }],
   },
   {
     name: 'term-survives-crash',

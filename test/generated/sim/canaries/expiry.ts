@@ -45,6 +45,12 @@ function canary(
 
 export const EXPIRY_CANARIES: readonly Canary[] = [
   canary(
+    'update-takes-touch-back',
+    'A touch of a plain value leaves no record, so an update that has not read it replaces it.',
+    [{ file: 'src/protocol/replica/lineage.js', find: 'if (lineages.length === 0)', replace: 'if (true)' }],
+    { with: ['updates'] },
+  ),
+  canary(
     'touch-raises-own-row-only',
     'A touch raises what its coordinator holds, without reading a quorum.',
     [

@@ -265,7 +265,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       'slow links',
       {
         file: SHORT_ATTEMPTS,
-        find: 'this.#quick.set(target, this.#wasLastQuick);',
+        find: 'this.#quick.set(target, isQuick);',
         replace: ';',
       },
     ),
@@ -401,7 +401,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       focus: APART,
       patches: [
         {
-          file: 'src/wire/messages.js',
+          file: 'src/wire/forwarding.js',
           find: 'const IS_SLOPPY = 4;',
           replace: 'const IS_SLOPPY = 0;',
         },

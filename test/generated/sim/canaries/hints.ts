@@ -151,7 +151,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/2-local/hints/hint-effects.js',
-        find: "hints.submit(rowKey, { kind: 'keep', conversation: 0, ...LOCAL, object: base, targets });",
+        find: 'hints.submit(rowKey, basis);',
         replace: "this.store({ kind: 'merge', conversation: 0, rowKey, object: base }, targets);",
       },
     ],

@@ -72,8 +72,8 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/6-features/backups/restorer.js',
-        find: 'const isFree = request.allowReaped',
-        replace: 'const isFree = true || request.allowReaped',
+        find: 'return request.allowReaped',
+        replace: 'return true || request.allowReaped',
       },
     ],
   },

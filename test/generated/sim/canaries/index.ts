@@ -23,6 +23,7 @@ import { RARE_CANARIES } from './rare.js'
 import { READINESS_CANARIES } from './readiness.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { REPAIR_CANARIES } from './repairs.js'
+import { RESTORE_CANARIES } from './restores.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
 import { SITE_CANARIES } from './sites.js'
 import { SPACE_CANARIES } from './space.js'
@@ -30,6 +31,7 @@ import { STORAGE_CANARIES } from './storage.js'
 import { TENANT_CANARIES } from './tenants.js'
 import { TIME_CANARIES } from './time.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
+import { TRANSACTION_CANARIES } from './transactions.js'
 import { UPDATE_CANARIES } from './updates.js'
 import { WATCH_CANARIES } from './watch.js'
 import { WHOLENESS_CANARIES } from './wholeness.js'
@@ -57,8 +59,10 @@ export const CANARIES: readonly Canary[] = [
   ...ROLLBACK_CANARIES,
   ...WHOLENESS_CANARIES,
   ...ATOMIC_CANARIES,
+  ...TRANSACTION_CANARIES,
   ...DOCUMENT_CANARIES,
   ...UPDATE_CANARIES,
+  ...RESTORE_CANARIES,
   ...LISTING_CANARIES,
   ...GROUP_CANARIES,
   ...INDEX_CANARIES,

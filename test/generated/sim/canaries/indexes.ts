@@ -15,6 +15,10 @@ function querying(names: readonly Name[], isWhole = false): Focus {
   return plus(CROWD, ['indexes', ...names], { clients: 1, writes: 6, isSmall: !isWhole })
 }
 
+const MEETINGS = 'generated/property/index-meetings'
+const MERGES = 'unit/node/listing/index-merges'
+const MERGE_WRITER = 'src/node/5-requests/merge-writer.js'
+
 const APART = querying(['as-shipped', 'partition-single', 'kill'])
 
 /** By the first cell of their row in docs/reference/guarantees.md. */
@@ -65,9 +69,31 @@ export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = 
       patches: [
         {
           file: LIST,
-          find: 'query.place(candidate.key, object)',
-          replace: 'query.place(candidate.key, object) && candidate.position',
+          find: 'query.place(candidate.key, object, sent)',
+          replace: 'query.place(candidate.key, object, sent) && candidate.position',
         },
+      ],
+    },
+  ],
+  'Concurrent changes of the fields of one index': [
+    {
+      name: 'meeting-is-not-reported',
+      description: 'An owner does not tell the coordinator that a change has met another.',
+      breaks: ['queries'],
+      focus: plus(querying(['as-shipped', 'partition-bridge']), [], { tuples: true, linkMs: 8 }),
+      patches: [
+        { file: 'src/node/5-requests/replica-handler.js', find: 'merge?.met ?? NOTHING', replace: 'NOTHING' },
+      ],
+    },
+    {
+      name: 'merge-is-written-once',
+      description: 'What the second round of a write meets goes to no majority.',
+      test: {
+        file: MEETINGS,
+        title: 'three writes that each meet another need the last round',
+      },
+      patches: [
+        { file: 'src/protocol/indexes/meetings.js', find: 'MERGE_ROUNDS = 2', replace: 'MERGE_ROUNDS = 1' },
       ],
     },
   ],
@@ -131,7 +157,29 @@ export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = 
         file: 'generated/property/indexes',
         title: 'a row that has all increments is filed under their sum',
       },
-      patches: [{ file: EXTRACT, find: '!hasCounts || siblings.length === 1', replace: 'true' }],
+      patches: [{ file: EXTRACT, find: 'return hasCounts ?', replace: 'return false ?' }],
+    },
+  ],
+  '**If the merge of concurrent changes reaches no majority**': [
+    {
+      name: 'merge-takes-all-the-time',
+      description: 'A write that has counted waits for its merge until its client has given up.',
+      test: { file: MERGES, title: 'a change succeeds in time although its merge reaches no majority' },
+      patches: [
+        {
+          file: MERGE_WRITER,
+          find: '(nowMs + Math.min(...deadlines)) / 2',
+          replace: 'Math.min(...deadlines)',
+        },
+      ],
+    },
+  ],
+  '**After concurrent changes that an owner stored without the index**': [
+    {
+      name: 'build-leaves-merges-behind',
+      description: 'A build does not take the changes that have met before it to a majority.',
+      test: { file: MERGES, title: 'a query finds changes that have met before the index was created' },
+      patches: [{ file: STEPS, find: 'showsMeeting(object)', replace: 'false' }],
     },
   ],
 }
@@ -152,6 +200,15 @@ export const INDEX_CANARIES: readonly Canary[] = [
         replace: 'siblings.toSorted((a, b) => a.wallMs - b.wallMs).slice(-1).map(jsonOf)',
       },
     ],
+  },
+  {
+    name: 'tuples-after-expiry-are-not-filed',
+    description: 'A row is not filed under what its document shows once one of its versions has expired.',
+    test: {
+      file: MEETINGS,
+      title: 'a row is filed under what it shows once the document after a delete has expired',
+    },
+    patches: [{ file: EXTRACT, find: 'new Set([0, ...ends])', replace: 'new Set([0])' }],
   },
   {
     name: 'document-is-filed-as-json',
@@ -196,7 +253,11 @@ export const INDEX_CANARIES: readonly Canary[] = [
     breaks: ['queries'],
     focus: querying([]),
     patches: [
-      { file: EXTRACT, find: 'of termsAt(json, path))', replace: 'of termsAt(json, path).slice(0, 3))' },
+      {
+        file: EXTRACT,
+        find: 'of termsOfJson(json, path))',
+        replace: 'of termsOfJson(json, path).slice(0, 3))',
+      },
     ],
   },
   {
@@ -238,8 +299,8 @@ export const INDEX_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: BUILDS,
-        find: "saved?.boot === validStamp('indexBuilds', report)",
-        replace: "saved !== undefined && report.lost === 'nothing'",
+        find: "saved?.boot !== validStamp('indexBuilds', report)",
+        replace: "saved === undefined || report.lost !== 'nothing'",
       },
     ],
   },

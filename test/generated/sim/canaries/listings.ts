@@ -4,6 +4,7 @@ import { type Canary, CROWD, plus } from './canary.js'
 const LIST = 'src/protocol/coordinator/list.js'
 const GUARD = 'src/node/1-base/storage/guard.js'
 const ATTENDANCE = 'src/protocol/tombstone-gc/attendance.js'
+const DIGEST_TESTS = 'unit/node/listing/page-digest'
 
 /** Keys keep being added. */
 const GROWING = plus(CROWD, ['listings'], { keys: 8, coldKeys: 20, isSmall: true })
@@ -33,6 +34,30 @@ export const LISTING_CANARIES: readonly Canary[] = [
     ],
     breaks: ['A1', 'A2', 'A3'],
     focus: { only: ['listings', 'kill'], nodes: 3 },
+  },
+  {
+    name: 'page-digest-lacks-rows',
+    description: 'The digest of a page covers only its keys, so an owner confirms an outdated value.',
+    patches: [
+      {
+        file: 'src/protocol/coordinator/page-digest.js',
+        find: 'bytes[at++] = digest[i];',
+        replace: 'bytes[at++] = 0;',
+      },
+    ],
+    test: { file: DIGEST_TESTS, title: 'a page digest hides nothing that one owner has missed' },
+  },
+  {
+    name: 'mark-holds-for-any-entry',
+    description: "A query takes a row's stale entry for the one that it has checked.",
+    patches: [
+      {
+        file: 'src/node/6-features/listing/noted-placer.js',
+        find: '[hashOf(entry, 0, entry.length, highSeed), hashOf(entry, 0, entry.length, lowSeed)]',
+        replace: '[highSeed, lowSeed]',
+      },
+    ],
+    test: { file: DIGEST_TESTS, title: "a row's mark holds for one query and one entry only" },
   },
   {
     name: 'range-cache-ignores-commits',

@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const COORDINATOR = 'src/protocol/coordinator'
-const KERNEL_IMPORT = "withoutExpired, } from '../../kernel/index.js';"
+const KERNEL_IMPORT = "withExtensionsOf, } from '../../kernel/index.js';"
 const BUGS_IMPORT = `${KERNEL_IMPORT} import { isLater, withoutLastSibling } from '../../../test/generated/sim/canary-bugs.js';`
 
 /** Replicas miss writes, and no hint makes up for that. */
@@ -256,9 +256,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
-        find: 'const { write, context, dot } = planned;',
+        find: 'const { write, context, dot, extensions } =',
         replace:
-          'const { write, dot } = planned; const context = planned.context.length > 0 ? planned.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',
+          'const context = planned.context.length > 0 ? planned.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]); const { write, dot, extensions } =',
       },
     ],
   },

@@ -658,7 +658,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'build-waits-for-left-behind-row',
     'An index build waits for ever at a damaged row that its node no longer owns.',
     ['node/indexes/index-life', 'a build passes over a damaged row that a move has left behind'],
-    { file: 'src/node/6-features/indexes/index-steps.js', find: 'done: passLostRow', replace: 'done: write' },
+    { file: 'src/node/6-features/indexes/index-steps.js', find: '? passLostRow()', replace: '? write()' },
   ),
   canary(
     'build-waits-for-row-of-missing-key',

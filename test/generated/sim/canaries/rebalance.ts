@@ -262,9 +262,9 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/5-requests/forwarder.js',
-        find: 'this.#forward(this.#bodyOf(write),',
+        find: 'this.#forward(forwardBody(write),',
         replace:
-          'const body = this.#bodyOf(write); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1; this.#forward(body,',
+          'const body = forwardBody(write); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1; this.#forward(body,',
       },
     ],
   },

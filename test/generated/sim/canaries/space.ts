@@ -42,7 +42,7 @@ export const SPACE_CANARIES: readonly Canary[] = [
     name: 'compaction-skips-the-last-level',
     description: "A table of RocksDB's last level keeps a value that a snapshot once needed.",
     test: {
-      file: 'real/conformance/engine-rewrite',
+      file: 'real/engines/engine-rewrite',
       title: 'RocksdbEngine: a rewrite removes a value that the last level has kept for a snapshot',
     },
     patches: [

@@ -12,7 +12,7 @@ export const WINDOW_CANARIES: readonly Canary[] = [
     description: 'A key is pushed out of a full window, and the next page begins behind it.',
     breaks: ['windows'],
     focus: VIEWERS,
-    patches: [{ file: WINDOW, find: 'this.#edge = this.#order.at(-1).position;', replace: '' }],
+    patches: [{ file: WINDOW, find: 'this.#edge = this.#order.last.position;', replace: '' }],
   },
   {
     name: 'window-page-wins',

@@ -97,6 +97,7 @@ export function drawPlan(seed: number): Plan {
     ['clones', role === 'joiner' ? 0.2 : 0.03],
   ]
   const updates: Name[] = new Prng(`updates of chain ${seed}`).chance(0.3) ? ['updates'] : []
+  const hasTransactions = n > 2 && new Prng(`transactions of chain ${seed}`).chance(0.5)
   return {
     nodes,
     n,
@@ -104,6 +105,7 @@ export function drawPlan(seed: number): Plan {
     features: [
       ...new Set(chances.flatMap(([name, chance]) => (prng.chance(chance) ? name : []))),
       ...updates,
+      ...(hasTransactions ? ['transactions' as const] : []),
     ],
     reads: prng.pick([0, 2, 4]),
     staysDown: prng.chance(0.3),
@@ -160,7 +162,8 @@ export function clusterOf(seed: number, plan: Plan): ConfigOverrides {
   const prng = new Prng(`chain ${seed}`).split('cluster')
   const { nodes, n, features, steps } = plan
   // The promises of atomic keys need three owners.
-  const otherN = n === 2 ? 3 : nodes > 3 ? 4 : features.includes('atomic') ? undefined : 2
+  const hasAtomicKeys = features.includes('atomic') || features.includes('transactions')
+  const otherN = n === 2 ? 3 : nodes > 3 ? 4 : hasAtomicKeys ? undefined : 2
   const has = (name: Name, options: ConfigOverrides) => features.includes(name) && options
   return {
     chain: plan,
@@ -176,9 +179,12 @@ export function clusterOf(seed: number, plan: Plan): ConfigOverrides {
     ...has('tombstone-gc', { gcEveryMs: prng.pick([400, 1_500]) }),
     ...has('atomic', { atomicClients: 2, atomicRequests: 50, atomicThinkMs: 200 }),
     ...has('atomic', { roundFaults: 0, troubledPhases: 0 }),
+    ...has('transactions', { transactionClients: 3, transactionRequests: 30, transactionThinkMs: 200 }),
+    ...has('transactions', { roundFaults: 0, troubledPhases: 0 }),
     ...has('updates', { updateClients: 3, updateRequests: 40 }),
     ...has('documents', { documentClients: 2, documentRequests: 30 }),
     ...has('watches', { watchers: 2 }),
+    ...has('indexes', { tuples: prng.split('tuples').chance(0.8) }),
     ...has('clones', { clones: 'staging' }),
   }
 }

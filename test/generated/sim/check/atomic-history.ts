@@ -32,6 +32,8 @@ export type Heard =
 
 export interface Attempt {
   readonly start: number
+  /** Of a create with an age. Its refusal voids the earlier attempts, and takes the place of a name. */
+  readonly isRetry?: boolean
   heard: Heard
   words: string
 }
@@ -64,7 +66,7 @@ export class AtomicHistory {
 
   /** What is wrong with the history so far, in words. Open attempts count as unknown. */
   fault(reads = this.#reads, operations = this.#operations): string | undefined {
-    const wrong = operations.find(isRefusedWrongly)
+    const wrong = operations.find((one) => isRefusedWrongly(one) && !this.#isBarredRetry(one))
     if (wrong !== undefined) return `a condition that held was refused: ${wordsOf(wrong)}`
     return whyNotLinearizable([...reads, ...operations.flatMap((one) => this.#callsOf(one))])
   }
@@ -139,21 +141,40 @@ export class AtomicHistory {
     const read = { words, action: seen, start: last.start, answer: heard }
     if (unknown.length === 0) return [read]
     const mayHaveCounted = (heard.is === 'refused' && heard.forgotten) || isForgotten
-    // An earlier attempt may still be under way, and the key may come to fit it.
-    return [
-      read,
-      ...maybe(mayHaveCounted ? first : namesNoVersion ? last.start : NEVER),
-      ...again(unknown.length - 1),
-    ]
+    // An earlier attempt may still be under way, and the key may come to fit it. A void lasts as long as a name.
+    const fitsFrom = last.isRetry ? this.#forgottenAt(last.start) : namesNoVersion ? last.start : NEVER
+    return [read, ...maybe(mayHaveCounted ? first : fitsFrom), ...again(unknown.length - 1)]
+  }
+
+  /**
+   * A missing key refuses a retry that it may have forgotten. Clocks may differ, so all earlier writes count for that. It
+   * also refuses one that was decided twice, if a rival's value has voided it the first time.
+   */
+  #isBarredRetry(operation: Operation): boolean {
+    const { isRetry, heard } = operation.attempts.at(-1)!
+    if (!isRetry || heard.is !== 'refused') return false
+    if (heard.forgotten) return this.#crowdedAt(0) < heard.end
+    const mayHaveWritten = ({ start, heard: { is } }: Attempt) =>
+      start < heard.end && (is === 'done' || is === 'unknown')
+    return this.#operations.some((rival) => rival !== operation && rival.attempts.some(mayHaveWritten))
   }
 
   /** The earliest time at which the key may have forgotten a write that began at `start`. */
   #forgottenAt(start: number): number {
+    const collectedAt = this.#collectedAt.find((at) => at > start) ?? NEVER
+    return Math.max(start, Math.min(this.#crowdedAt(start), collectedAt))
+  }
+
+  /** When writes after `start` may have displaced a name. */
+  #crowdedAt(start: number): number {
     const later = this.#operations.filter(({ attempts }) =>
       attempts.some(({ heard }) => heard.is === 'unknown' || (heard.is === 'done' && heard.end > start)),
     )
-    const crowdedAt = later[NAMES_KEPT]?.attempts[0]?.start ?? NEVER
-    return Math.max(start, Math.min(crowdedAt, this.#collectedAt.find((at) => at > start) ?? NEVER))
+    const names = later.flatMap(({ attempts }) => [
+      attempts[0]!,
+      ...attempts.filter(({ isRetry }) => isRetry).slice(1),
+    ])
+    return names.map((one) => one.start).sort((a, b) => a - b)[NAMES_KEPT] ?? NEVER
   }
 }
 

@@ -2,6 +2,7 @@
  * Checks what documents show. Every change adds its number to the set `log`, so a document tells exactly which changes
  * it holds, also among those whose clients got no answer. Each counter must be the sum of the changes listed beside it.
  */
+import { LAST_TIME_MS } from '../../../../src/common/encoding/iso-time.js'
 import type { Excuse } from './excuses.js'
 import { type Spread, whyMayMiss } from './spread.js'
 import type { Violations } from './violation.js'
@@ -63,6 +64,8 @@ export interface SentChange {
   wallMs: number
   /** The earliest expiry that an attempt has asked for. */
   askedExpiryMs: number
+  /** Attempts that have named an expiry. */
+  namings: number
   /** The earliest expiry among the versions in its answer; 0 without an answer. */
   answerExpiryMs: number
   /** The log in the answer. Its coordinator had seen no more than this. */
@@ -207,6 +210,10 @@ export class DocumentCheck {
     const held = this.changes.filter(({ id }) => log.has(id))
     if (held.length === 0 && shown.expiryMs !== undefined)
       this.#wrong(where, 'exists, though no change has created it')
+    // Only a set, a delete or an expiry could have taken it away again.
+    const named = held.find(({ namings, attempts }) => namings === attempts)
+    if (named !== undefined && shown.expiryMs! >= LAST_TIME_MS)
+      this.#wrong(where, `never expires, though it holds change ${named.id}, which has named an expiry`)
     this.#checkHeld(held, shown, where)
     for (const change of held) this.#checkItem(change, shown, log, where)
     for (const tag of new Set(held.flatMap(({ kind, target }) => (kind === 'add' ? [target] : []))))

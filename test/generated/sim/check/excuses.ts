@@ -20,13 +20,18 @@ export const EXCUSES = {
   'repeat beyond the names in a context': 'had seen more than 24 recent writes with idempotency keys',
   'repeat on a node that was down': 'was down while the key got more than 256 further writes',
   'own earlier write': "A client's own earlier value may show as a sibling",
+  'repeat after a jump of time': 'the repeat may count as a new transaction',
   'repeated change': 'if the document is deleted between them',
   'change beside a delete': '**A deleted document may come back**',
+  'hidden fate': 'update is indeterminate if',
+  'read ahead of the owners': 'has read a put that no majority of the owners has yet',
   'delete wins': 'A delete wins over a concurrent `update`',
   'read before a pruning': 'it is also refused if its read is over an hour old',
   "site's only copy": "a site's only copy",
   'changed during the query': '**A key whose term changes during a query**',
   'concurrent increments': '**After concurrent increments of the indexed field**',
+  'unfinished merge': '**If the merge of concurrent changes reaches no majority**',
+  'merge before the index': '**After concurrent changes that an owner stored without the index**',
 } as const
 
 export type Excuse = keyof typeof EXCUSES

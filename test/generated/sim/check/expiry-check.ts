@@ -3,6 +3,7 @@
  *
  *   nothing is shown after its end     by the clock of the node that answers, so by no more than the clocks differ
  *   no acknowledged touch is lost      quorum reads show it, and no disk lets the value go before every clock has passed it
+ *   no update takes a touch back       a session that only exact updates replace keeps each acknowledged touch
  *   nothing comes back                 after a delete, after its removal, or from behind an expired newer value
  *   nothing stays on a disk            `leftovers`; while a member is away, `expiredOn`
  *
@@ -183,6 +184,20 @@ export class ExpiryCheck {
       const without = (value: Value) => new Map([...shown].filter(([other]) => other !== value))
       this.#violations.falsify('expiry', [...shown.keys()], (value) => judge(without(value)), whyMayLack)
       return shown
+    }
+  }
+
+  /** A read begins of a session that is put once, and then only touched and updated. The result judges what it shows. */
+  readingUpdated(
+    session: Session,
+  ): (shown: ReadonlyMap<Value, number>, mayBeOld: Excuse | undefined) => void {
+    const touches = session.values.flatMap(({ touches }) => touches)
+    return (shown, mayBeOld) => {
+      const { copies } = this.#world
+      if (shown.size === 0 || mayBeOld !== undefined || copies.mayHaveLostWrite()) return
+      const lost = touches.find(({ expiryMs }) => expiryMs > Math.max(...shown.values()))
+      if (lost !== undefined)
+        this.#broken(`an update has taken back the touch of ${session.key} until ${lost.expiryMs}`)
     }
   }
 

@@ -1,11 +1,12 @@
 /**
  * Judges the pages of queries. Each key has one writer, who gives it up after a write that is in doubt. So its states are
- * a sequence, and a quorum read can only show the last one that was certain when the page was asked for, or a later one.
+ * a sequence, with each subset of the changes that it sends together, and a quorum read can only show the last one that was certain when the page was asked for, or a later one.
  *
  *   nothing is missed    a key is listed if each of these states puts it within the page
  *   nothing is made up   a listed key shows one of them, matches, and stands once, at its first matching term
  */
-import { filedTerms } from '../../../../src/protocol/indexes/extract.js'
+import { splitFields } from '../../../../src/common/index-fields.js'
+import { filedTerms, indexedBy } from '../../../../src/protocol/indexes/extract.js'
 import type { SimHost } from '../host.js'
 import { readRow } from '../object-reader.js'
 import { type Copies, isBeyondRepair, isOwner } from './copies.js'
@@ -16,12 +17,19 @@ import type { Violations } from './violation.js'
 
 export const INDEXED = 'indexed~'
 export const FIELDS = ['v', 'in.tags', 'n'] as const
+export const TUPLES = ['.v,.n', '.n,.in.tags', '.in.tags,.v', '.v,.in.tags,.n'] as const
 
 export function isIndexed(engineKey: string): boolean {
   return engineKey.includes(INDEXED)
 }
 
-export type Field = (typeof FIELDS)[number]
+type OneField = (typeof FIELDS)[number]
+export type Field = OneField | (typeof TUPLES)[number]
+
+export function fieldsIn(field: Field): OneField[] {
+  return splitFields(field) as OneField[]
+}
+
 export type Term = null | boolean | number | string
 
 export interface Value {
@@ -40,13 +48,19 @@ export interface State {
   spread?: Spread | undefined
   /** After two increments that were sent together: the state with one of them. */
   readonly halfway?: State
+  /** After changes that were sent together: the states with some of them. */
+  readonly parts?: readonly State[]
+  /** Why a majority of the owners may have no entry for their merge. */
+  mayLackMerge?: Excuse | undefined
 }
 
 export interface Query {
   readonly field: Field
   /** The prefix is then a group. */
   readonly grouped?: boolean
-  readonly equals?: Term
+  /** Of several fields, a list. */
+  readonly equals?: Term | readonly Term[]
+  readonly oneOf?: readonly (readonly Term[])[]
   readonly from?: number | string | undefined
   readonly below?: number | string | undefined
   readonly startsWith?: string
@@ -98,18 +112,19 @@ export class IndexCheck {
     let { after } = page
     for (const { key, values } of page.shown) {
       const place = placeIn({ ...page, after }, key, values)
-      if (place === undefined) object(`shows ${key} out of place, or without a match: ${textOf(values)}`)
+      if (place === undefined)
+        object(`shows ${key} out of place, or without a match: ${textOfValues(values)}`)
       if (listed.has(key)) object(`shows ${key} twice`)
       if (
         !this.#whyOld(page, key) &&
-        !this.#possible(page, key).some((one) => textOf(one) === textOf(values))
+        !this.#possible(page, key).some((one) => textOfValues(one) === textOfValues(values))
       )
-        object(`shows ${key} as ${textOf(values)}, and it is ${this.#inWords(page, key)}`)
+        object(`shows ${key} as ${textOfValues(values)}, and it is ${this.#inWords(page, key)}`)
       listed.add(key)
       after = place ?? after
     }
     for (const key of this.states.keys()) {
-      if (listed.has(key) || this.#whyOld(page, key) || this.#mayLackSum(page, key)) continue
+      if (listed.has(key) || this.#whyOld(page, key) || this.#whyNoEntry(page, key)) continue
       if (this.#possible(page, key).every((values) => placeIn(page, key, values)))
         object(`lacks ${key}, which is ${this.#inWords(page, key)}`)
     }
@@ -122,7 +137,7 @@ export class IndexCheck {
       'queries',
       shown,
       (left) => this.page({ ...page, shown: shown.filter((one) => one !== left) }, ''),
-      ({ key }) => (this.#mayLackSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
+      ({ key }) => this.#whyNoEntry(page, key) ?? this.#whyUncertain(page, key),
     )
     const placeOf = ({ key, values }: QueryPage['shown'][number]) => placeIn(page, key, values)
     const ghosts = [...this.states]
@@ -163,9 +178,13 @@ export class IndexCheck {
     )
   }
 
-  /** True if owners that have one increment each have no entry within the page. */
-  #mayLackSum(page: QueryPage, key: string): boolean {
-    return this.#since(page, key).some(({ halfway }) => halfway && !placeIn(page, key, halfway.values))
+  /** Owners that have only some of the concurrent changes may have no entry within the page. */
+  #whyNoEntry(page: QueryPage, key: string): Excuse | undefined {
+    const states = this.#since(page, key)
+    const isOutside = ({ values }: State) => !placeIn(page, key, values)
+    if (fieldsIn(page.query.field).length > 1)
+      return states.find(({ parts, mayLackMerge }) => mayLackMerge && parts!.some(isOutside))?.mayLackMerge
+    return states.some(({ halfway }) => halfway && isOutside(halfway)) ? 'concurrent increments' : undefined
   }
 
   #whyUncertain(page: QueryPage, key: string): Excuse | undefined {
@@ -178,7 +197,7 @@ export class IndexCheck {
   }
 
   #inWords(page: QueryPage, key: string): string {
-    return this.#possible(page, key).map(textOf).join(' or ')
+    return this.#possible(page, key).map(textOfValues).join(' or ')
   }
 }
 
@@ -186,12 +205,12 @@ function mayBeOver({ latestWallMs }: QueryPage, { expiryMs }: Value): boolean {
   return expiryMs !== undefined && expiryMs <= latestWallMs
 }
 
-function termsOf({ json }: Value, field: Field): Term[] {
+function termsOf({ json }: Value, field: OneField): Term[] {
   return [field === 'in.tags' ? json.in?.tags : json[field]].flat().filter((term) => term !== undefined)
 }
 
 /** The same for equal values, in any order of siblings and members. */
-function textOf(values: readonly Value[]): string {
+export function textOfValues(values: readonly Value[]): string {
   const texts = values.map((value) => JSON.stringify(FIELDS.map((field) => termsOf(value, field).sort())))
   return shortened(`{${[...new Set(texts)].sort()}}`)
 }
@@ -200,8 +219,29 @@ export function shortened(text: string): string {
   return text.replaceAll(/x{200}x*/g, ({ length }) => `x*${length}`)
 }
 
-function matches({ equals, from, below, startsWith }: Query, term: Term): boolean {
-  if (equals !== undefined) return term === equals
+/** Undefined stands for a field that is missing. */
+type Tuple = readonly (Term | undefined)[]
+
+function tuplesOf(value: Value, field: Field): Tuple[] {
+  return fieldsIn(field).reduce<Tuple[]>(
+    (heads, one, at) => {
+      const terms = termsOf(value, one)
+      return heads.flatMap((head) =>
+        (at > 0 && terms.length === 0 ? [undefined] : terms).map((term) => [...head, term]),
+      )
+    },
+    [[]],
+  )
+}
+
+function matches(query: Query, tuple: Tuple): boolean {
+  const heads = query.oneOf ?? [query.equals === undefined ? [] : [query.equals].flat()]
+  return heads.some(
+    (head) => head.every((term, at) => term === tuple[at]) && isWithin(query, tuple[head.length]),
+  )
+}
+
+function isWithin({ from, below, startsWith }: Query, term: Term | undefined): boolean {
   if (startsWith !== undefined) return typeof term === 'string' && term.startsWith(startsWith)
   if ((from ?? below) === undefined) return true
   if (typeof term !== typeof (from ?? below)) return false
@@ -214,10 +254,11 @@ function placeIn(
   key: string,
   values: readonly Value[],
 ): string | undefined {
-  const terms = values.flatMap((value) => termsOf(value, query.field)).filter((term) => matches(query, term))
-  const places = terms.map((term) => positionOf(sortable(term), key, query.grouped)).sort()
-  const first = places.at(query.reverse ? -1 : 0)
-  if (first === undefined || !key.startsWith(query.prefix)) return undefined
+  const tuples = values.flatMap((value) => tuplesOf(value, query.field)).filter((one) => matches(query, one))
+  const whole = (tuple: Tuple) => tuple.map((term) => sortable(term)).join('')
+  const tuple = tuples.sort((a, b) => (whole(a) < whole(b) ? -1 : 1)).at(query.reverse ? -1 : 0)
+  if (tuple === undefined || !key.startsWith(query.prefix)) return undefined
+  const first = positionOf(filed(tuple), key, query.grouped)
   return (!after || isBehind(query, first, after)) && !(next && isBehind(query, first, next))
     ? first
     : undefined
@@ -231,9 +272,17 @@ function isBehind({ reverse }: Query, one: string, other: string): boolean {
   return reverse ? one < other : one > other
 }
 
-/** As a position begins, in latin1. The texts of seeds have no control characters. */
-function sortable(term: Term): string {
-  if (typeof term === 'string') return `\x05${Buffer.from(term).toString('latin1', 0, TERM_BYTES)}\0`
+/** As a position begins. Several fields have a tag, and share twice the room of one. */
+function filed(tuple: Tuple): string {
+  if (tuple.length === 1) return sortable(tuple[0], TERM_BYTES)
+  const textBytes = Math.floor((2 * TERM_BYTES) / tuple.length) - 2
+  return String.fromCharCode(6 + tuple.length) + tuple.map((term) => sortable(term, textBytes)).join('')
+}
+
+/** In latin1. The texts of seeds have no control characters. */
+function sortable(term: Term | undefined, textBytes?: number): string {
+  if (term === undefined) return '\0'
+  if (typeof term === 'string') return `\x05${Buffer.from(term).toString('latin1', 0, textBytes)}\0`
   if (typeof term !== 'number') return String.fromCharCode(1 + [null, false, true].indexOf(term))
   const bytes = Buffer.alloc(8)
   bytes.writeDoubleBE(term)
@@ -258,7 +307,7 @@ export function entryFaults(
     if (engineKey[0] === 'e') count(engineKey.slice(ENTRY_HEAD), 1)
     const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
     if (key === undefined) continue
-    const paths = fields.concat(key.includes('/') ? groupedFields : []).map((field) => field.split('.'))
+    const paths = fields.concat(key.includes('/') ? groupedFields : []).map(indexedBy)
     // No repair comes for a damaged row that a move has left behind, or whose key no other node has.
     const isUnreadable =
       hosts !== undefined &&

@@ -11,6 +11,7 @@ import { losesData } from '../swarm.js'
 import { ATOMIC_BUCKET, isAtomic } from './atomic-check.js'
 import { readable } from './copies.js'
 import { rowNameOf } from './row-book.js'
+import { atomicNameOf, isOfTransactions } from './transaction-check.js'
 
 /** A second repair of a table waits a minute, and a third two. */
 const REPAIR_MS = 240_000
@@ -180,7 +181,8 @@ function readOf(row: string, name: { readonly bucket: string; readonly key: stri
   return (node, deadlineMs, done) => {
     const answered = ({ status }: { readonly status: string }) => done(status === 'ok' || undefined)
     const operation = { kind: 'get' } as const
-    if (isAtomic(row))
+    if (isOfTransactions(row)) node.atomic({ ...atomicNameOf(row), operation, deadlineMs }, answered)
+    else if (isAtomic(row))
       node.atomic({ bucket: Buffer.from(ATOMIC_BUCKET), key, operation, deadlineMs }, answered)
     else node.get({ bucket, key, r: 'quorum', sloppy: false, deadlineMs }, answered)
   }

@@ -64,6 +64,19 @@ export class RowHistory {
     )
   }
 
+  /** True if some node has removed the whole row after its delete or expiry. */
+  wasRemoved(engineKey: string): boolean {
+    return this.#replacements.get(engineKey)?.some(({ after }) => after === undefined) === true
+  }
+
+  /** True if some node has pruned the row's version vector. */
+  wasPruned(engineKey: string): boolean {
+    return (this.#replacements.get(engineKey) ?? []).some(({ before, after }) => {
+      const [old, next] = [this.objectIn(engineKey, before), this.objectIn(engineKey, after)]
+      return old !== undefined && next?.clock.covers(old.clock) === false
+    })
+  }
+
   #removalsOf(engineKey: string, dot: string): Replacement[] {
     return (this.#replacements.get(engineKey) ?? []).filter(
       ({ before, after }) => !this.has(engineKey, after, dot) && this.has(engineKey, before, dot),

@@ -22,8 +22,12 @@ export const INVARIANTS = {
   watch: 'a watcher does not know the newest state of a key, or got events out of order',
   identity: 'a member gave way to its clone, a clone went on, or a second cluster went unreported',
   atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
+  transactions:
+    'transactions and calls of their keys are not strictly serializable, or a key stays blocked or a record open',
   time: "the cluster's time has followed one wrong clock, or a lease began too early",
-  updates: 'an update that has resolved is lost, counts twice, or has not seen another',
+  updates:
+    'an update that has resolved is lost, counts twice, or has not seen another; or one does not learn its fate',
+  late: 'something that came late has undone a write, counted again, or was written after its refusal',
   documents: 'a document does not show exactly the changes that it holds, or has lost one',
   repairs: 'with all members up, a repair did not end or a row that exists did not become readable',
   losses: 'lost keys were not reported, or a loss was reported that was none',

@@ -24,7 +24,7 @@ import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import { readObject, readRow } from '../object-reader.js'
 import type { Prng } from '../prng.js'
-import { losesData } from '../swarm.js'
+import { hasGoodClocks, losesData } from '../swarm.js'
 import { LifeStories } from './document-lives.js'
 
 const BUCKET = Buffer.from(DOCUMENTS)
@@ -44,6 +44,8 @@ const PATIENCE_MS = 120_000
 /** The life of the short-lived document, and one that outlasts every run and every wrong clock. */
 const SHORT_LIFE_MS = 1_500
 const LONG_LIFE_MS = 1_000 * 24 * 3_600_000
+/** A long-lived document is busy before it gets an expiry, which concurrent changes must then keep. */
+const UNEXPIRING_CHANGES = 12
 const KINDS = [
   'count',
   'count',
@@ -88,12 +90,7 @@ export class DocumentScenario {
     this.#prng = prng
     this.#caller = new Caller(deps, prng.split('ways'))
     this.#repeatsLate =
-      isSound &&
-      config.documentOperations < limits.documentOperations &&
-      config.clocksApartMs < limits.repeatClockMarginMs &&
-      !config.faults.has('clock-jump') &&
-      !config.faults.has('wrong-clock') &&
-      !config.faults.has('clock-drift')
+      isSound && config.documentOperations < limits.documentOperations && hasGoodClocks(config)
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
     this.#documents = Array.from(
@@ -313,6 +310,7 @@ export class DocumentScenario {
       ackedMs: Number.POSITIVE_INFINITY,
       wallMs: 0,
       askedExpiryMs: read?.expiryMs ?? Number.POSITIVE_INFINITY,
+      namings: 0,
       answerExpiryMs: 0,
       answerLog: undefined,
     }
@@ -347,7 +345,9 @@ export class DocumentScenario {
     const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
     document.readBegins()
-    const namesExpiry = world.config.sessions && document.needsExpiry && !this.isDone
+    const mayExpire = world.config.sessions && (document.kind.isShortLived || change.id >= UNEXPIRING_CHANGES)
+    const namesExpiry = mayExpire && document.needsExpiry && !this.isDone
+    if (namesExpiry) change.namings++
     const removal = change.kind === 'set' ? document.removing(change.begunMs, change) : undefined
     const shortened = namesExpiry ? document.shortening() : undefined
     this.#ask<Written>(

@@ -1,6 +1,7 @@
 /** Clients that write values with ends, touch, read and delete them, on clocks that are far apart and are set back. */
 
 import type { Found, WriteRequest, Written } from '../../../../src/node/1-base/api/requests.js'
+import { versionsOf } from '../../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { CACHE, ExpiryCheck, SESSIONS, Session, type Value } from '../check/expiry-check.js'
 import { engineKeyIn, type HasWrite, Spread, spreadOf } from '../check/spread.js'
@@ -13,6 +14,8 @@ import { LongAbsenceScenario } from './long-absence.js'
 const HOUR_MS = 3_600_000
 const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
 const CLIENTS = 4
+/** Of each of the clients of the session that is updated. */
+const UPDATED_REQUESTS = 25
 const REQUESTS = 240
 /** After the faults, while a member is still away. */
 const CALM_REQUESTS = 80
@@ -85,6 +88,55 @@ export class ExpiryScenario {
   start(): void {
     for (let client = 0; client < CLIENTS; client++) this.#goOn()
     this.#absence?.start()
+    if (this.#deps.world.config.updateClients > 0) this.#startUpdated(this.#prng.split('updated'))
+  }
+
+  /** One session that lives through the run. Two clients touch it, and two update it and keep its expiry. */
+  #startUpdated(prng: Prng): void {
+    const { world } = this.#deps
+    const session = new Session(SESSIONS, 'updated')
+    const loop = (left: number, act: (turn: Turn) => void) =>
+      world.timeline.after(
+        prng.exponential(world.config.spanMs / UPDATED_REQUESTS),
+        'updated session',
+        () => {
+          if (left === 0 || this.isDone) return
+          const next = () => loop(left - 1, act)
+          act({ host: prng.pick(world.hosts), session, sloppy: false, begunMs: world.timeline.nowMs, next })
+        },
+      )
+    const touch = (turn: Turn) => this.#touch(turn, 2 * HOUR_MS)
+    const update = (turn: Turn) => this.#update(turn, prng)
+    for (const act of [touch, touch, update, update]) loop(UPDATED_REQUESTS, act)
+  }
+
+  /** Only the first update may create the session. */
+  #update(turn: Turn, prng: Prng): void {
+    const { host, session, next } = turn
+    const { world, counters } = this.#deps
+    const [judge, judgeTouches] = [this.#check.reading(session), this.#check.readingUpdated(session)]
+    const write = (expiryMs: number, context: Uint8Array | undefined) => {
+      const { name } = this.#check.put(session, expiryMs, true)
+      this.#puts.set(`${session.bucket}/${session.key}/${name}`, this.#puts.size + 1)
+      const fields = {
+        value: Buffer.from(name),
+        expiryMs,
+        context,
+        ifUnchanged: true,
+        keepsExpiry: context !== undefined,
+      }
+      this.#write({ ...turn, host: prng.pick(world.hosts) }, fields, () => counters.count('expiries kept'))
+    }
+    if (session.values.length === 0) return write(host.timeMs() + HOUR_MS, undefined)
+    this.#read(turn, (found) => {
+      const mayBeOld = found && world.whyQuorumsMiss(false, found)
+      const shown = found && judge(found.object, host.timeMs(), mayBeOld)
+      if (!shown?.size) return next()
+      judgeTouches(shown, mayBeOld)
+      world.timeline.after(prng.exponential(50), 'updated session', () =>
+        write(Math.max(...shown.values()), versionsOf(found!.object).context),
+      )
+    })
   }
 
   stop(): void {
@@ -233,10 +285,10 @@ export class ExpiryScenario {
     }
   }
 
-  #touch(turn: Turn): void {
+  #touch(turn: Turn, ttlMs = this.#prng.pick(TTLS_MS)): void {
     const { host, session, sloppy } = turn
     const { counters, violations, world } = this.#deps
-    const expiryMs = host.timeMs() + this.#prng.pick(TTLS_MS)
+    const expiryMs = host.timeMs() + ttlMs
     const judge = this.#check.reading(session)
     const sentMs = world.timeline.nowMs
     const hasOneOwner = host.node?.ring().n === 1
@@ -263,19 +315,23 @@ export class ExpiryScenario {
     })
   }
 
-  #get({ host, session, sloppy, next }: Turn): void {
+  #get(turn: Turn): void {
+    const { host, session, sloppy, next } = turn
     const judge = this.#check.reading(session)
+    this.#read(turn, (found) => {
+      if (found) judge(found.object, host.timeMs(), this.#deps.world.whyQuorumsMiss(sloppy, found))
+      next()
+    })
+  }
+
+  #read({ host, session, sloppy }: Turn, ended: (found?: Found) => void): void {
     this.#caller.ask<Found>(
       {
         host,
         what: `get of ${session.key} at ${host.name}`,
         timeoutMs: TIMEOUT_MS,
-        answered: (outcome) => {
-          if (outcome.status === 'ok')
-            judge(outcome.object, host.timeMs(), this.#deps.world.whyQuorumsMiss(sloppy, outcome))
-          next()
-        },
-        silence: next,
+        answered: (outcome) => ended(outcome.status === 'ok' ? outcome : undefined),
+        silence: () => ended(),
       },
       (deadlineMs, done) => host.node?.get({ ...namesOf(session), sloppy, deadlineMs }, done),
     )

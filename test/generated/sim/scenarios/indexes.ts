@@ -1,14 +1,23 @@
 /**
  * Clients write and query keys with three indexed fields, each page through another node, while an operator creates and
  * drops the indexes. The keys are plain ones and documents, and atomic ones if the seed has any others. One of the
- * fields also has a grouped index.
+ * fields also has a grouped index. With `tuples`, two more indexes have several fields, and one of those may be grouped.
  */
 import type { IndexChange, IndexesListed, Recorded } from '../../../../src/node/1-base/api/administration.js'
 import type { Listed } from '../../../../src/node/1-base/api/requests.js'
 import { isAtomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { queryOf } from '../../../../src/server/indexes.js'
 import type { ClientWorld } from '../caller.js'
-import { entryFaults, FIELDS, type Field, type Query } from '../check/index-check.js'
+import {
+  entryFaults,
+  FIELDS,
+  type Field,
+  fieldsIn,
+  type Query,
+  type Term,
+  TUPLES,
+  type Value,
+} from '../check/index-check.js'
 import { Holdings } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
 import { IndexedBucket, NUMBERS, TERMS, TEXTS, valuesIn } from '../indexed-bucket.js'
@@ -34,7 +43,8 @@ export class IndexScenario {
   readonly #scheduler: ScenarioScheduler
   readonly #buckets: readonly IndexedBucket[]
   readonly #indexes: readonly Index[]
-  readonly #groupedField: Field
+  readonly #plainFields: readonly Field[]
+  readonly #groupedFields: readonly Field[]
   #left = WRITES
   /** The checkers know the state of every key from a read, so nothing is excused. */
   #isSettled = false
@@ -47,10 +57,13 @@ export class IndexScenario {
       (isAtomic) => new IndexedBucket(deps, prng.split(`atomic ${isAtomic}`), isAtomic),
     )
     this.windows = deps.world.config.windows > 0 ? new WindowScenario(deps, prng.split('windows')) : undefined
-    this.#groupedField = prng.pick(FIELDS)
+    const ofTuples = prng.split('tuples')
+    const tuples = deps.world.config.tuples ? ofTuples.shuffled(TUPLES).slice(0, 2) : []
+    this.#groupedFields = [prng.pick(FIELDS), ...tuples.splice(ofTuples.pick([1, 2]))]
+    this.#plainFields = [...FIELDS, ...tuples]
     this.#indexes = this.#buckets.flatMap((bucket) => [
-      ...FIELDS.map((field) => ({ bucket, field, grouped: false })),
-      { bucket, field: this.#groupedField, grouped: true },
+      ...this.#plainFields.map((field) => ({ bucket, field, grouped: false })),
+      ...this.#groupedFields.map((field) => ({ bucket, field, grouped: true })),
     ])
   }
 
@@ -93,7 +106,8 @@ export class IndexScenario {
         ({ node }, deadlineMs, answer) => node?.listIndexes({ bucket: bucket.stored, deadlineMs }, answer),
         (list) =>
           list?.status === 'ok' &&
-          list.indexes.filter(({ ready }) => ready).length === FIELDS.length + 1 &&
+          list.indexes.filter(({ ready }) => ready).length ===
+            this.#plainFields.length + this.#groupedFields.length &&
           done(),
       ),
     )
@@ -112,7 +126,7 @@ export class IndexScenario {
         (isWhole) => isWhole && done(),
       ),
     )
-    this.#await(runUntil, () => faults(FIELDS, [this.#groupedField]))
+    this.#await(runUntil, () => faults(this.#plainFields, this.#groupedFields))
     const drop = () => this.#changeAll(runUntil, 'drop')
     if (this.windows === undefined) drop()
     else this.windows.checkDrop(runUntil, drop)
@@ -141,7 +155,7 @@ export class IndexScenario {
     this.#scheduler.later(this.#pauseMs(QUERIES / READERS), () => {
       const { bucket, field, grouped } = this.#prng.pick(this.#indexes)
       const query = {
-        ...drawQuery(this.#prng, field),
+        ...drawQuery(this.#prng, field, bucket),
         ...(grouped && { grouped, prefix: bucket.drawGroup() }),
       }
       this.#page(bucket, query, undefined, () => this.#read())
@@ -193,6 +207,8 @@ export class IndexScenario {
         if (!this.#isSettled && shown.length > 0) counters.count('queries with matches')
         if (!this.#isSettled && shown.length > 0 && query.grouped)
           counters.count('grouped queries with matches')
+        if (!this.#isSettled && shown.length > 0 && fieldsIn(query.field).length > 1)
+          counters.count('queries of several fields with matches')
         if (next === undefined) done(true)
         else this.#page(bucket, query, next, done)
       },
@@ -256,7 +272,8 @@ export class IndexScenario {
   }
 }
 
-function drawQuery(prng: Prng, field: Field): Query {
+function drawQuery(prng: Prng, field: Field, bucket?: IndexedBucket): Query {
+  if (fieldsIn(field).length > 1) return drawOfTuples(prng, field, bucket)
   const bounds = field === 'n' || prng.chance(0.3) ? NUMBERS : TEXTS
   const bound = () => (prng.chance(0.3) ? undefined : prng.pick<number | string>(bounds))
   const condition = prng.pick([
@@ -266,6 +283,27 @@ function drawQuery(prng: Prng, field: Field): Query {
     field === 'n' ? {} : { startsWith: prng.pick(['x', ...TEXTS]) },
   ])
   return { field, prefix: '', reverse: prng.chance(0.5), ...condition }
+}
+
+/** Random terms of several fields seldom match, so most are those of a recent value. */
+function drawOfTuples(prng: Prng, field: Field, bucket: IndexedBucket | undefined): Query {
+  const fields = fieldsIn(field)
+  const given = prng.whole(0, fields.length)
+  const values = [...(bucket?.check.states.values() ?? [])]
+    .slice(-12)
+    .flatMap((states) => states.at(-1)!.values)
+  const drawHead = (): Term[] => {
+    const { json } = prng.pick<Value>([{ json: {} }, ...values])
+    const held = { v: [json.v], n: [json.n], 'in.tags': json.in?.tags ?? [] }
+    return fields.slice(0, given).map((one) => {
+      const terms = held[one].filter((term) => term !== undefined)
+      return prng.pick<Term>(terms.length > 0 ? terms : one === 'n' ? NUMBERS : TERMS)
+    })
+  }
+  const heads = prng.chance(0.3) ? { oneOf: [drawHead(), drawHead(), drawHead()] } : { equals: drawHead() }
+  const { equals, prefix, ...bounds } = drawQuery(prng, fields[given] ?? 'v')
+  if (given === fields.length) return { field, prefix, reverse: bounds.reverse, ...heads }
+  return { ...bounds, field, prefix: '', ...(given > 0 && heads) }
 }
 
 function requestOf(query: Query, after: string | undefined) {

@@ -1,51 +1,59 @@
 /**
- * Clients that update keys through any node, as the client does: they read, append their id, and run again if the key has
- * changed. Other clients write two of the keys blindly, and sloppily.
+ * Clients that update keys through any node, as the client does: they read, append an id, and run again if the key has
+ * changed or a retry has found that the run did not count. The network holds back some attempts, and loses some answers.
+ * Other clients write two of the keys blindly, and sloppily.
  */
-import { createHash } from 'node:crypto'
-import { writtenOf } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
-import type { Failure, Found, Written } from '../../../../src/node/1-base/api/requests.js'
-import type { Change } from '../../../../src/protocol/documents/change.js'
+import type { Found, Written } from '../../../../src/node/1-base/api/requests.js'
 import { versionsOf } from '../../../../src/server/values.js'
-import { Caller, type ClientWorld } from '../caller.js'
+import type { ClientWorld } from '../caller.js'
 import { isBeyondRepair } from '../check/copies.js'
-import { DOCUMENTS } from '../check/document-check.js'
 import { engineKeyIn } from '../check/spread.js'
-import { type Entry, UpdateCheck, type UpdatedKind } from '../check/update-check.js'
+import { type Entry, fieldsAfter, UpdateCheck, type UpdatedKind } from '../check/update-check.js'
 import type { RunUntil } from '../final-phase.js'
-import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { insist } from '../resting-keys.js'
 import { losesData } from '../swarm.js'
+import { LateStories } from './late-stories.js'
+import { Asker, attemptOf, type Fate, fateOf, nameOf, PLAIN, type Run } from './update-calls.js'
 
 const KINDS: readonly UpdatedKind[] = ['document', 'plain', 'with siblings']
-const NOTHING = new Uint8Array(0)
-const TIMEOUTS_MS = [100, 1_000, 3_000]
-const [RUNS, ATTEMPTS] = [4, 3]
+const [RUNS, ATTEMPTS] = [4, 4]
 const PATIENCE_MS = 120_000
 
-type Send<Outcome> = (host: SimHost, deadlineMs: number, answer: (outcome: Outcome | Failure) => void) => void
+/** A run whose first attempt has been sent. */
+interface Sent {
+  readonly key: UpdateCheck
+  readonly entry: Entry
+  readonly run: Run
+}
 
-const nameOf = ({ kind }: UpdateCheck) => ({ bucket: Buffer.from(DOCUMENTS), key: Buffer.from(`u ${kind}`) })
+const keyOf = ({ kind }: Pick<UpdateCheck, 'kind'>) => `u ${kind}`
 
 export class UpdateScenario {
   readonly #deps: ClientWorld
   readonly #prng: Prng
-  readonly #caller: Caller
+  readonly #asker: Asker
   readonly #keys: UpdateCheck[]
+  readonly #stories: LateStories
+  /** For each key, the last run whose client gave up its retries. */
+  readonly #inDoubt = new Map<UpdateCheck, Sent>()
+  /** The share of the attempts that the network holds back, and that of the answers that it loses. */
+  readonly #mishaps: number
   #left: number
 
   constructor(deps: ClientWorld, prng: Prng) {
     const { world, violations } = deps
     this.#deps = deps
     this.#prng = prng
-    this.#caller = new Caller(deps, prng.split('ways'))
+    this.#asker = new Asker(deps, prng.split('requests'))
+    this.#stories = new LateStories(deps, prng.split('stories'))
+    this.#mishaps = prng.pick([0, 0.05, 0.2])
     this.#left = world.config.updateRequests
     this.#keys = prng
       .shuffled(KINDS)
       .slice(0, prng.whole(1, KINDS.length))
-      .map((kind) => new UpdateCheck(kind, violations, () => world.whyQuorumsMiss(false, {})))
+      .map((kind) => new UpdateCheck(kind, engineKeyIn(nameOf(keyOf({ kind }))), world, violations))
   }
 
   get isDone(): boolean {
@@ -54,31 +62,46 @@ export class UpdateScenario {
 
   start(): void {
     for (let client = 0; client < this.#deps.world.config.updateClients; client++) this.#goOn()
+    this.#stories.start()
   }
 
   stop(): void {
     this.#left = 0
+    this.#stories.stop()
   }
 
-  /** After the faults every key takes an update, and then holds all that was acknowledged. */
+  /** After the faults a retry learns its fate, and every key takes an update. It then holds all that was acknowledged. */
   finish(runUntil: RunUntil): void {
     const { world, violations } = this.#deps
-    for (const key of this.#keys) {
-      if (violations.any || isBeyondRepair(world.hosts, engineKeyIn(nameOf(key)))) continue
-      let hasResolved = false
-      const update = () =>
-        this.#update(key, ({ outcome }) => {
-          hasResolved = outcome === 'resolved'
-          if (!hasResolved) world.timeline.after(300, 'final request', update)
+    const repeat = (failure: string, call: (ended: (isOver: boolean) => void) => void) => {
+      let isDone = false
+      const again = () =>
+        call((isOver) => {
+          isDone = isOver
+          if (!isOver) world.timeline.after(300, 'final request', again)
         })
-      update()
-      if (!runUntil(world.timeline.nowMs + PATIENCE_MS, () => hasResolved) && !violations.any)
-        violations.add('updates', `after the faults no update of the key "${key.kind}" resolves`)
+      again()
+      if (!runUntil(world.timeline.nowMs + PATIENCE_MS, () => isDone) && !violations.any)
+        violations.add('updates', `after the faults ${failure}`)
+    }
+    for (const key of this.#keys) {
+      const name = nameOf(keyOf(key))
+      if (violations.any || isBeyondRepair(world.hosts, engineKeyIn(name))) continue
+      const sent = this.#inDoubt.get(key)
+      if (sent !== undefined)
+        repeat(`update ${sent.entry.id} of the key "${key.kind}" stays in doubt`, (ended) =>
+          this.#attempt(sent, ATTEMPTS, (fate) =>
+            ended(fate !== 'in doubt' || key.whyRefused() !== undefined),
+          ),
+        )
+      repeat(`no update of the key "${key.kind}" resolves`, (ended) =>
+        this.#update(key, (fate) => ended(fate === 'resolved')),
+      )
       const read: Parameters<typeof insist<Found>>[3] = new Map([
         [
           key.kind,
           (node, deadlineMs, done) =>
-            node.get({ ...nameOf(key), r: 'all', sloppy: false, deadlineMs }, (found) =>
+            node.get({ ...name, r: 'all', sloppy: false, deadlineMs }, (found) =>
               done(found.status === 'ok' ? found : undefined),
             ),
         ],
@@ -103,116 +126,87 @@ export class UpdateScenario {
     const { config } = this.#deps.world
     const entry = key.begin('blind')
     const w = config.weakWrites && !losesData(config) && this.#prng.chance(0.5) ? 1 : 'quorum'
-    const fields = { ...nameOf(key), w, sloppy: true, operation: undefined, returnObject: false } as const
-    this.#ask<Written>(
+    const fields = {
+      ...nameOf(keyOf(key)),
+      w,
+      sloppy: true,
+      operation: undefined,
+      returnObject: false,
+    } as const
+    this.#asker.ask<Written>(
       `blind write ${entry.id} of "${key.kind}"`,
       (host, deadlineMs, answer) => {
         const request = { ...fields, wallMs: host.timeMs(), deadlineMs }
         const [change, value] = [{ add: { blind: [entry.id] } }, Buffer.from(`[${entry.id}]`)]
         if (key.kind === 'document')
           host.node?.changeDocument({ ...request, change, maxValueBytes: limits.valueBytes }, answer)
-        else {
-          const put = { kind: 'put', value, attributes: NOTHING, context: undefined, preferred: '' } as const
-          host.node?.write({ ...request, ...put }, answer)
-        }
+        else host.node?.write({ ...request, ...PLAIN, kind: 'put', value, context: undefined }, answer)
       },
       (outcome) => {
-        if (outcome?.status === 'ok') entry.outcome = 'resolved'
+        entry.isOnMajority = outcome?.status === 'ok' && w === 'quorum' && !outcome.sloppy
+        if (outcome?.status === 'ok') key.end(entry, 'resolved')
         this.#goOn()
       },
     )
   }
 
-  #update(key: UpdateCheck, ended: (entry: Entry) => void, entry = key.begin('update'), runs = 1): void {
-    const { timeline, config } = this.#deps.world
-    const r = this.#prng.chance(config.oddQuorums) ? 1 : 'quorum'
-    const before = key.resolved
-    this.#ask<Found>(
-      `the read of update ${entry.id} of "${key.kind}"`,
-      (host, deadlineMs, answer) => host.node?.get({ ...nameOf(key), r, deadlineMs }, answer),
+  /** Each run has an id of its own. An operation that the caller has `chosen` serves all of them. */
+  #update(key: UpdateCheck, ended: (fate: Fate) => void, runs = 1, chosen?: string): void {
+    const { world } = this.#deps
+    const prng = this.#prng
+    const r = prng.chance(world.config.oddQuorums) ? 1 : 'quorum'
+    const before = key.ended
+    this.#asker.ask<Found>(
+      `a read of "${key.kind}" at r=${r}`,
+      (host, deadlineMs, answer) => host.node?.get({ ...nameOf(keyOf(key)), r, deadlineMs }, answer),
       (found) => {
-        if (found?.status !== 'ok') return ended(key.end(entry, 'refused'))
-        entry.read = key.idsIn(versionsOf(found.object).live)
-        entry.mustHaveRead = before
-        timeline.after(this.#prng.exponential(config.thinkMs / 4), 'update client', () =>
-          this.#attempt(key, entry, this.#writeOf(key, entry, found, runs), (outcome) => {
-            if (outcome === 'stale' && runs < RUNS) this.#update(key, ended, entry, runs + 1)
-            else ended(key.end(entry, outcome === 'stale' ? 'refused' : outcome))
+        if (found?.status !== 'ok') return ended('refused')
+        const { live } = versionsOf(found.object)
+        const entry = key.beginUpdate(live, before, r === 'quorum' && !found.sloppy)
+        if (runs === 1 && prng.chance(0.2)) chosen = `event-${key.kind}-${entry.id}`
+        const operation = chosen ?? (prng.chance(0.85) ? `update-${key.kind}-${entry.id}~` : undefined)
+        entry.isChosen = chosen !== undefined
+        const run = { key: keyOf(key), found, operation, ...fieldsAfter(key.kind, live, entry) }
+        world.timeline.after(prng.exponential(world.config.thinkMs / 4), 'update client', () =>
+          this.#attempt({ key, entry, run }, 1, (fate) => {
+            if ((fate === 'stale' || fate === 'void') && runs < RUNS)
+              this.#update(key, ended, runs + 1, chosen)
+            else ended(fate)
           }),
         )
       },
     )
   }
 
-  /** The ids are in a text, which does not merge, and for a document in an array too. */
-  #writeOf(key: UpdateCheck, { id, read }: Entry, found: Found, run: number) {
-    const { live, context } = versionsOf(found.object)
-    const operation = this.#prng.chance(0.8) ? Buffer.from(`update-${id}-${run}~`) : undefined
-    const fields = { ...nameOf(key), operation, returnObject: false }
-    const send = (ageMs: number | undefined): Send<Written> => {
-      const timed = (host: SimHost, deadlineMs: number) => ({ ...fields, wallMs: host.timeMs(), deadlineMs })
-      if (key.kind !== 'document') {
-        const value = Buffer.from(JSON.stringify([...read, id]))
-        const put = { kind: 'put', value, attributes: NOTHING, preferred: '', ifUnchanged: true } as const
-        const more = { context: context.length > 0 ? context : undefined, ageMs }
-        return (host, deadlineMs, answer) =>
-          host.node?.write({ ...timed(host, deadlineMs), ...put, ...more }, answer)
-      }
-      const { value = NOTHING, seen } = live[0] ?? {}
-      const { blind: _, ...from } = JSON.parse(`${Buffer.from(value)}` || '{}')
-      const to = { ids: [...read, id].join(), log: [...(from.log ?? []), id] }
-      const digest = createHash('md5').update(value).digest('hex')
-      const change: Change = { update: { from, to, digest, ...(seen && { seen }) } }
-      const more = { change, ageMs, readContext: live[0] && context, maxValueBytes: limits.valueBytes }
-      return (host, deadlineMs, answer) =>
-        host.node?.changeDocument({ ...timed(host, deadlineMs), ...more }, answer)
-    }
-    return { send, isNamed: operation !== undefined }
-  }
-
-  /** Repeats a named write whose outcome is unknown. It is `stale` only if none of its attempts can be stored. */
-  #attempt(
-    key: UpdateCheck,
-    { id }: Entry,
-    { send, isNamed }: { send(ageMs: number | undefined): Send<Written>; isNamed: boolean },
-    ended: (outcome: Entry['outcome'] | 'stale') => void,
-  ): void {
+  /** Repeats a named write until its fate is known, or its client gives up. */
+  #attempt(sent: Sent, count: number, ended: (fate: Fate) => void): void {
     const { world, counters } = this.#deps
-    const begunMs = world.timeline.nowMs
-    const attempt = (count: number): void =>
-      this.#ask<Written>(
-        `update ${id} of "${key.kind}"`,
-        send(count === 1 ? undefined : Math.ceil(world.timeline.nowMs - begunMs)),
-        (outcome) => {
-          if (outcome?.status === 'ok') {
-            counters.count(count === 1 ? 'exact updates resolved' : 'exact updates resolved by a repeat')
-            return ended('resolved')
-          }
-          if (outcome !== undefined && writtenOf(outcome) === 'no')
-            return ended(count > 1 ? 'unknown' : outcome.code === 'STALE_READ' ? 'stale' : 'refused')
-          counters.count('exact updates in doubt')
-          if (isNamed && count < ATTEMPTS && this.#prng.chance(0.7)) attempt(count + 1)
-          else ended('unknown')
-        },
-      )
-    attempt(1)
-  }
-
-  #ask<Outcome extends Found>(
-    what: string,
-    send: Send<Outcome>,
-    ended: (outcome: Outcome | Failure | undefined) => void,
-  ): void {
-    const { world } = this.#deps
-    const host = this.#prng.pick(world.hosts)
-    const told = (outcome: Outcome | Failure | undefined) => {
-      const said = outcome === undefined ? 'silence' : outcome.status === 'ok' ? 'ok' : outcome.code
-      world.timeline.trace.detail(world.timeline.nowMs, () => `${what} at ${host.name}: ${said}`)
-      world.timeline.after(this.#prng.exponential(1), 'update client', () => ended(outcome))
+    const { timeline, config } = world
+    const prng = this.#prng
+    const { key, entry, run } = sent
+    if (count === 1) entry.sentMs = timeline.nowMs
+    const what = `attempt ${count} of update ${entry.id} of "${key.kind}"`
+    const send = attemptOf(run, count === 1 ? undefined : Math.ceil(timeline.nowMs - entry.sentMs))
+    const told = (fate: Fate): void => {
+      counters.count(`exact updates ${fate}`)
+      if (count > 1 && fate === 'resolved') counters.count('exact updates resolved by a repeat')
+      if (fate === 'in doubt' && run.operation !== undefined) {
+        const retry = () => this.#attempt(sent, count + 1, ended)
+        if (count < ATTEMPTS && prng.chance(0.9))
+          return void timeline.after(prng.exponential(config.thinkMs), 'update client', retry)
+        this.#inDoubt.set(key, sent)
+      }
+      key.end(entry, fate)
+      ended(fate)
     }
-    const asked = { host, what, timeoutMs: this.#prng.pick(TIMEOUTS_MS), answered: told }
-    this.#caller.ask<Outcome>({ ...asked, silence: () => told(undefined) }, (deadlineMs, done) =>
-      send(host, deadlineMs, done),
+    const hasMishap = () => !this.isDone && prng.chance(this.#mishaps)
+    if (!hasMishap())
+      return this.#asker.ask(what, send, (answer) =>
+        told(hasMishap() ? 'in doubt' : fateOf(answer, count > 1)),
+      )
+    timeline.after(prng.exponential(4 * config.thinkMs), 'held attempt', () =>
+      this.#asker.ask(`the held ${what}`, send, () => {}),
     )
+    told('in doubt')
   }
 }

@@ -3,11 +3,11 @@ import Keyv from 'keyv'
 import { KeyvRotunda } from '../../../../src/adapters/caches/keyv.js'
 import { RotundaStore } from '../../../../src/adapters/rate-limits/express-rate-limit.js'
 import { connect } from '../../../../src/client/node.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { until } from '../../../support/processes/until.js'
 
 test.serial('a cache and a rate limit survive the death of any node', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const db = await connect(cluster.nodes.map(({ url }) => url))
   t.teardown(() => db.close())
   const cache = new Keyv({ store: new KeyvRotunda(db), throwOnErrors: true })

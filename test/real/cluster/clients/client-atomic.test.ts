@@ -1,10 +1,10 @@
 /** `db.atomic` while a real node is killed. */
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
-import { connected } from '../../conformance/client-world.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
+import { connected } from '../../client/client-world.js'
 
 test('after a node was killed, every increment is answered, and locks are kept and handed on', async (t) => {
-  const { nodes } = await TestCluster.start(t)
+  const { nodes } = await ProcessCluster.start(t)
   const urls = nodes.map(({ url }) => url)
   const clients = [await connected(t, urls), await connected(t, urls, { transport: 'http' })]
   // Some of these have the killed node as their first owner.

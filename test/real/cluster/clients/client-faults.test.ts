@@ -12,9 +12,9 @@ import {
   connect,
   maximum,
 } from '../../../../src/client/node.js'
-import { thinkTime } from '../../../support/full-run.js'
+import { thinkTime, variant } from '../../../support/full-run.js'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 
 const KEYS_OF_WORKER = 5
 /** Longer than a failure takes to be noticed by all. */
@@ -40,7 +40,7 @@ class Applications {
 
   constructor(t: ExecutionContext, db: Client, name: string, count: number, write: Write) {
     t.teardown(() => this.stop())
-    const bucket = db.bucket<number>('load', { merge: maximum })
+    const bucket = db.bucket<number>('load', { merge: maximum, rerun: false })
     const work = async (worker: number): Promise<void> => {
       for (let turn = 0; !this.#isStopped; turn++) {
         const key = `${name}-${worker}-${turn % KEYS_OF_WORKER}`
@@ -80,7 +80,7 @@ class Applications {
   }
 }
 
-async function openedTo(t: ExecutionContext, { nodes }: TestCluster, options?: ClientOptions) {
+async function openedTo(t: ExecutionContext, { nodes }: ProcessCluster, options?: ClientOptions) {
   const urls = nodes.map(({ url }) => url)
   const db = await connect(urls, options)
   t.teardown(() => db.close())
@@ -88,7 +88,7 @@ async function openedTo(t: ExecutionContext, { nodes }: TestCluster, options?: C
 }
 
 onPosix('each node is paused and killed in turn under load: no call fails', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const db = await openedTo(t, cluster)
   const all = [
     new Applications(t, db, 'socket', 12, setOrUpdate),
@@ -126,8 +126,8 @@ onPosix('each node is paused and killed in turn under load: no call fails', asyn
   }
 })
 
-test.serial('with one node left, calls of a bucket with r and w of one go on', async (t) => {
-  const cluster = await TestCluster.start(t)
+variant(test.serial)('with one node left, calls of a bucket with r and w of one go on', async (t) => {
+  const cluster = await ProcessCluster.start(t)
   const db = await openedTo(t, cluster)
   const [first, ...others] = cluster.nodes
   const body = JSON.stringify({ r: 1, w: 1 })
@@ -146,7 +146,7 @@ test.serial('with one node left, calls of a bucket with r and w of one go on', a
 })
 
 onPosix('what waited in a paused node is not carried out once its client has gone on', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const silences: string[] = []
   const onEvent = (event: ClientEvent): void => {
     if (event.type === 'retried') silences.push(...event.attempts.map(({ reason }) => reason))

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { type ClientOptions, connect, maximum } from '../../../../src/client/node.js'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -41,7 +41,7 @@ function untilAllShow(mirrors: readonly Mirror[], value: number): Promise<void> 
 onPosix(
   'watches outlast a rolling restart and a crash without a restart, and leave a frozen or killed node',
   async (t) => {
-    const cluster = await TestCluster.start(t, { flags: ['--drain', '0'] })
+    const cluster = await ProcessCluster.start(t, { flags: ['--drain', '0'] })
     const urls = cluster.nodes.map(({ url }) => url)
     const mirrors = await Promise.all(TRANSPORTS.map((transport) => mirror(t, urls, 'k', { transport })))
     const db = await connect(urls, { timeoutMs: 20_000 })
@@ -106,7 +106,10 @@ onPosix(
 )
 
 test.serial('a revoked token ends a watch, unless the token function has another', async (t) => {
-  const cluster = await TestCluster.prepare(t, { nodes: 1, flags: ['--require-auth', '--engine', 'memory'] })
+  const cluster = await ProcessCluster.prepare(t, {
+    nodes: 1,
+    flags: ['--require-auth', '--engine', 'memory'],
+  })
   const node = cluster.nodes[0]!
   node.launch()
   await node.untilReady()

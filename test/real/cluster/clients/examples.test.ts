@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { KEY_COMMANDS } from '../../../../src/cli/command-table.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -13,7 +13,7 @@ const onPosix = process.platform === 'win32' ? test.skip : test.serial
 const ORDER = ['put', 'change', 'touch', 'get', 'explain', 'list', 'export', 'import', 'delete', 'clear']
 
 onPosix('all of them end with exit code 0', async (t) => {
-  const { nodes, directory } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+  const { nodes, directory } = await ProcessCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
   const bin = join(directory, 'bin')
   mkdirSync(bin)
   writeFileSync(join(bin, 'rotunda'), `#!/bin/sh\nexec "${process.execPath}" "${LAUNCHER}" "$@"\n`, {

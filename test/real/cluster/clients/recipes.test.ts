@@ -1,16 +1,16 @@
 /** The code of the recipes with real processes: nodes and callers are killed while it runs. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { connect, type Database, RotundaError } from '../../../../src/client/node.js'
 import { startTestCluster } from '../../../../src/testing/index.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
+import { scratchFolder } from '../../../support/scratch.js'
 import {
   type Around,
   accountFaults,
@@ -70,11 +70,11 @@ async function serve(db: Database, server: number, { runs, errors }: Work): Prom
     return Promise.all([
       untilDone('the address is set', () => recipes.setEmail(`user${server}`, ADDRESSES[round % 4]!)),
       untilDone('the fields are set', () =>
-        recipes.setUnique(`user${server}`, { email: id, handle: `${(round + server) % 4}` }),
+        recipes.saveProfile(`user${server}`, { email: id, handle: `${(round + server) % 4}` }),
       ),
-      untilDone('the shared move ends', () => recipes.move(id, Object.entries({ user0: -3, user1: 3 }))),
-      untilDone('the own move ends', () =>
-        recipes.move(note, Object.entries({ [`user${server}`]: -4, [`user${(server + 1) % 3}`]: 4 })),
+      untilDone('the shared transfer ends', () => recipes.transfer(id, 'user0', 'user1', 3)),
+      untilDone('the own transfer ends', () =>
+        recipes.transfer(note, `user${server}`, `user${(server + 1) % 3}`, 4),
       ),
       untilDone('the order is saved', () => recipes.saveOrder(`${round % 2}`, change)),
       untilDone('orders are listed', () => all(recipes.ordersWithStatus(STATUSES[server]!))),
@@ -89,7 +89,7 @@ async function serve(db: Database, server: number, { runs, errors }: Work): Prom
 
 test.serial('all recipes hold on three servers at once, while a node is killed', async (t) => {
   t.timeout(4 * WAIT_MS)
-  const cluster = await TestCluster.prepare(t, { flags: ['--partitions', '16'] })
+  const cluster = await ProcessCluster.prepare(t, { flags: ['--partitions', '16'] })
   for (const node of cluster.nodes) node.launch()
   await cluster.untilWhole(WAIT_MS)
   await Promise.all(cluster.nodes.map((node) => node.untilSettled(WAIT_MS)))
@@ -106,9 +106,8 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   await load(db).createIndexes()
   for (const id of ['0', '1']) await load(db).addOrder(id, { status: 'new' })
   for (const id of ['user0', 'user1', 'user2']) {
-    for (const bucket of ['users', 'profiles']) await db.atomic(bucket).create(id, {})
-    await load(db).openAccount(id)
-    t.true(await load(db).move(id, Object.entries({ [id]: 10 })))
+    await db.atomic('users').create(id, {})
+    await db.atomic('accounts').create(id, 10)
   }
 
   let calls = 0
@@ -131,7 +130,7 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   // The page allows a second run only after an error.
   const repeated = work.runs.filter((name, at) => work.runs.indexOf(name) < at && !work.errors.includes(name))
   t.deepEqual(repeated, [])
-  t.is(await load(db).balance('ada'), 100 * ROUNDS.length)
+  t.is((await db.atomic('balances').get('ada')).value, 100 * ROUNDS.length)
   const list = load(db).openList('ada')
   await list.sync()
   t.deepEqual(textsOf(list), notes)
@@ -152,6 +151,7 @@ test.serial('another process does the job and handles the event of one that was 
   // Only the process that dies has short leases, so that nothing else depends on time.
   const program = `
     import { connect } from ${JSON.stringify(new URL('../../../../src/client/node.js', import.meta.url))}
+    import { z } from ${JSON.stringify(import.meta.resolve('zod'))}
     const db = await connect(${JSON.stringify(urls)}, ${JSON.stringify(PATIENT)})
     ${CODE.replaceAll('ttlMs: 30_000', 'ttlMs: 2_000')}
     let started = 0
@@ -182,8 +182,7 @@ const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
 onPosix('nightly.sh repeats a job that has failed, and none that has finished', async (t) => {
   const { urls } = await smallCluster(t)
-  const cwd = mkdtempSync(join(tmpdir(), 'rotunda-recipes-'))
-  t.teardown(() => rmSync(cwd, { recursive: true }))
+  const cwd = scratchFolder(t)
   const scripts = {
     'nightly.sh': blocks('sh').find((code) => code.startsWith('#!'))!,
     'report.sh': '#!/bin/sh\necho run >> runs\n[ "$(wc -l < runs)" -gt 1 ]\n',

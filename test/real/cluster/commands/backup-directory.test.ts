@@ -1,6 +1,5 @@
 /** `rotunda backup --data`: each engine, several processes, damage, and directories that are none. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import type { Manifest } from '../../../../src/backup/files/manifest.js'
@@ -9,9 +8,9 @@ import { resolve } from '../../../../src/cli/resolve.js'
 import { startNode } from '../../../../src/index.js'
 import { startTestCluster } from '../../../../src/testing/index.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
-const root = mkdtempSync(join(tmpdir(), 'rotunda-directory-'))
-test.after.always(() => rmSync(root, { recursive: true, force: true }))
+const root = scratchFolder()
 const secretFile = join(root, 'secret')
 writeFileSync(secretFile, 'a key of more than twenty-four bytes', { mode: 0o600 })
 

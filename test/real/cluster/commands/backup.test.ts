@@ -10,10 +10,10 @@ import test, { type ExecutionContext } from 'ava'
 import { rangeName, readRangeFile } from '../../../../src/backup/files/range-file.js'
 import { decodeRows, encodeRows } from '../../../../src/formats/backup-rows.js'
 import { decodeObject, joinObjects, liveCount, makeRowKey } from '../../../../src/kernel/index.js'
-import { thinkTime } from '../../../support/full-run.js'
+import { thinkTime, variant } from '../../../support/full-run.js'
 import { makeBackup } from '../../../support/model/made-backup.js'
 import { objectOf } from '../../../support/model/objects.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { cleanEnvironment, type Ended, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -99,8 +99,8 @@ const filesIn = (directory: string) =>
 test.serial(
   'under load, into a cluster of another size, N and Q: everything acknowledged before, byte for byte',
   async (t) => {
-    const first = await TestCluster.start(t)
-    const second = await TestCluster.start(t, { nodes: 5, flags: ['--n', '2', '--partitions', '64'] })
+    const first = await ProcessCluster.start(t)
+    const second = await ProcessCluster.start(t, { nodes: 5, flags: ['--n', '2', '--partitions', '64'] })
     await fill(first.nodes, 200)
     let goesOn = true
     let writes = 0
@@ -143,7 +143,7 @@ test.serial(
 )
 
 test.serial('stopped and begun again, a backup and a restore go on with what is missing', async (t) => {
-  const { nodes, directory } = await TestCluster.start(t)
+  const { nodes, directory } = await ProcessCluster.start(t)
   const [n1, n2] = nodes as [TestNode, TestNode]
   // A tombstone that is collected between the two runs would rightly change a finished file.
   await fill(nodes, 300, { deletes: false })
@@ -165,7 +165,7 @@ test.serial('stopped and begun again, a backup and a restore go on with what is 
   )
   t.regex((await command('backup', copy, n2)).stderr, /which is complete: name another directory/)
 
-  const other = await TestCluster.start(t, { nodes: 1 })
+  const other = await ProcessCluster.start(t, { nodes: 1 })
   const target = other.nodes[0]!
   const progress = () => readdirSync(copy).find((name) => name.endsWith('.progress'))
   const ranges = () => {
@@ -188,7 +188,7 @@ test.serial('stopped and begun again, a backup and a restore go on with what is 
 test.serial(
   'an old copy loses nothing newer, and brings back nothing that was deleted unless it is asked to',
   async (t) => {
-    const { nodes, directory } = await TestCluster.start(t)
+    const { nodes, directory } = await ProcessCluster.start(t)
     const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
     for (let index = 0; index < 30; index++) await put(n1, `k${index}`, `old ${index}`)
     const copy = join(directory, 'copy')
@@ -228,7 +228,7 @@ test.serial(
     await isAsItShouldBe(200, 'allowed')
 
     // A new cluster has collected no tombstones, so the restore has nothing to ask.
-    const other = await TestCluster.start(t, { nodes: 1 })
+    const other = await ProcessCluster.start(t, { nodes: 1 })
     t.like(succeeds(t, await command('restore', copy, other.nodes[0]!)), {
       held: 0,
       written: 30,
@@ -248,11 +248,11 @@ test.serial(
   },
 )
 
-test.serial(
+variant(test.serial)(
   'rows with more and larger siblings than puts can make are restored, copied and backed up',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const [node, other] = (await TestCluster.start(t, { nodes: 2 })).nodes as [TestNode, TestNode]
+    const [node, other] = (await ProcessCluster.start(t, { nodes: 2 })).nodes as [TestNode, TestNode]
     const merged = (key: string, siblings: number, bytes: number) => ({
       rowKey: makeRowKey(Buffer.from(BUCKET), Buffer.from(key)),
       object: Array.from({ length: siblings }, (_, at) =>

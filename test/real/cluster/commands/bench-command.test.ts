@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http } from '../../../support/processes/http.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
@@ -13,7 +13,7 @@ const keysOf = async (url: string): Promise<string[]> =>
   JSON.parse((await http('GET', `${url}/v1/kv/rotunda-bench`)).body.toString()).keys
 
 test.serial('it measures, and deletes what it and a killed one have written', async (t) => {
-  const { url } = (await TestCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
+  const { url } = (await ProcessCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
   const left = `${(Date.now() - 3_600_000).toString(36)}-0123abcd%2F5`
   await http('PUT', `${url}/v1/kv/rotunda-bench/${left}`, { body: 'x' })
   await http('PUT', `${url}/v1/kv/rotunda-bench/mine`, { body: 'x' })
@@ -29,7 +29,7 @@ test.serial('it measures, and deletes what it and a killed one have written', as
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
 onPosix('Ctrl-C ends it with what it has measured, and with nothing left', async (t) => {
-  const { url } = (await TestCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
+  const { url } = (await ProcessCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
   const args = [LAUNCHER, 'bench', '--seconds', '600', '--keys', '5', '--url', url]
   const child = spawn(process.execPath, args, { env: cleanEnvironment(), timeout: 60_000 })
   const told = text(child.stdout)

@@ -15,7 +15,8 @@ import { connect, createServer, type Socket } from 'node:net'
 import { basename, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { cleanEnvironment, type Ended, LAUNCHER, rotunda } from '../../../support/processes/run.js'
@@ -38,7 +39,7 @@ function below(directory: string): string[] {
 }
 
 async function single(t: ExecutionContext, flags: readonly string[] = []): Promise<TestNode> {
-  return (await TestCluster.start(t, { nodes: 1, flags })).nodes[0]!
+  return (await ProcessCluster.start(t, { nodes: 1, flags })).nodes[0]!
 }
 
 function startFlags({ setup }: TestNode, changed: Record<string, string> = {}): string[] {
@@ -110,7 +111,7 @@ onPosix('a second signal ends it at once', async (t) => {
 })
 
 onPosix('an exception that nobody foresaw is logged, and ends the node with exit code 1', async (t) => {
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const bomb = join(directory, 'bomb.cjs')
   writeFileSync(bomb, `process.on('SIGUSR2', () => { throw new Error('unforeseen') })`)
   const env = { NODE_OPTIONS: `--require=${bomb}` }
@@ -128,7 +129,7 @@ onPosix('an exception that nobody foresaw is logged, and ends the node with exit
 })
 
 test.serial('a logged stack trace names source lines, not those of the bundle', async (t) => {
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const bomb = join(directory, 'bomb.cjs')
   writeFileSync(
     bomb,
@@ -146,7 +147,7 @@ test.serial('a logged stack trace names source lines, not those of the bundle', 
 })
 
 test.serial('a log that nobody reads any more does not end the node', async (t) => {
-  const { nodes } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes } = await ProcessCluster.prepare(t, { nodes: 1 })
   const node = nodes[0]!
   const child = spawn(
     process.execPath,
@@ -167,7 +168,7 @@ test.serial('a log that nobody reads any more does not end the node', async (t) 
 const onLinux = process.platform === 'linux' ? test.serial : test.skip
 
 onLinux('a log on a full disk keeps no node from ending, nor hides why it cannot start', async (t) => {
-  const { nodes } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes } = await ProcessCluster.prepare(t, { nodes: 1 })
   const node = nodes[0]!
   const full = openSync('/dev/full', 'w')
   t.teardown(() => closeSync(full))
@@ -192,7 +193,7 @@ onLinux('a log on a full disk keeps no node from ending, nor hides why it cannot
 })
 
 test.serial('addresses that cannot be had: one line, exit code 1', async (t) => {
-  const { nodes } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes } = await ProcessCluster.prepare(t, { nodes: 1 })
   const node = nodes[0]!
   for (const [port, about] of [
     [node.setup.port, /another process listens at 127\.0\.0\.1:\d+: .*--listen/],
@@ -223,7 +224,7 @@ test.serial(
 )
 
 onPosix('a data directory that is a link or a file: one line, exit code 1', async (t) => {
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const node = nodes[0]!
   mkdirSync(join(directory, 'real'))
   symlinkSync(join(directory, 'real'), join(directory, 'link'))
@@ -269,7 +270,7 @@ test.serial('a node that is started under another name says which one to use', a
 test.serial(
   'a new node with the name of a living member is refused: one line, and the cluster stays what it was',
   async (t) => {
-    const cluster = await TestCluster.start(t, { nodes: 1 })
+    const cluster = await ProcessCluster.start(t, { nodes: 1 })
     const member = cluster.nodes[0]!
     const [port, peerPort] = await freePorts(2)
     const newcomer = {
@@ -284,7 +285,7 @@ test.serial(
 )
 
 test.serial('off loopback without a secret: one line, exit code 2, and nothing is left behind', async (t) => {
-  const { directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const data = join(directory, 'open')
   const flags = [
     'start',
@@ -301,7 +302,7 @@ test.serial('off loopback without a secret: one line, exit code 2, and nothing i
 })
 
 test.serial('configuration that cannot be used: one line, exit code 2', async (t) => {
-  const { directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const file = join(directory, 'config.json')
   writeFileSync(file, '{"nam": "n1"}')
   isRefused(t, await rotunda(['start', '--config', file]), 2, /unknown key "nam" .* "name"/)
@@ -322,7 +323,7 @@ test.serial('configuration that cannot be used: one line, exit code 2', async (t
 })
 
 test.serial('a node starts from a file and the environment alone', async (t) => {
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const { setup } = nodes[0]!
   const [port, peerPort] = [setup.port, setup.peerPort]
   const file = join(directory, 'config.json')
@@ -353,7 +354,7 @@ test.serial('a node starts from a file and the environment alone', async (t) => 
 })
 
 test.serial('put, get, delete, a conflict and its end, from the command line', async (t) => {
-  const { nodes } = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
+  const { nodes } = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
   const on = (node: TestNode, ...args: string[]) => rotunda([...args, '--url', node.url])
   const everyByte = Buffer.from(Array.from({ length: 256 }, (_, index) => index))
@@ -362,9 +363,10 @@ test.serial('put, get, delete, a conflict and its end, from the command line', a
   t.deepEqual([first.code, first.stdout.length, first.stderr], [0, 0, ''])
   t.deepEqual((await on(n3, 'get', 'carts', 'alice')).stdout, everyByte)
 
-  const second = await on(n2, 'put', 'carts', 'alice', 'milk')
-  t.deepEqual([second.code, second.stdout.length], [0, 0])
-  t.regex(second.stderr, /^rotunda: warning: carts\/alice now has siblings.*--replace.*\n$/)
+  await on(n2, 'put', 'carts', 'alice', 'tea')
+  t.is(`${(await on(n3, 'get', 'carts', 'alice')).stdout}`, 'tea')
+
+  t.like(await on(n2, 'put', 'carts', 'alice', 'milk', '--replace=false'), { code: 0, stderr: '' })
   const conflict = await on(n3, 'get', 'carts', 'alice')
   t.deepEqual([conflict.code, conflict.stdout.length], [1, 0])
   t.regex(conflict.stderr, /carts\/alice has 2 siblings/)
@@ -408,7 +410,7 @@ test.serial('the context that --show-context prints replaces what the write made
   t.regex(shown.stderr, /^context: [\x21-\x7e]+\n$/)
 })
 
-test.serial('keys that are hard on shells and URLs arrive as they are', async (t) => {
+variant(test.serial)('keys that are hard on shells and URLs arrive as they are', async (t) => {
   const node = await single(t, ['--engine', 'memory'])
   const keys = ['..', '.', 'a/b', '../x', 'a%2Fb', '__proto__', ' ', '😀'.repeat(256), '-x', 'a\nb']
   for (const key of keys) {
@@ -423,10 +425,10 @@ test.serial('keys that are hard on shells and URLs arrive as they are', async (t
 })
 
 test.serial('status and ring tell of the whole cluster, also of a node that is down', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
+  const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, , n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const table = (await rotunda(['status', '--url', n1.url])).stdout.toString()
-  t.regex(table, /^3 members as n1 sees them; N 3, R 2, W 2, 256 partitions, wire 20, storage 1\n\nNAME/)
+  t.regex(table, /^3 members as n1 sees them; N 3, R 2, W 2, 256 partitions, wire 21, storage 1\n\nNAME/)
   for (const { setup } of cluster.nodes) {
     t.regex(table, new RegExp(`${setup.name} +127\\.0\\.0\\.1:${setup.port} .* member +up +256\n`))
   }
@@ -449,7 +451,7 @@ test.serial('status and ring tell of the whole cluster, also of a node that is d
 })
 
 test.serial('explain shows who holds what of a key, and who does not answer', async (t) => {
-  const { nodes } = await TestCluster.start(t)
+  const { nodes } = await ProcessCluster.start(t)
   const [first, second] = nodes as [TestNode, TestNode]
   for (const value of ['milk', 'bread']) await http('PUT', kv(first.url, 'b', 'k'), { body: value })
   const explain = async () => {
@@ -469,7 +471,7 @@ test.serial('explain shows who holds what of a key, and who does not answer', as
 })
 
 test.serial('commands that cannot be carried out for want of nodes say so', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
+  const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n2.kill()
   await n3.kill()

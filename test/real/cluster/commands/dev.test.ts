@@ -1,21 +1,16 @@
 /** `rotunda dev` as a newcomer meets it: started, used, a node killed under it, stopped, started again. */
 import { spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { launch, untilReady } from '../../../support/processes/dev-process.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
-
-function scratch(t: ExecutionContext): string {
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-dev-test-'))
-  t.teardown(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }))
-  return directory
-}
+import { scratchFolder } from '../../../support/scratch.js'
 
 /** The first of a run of free ports that are also free 100 higher. */
 async function firstPort(): Promise<number> {
@@ -32,7 +27,7 @@ function isAlive(pid: number): boolean {
 }
 
 test.serial('started, used, stopped with Ctrl-C, started again: the data is there', async (t) => {
-  const data = join(scratch(t), 'data')
+  const data = join(scratchFolder(t), 'data')
   const port = await firstPort()
   const first = launch(t, port, ['--data', data])
   await untilReady(first)
@@ -64,8 +59,8 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   }
 })
 
-test.serial('also at other ports: the nodes find each other again', async (t) => {
-  const data = join(scratch(t), 'data')
+variant(test.serial)('also at other ports: the nodes find each other again', async (t) => {
+  const data = join(scratchFolder(t), 'data')
   const first = launch(t, await firstPort(), ['--data', data])
   await untilReady(first)
   await http('PUT', kv(first.urls[0]!, 'demo', 'greeting'), { body: 'hello' })
@@ -78,7 +73,7 @@ test.serial('also at other ports: the nodes find each other again', async (t) =>
 test.serial(
   'a node killed: the others go on, it is told, and it comes back with what it missed',
   async (t) => {
-    const dev = launch(t, await firstPort(), ['--data', join(scratch(t), 'data')])
+    const dev = launch(t, await firstPort(), ['--data', join(scratchFolder(t), 'data')])
     await untilReady(dev)
     const victim = dev.pids()[1]!
     process.kill(victim, 'SIGKILL')
@@ -97,7 +92,7 @@ test.serial(
 )
 
 test.serial('without --data a temporary directory is used, and removed at the end', async (t) => {
-  const temporary = scratch(t)
+  const temporary = scratchFolder(t)
   const dev = launch(t, await firstPort(), ['--nodes', '1'], { TMPDIR: temporary, TEMP: temporary })
   await untilReady(dev)
   t.is(readdirSync(temporary).length, 1)
@@ -106,7 +101,7 @@ test.serial('without --data a temporary directory is used, and removed at the en
 })
 
 test.serial('a taken port: one line, exit code 1, and no directory left', async (t) => {
-  const temporary = scratch(t)
+  const temporary = scratchFolder(t)
   const port = await firstPort()
   const squatter = createServer()
   await new Promise<void>((resolve) => squatter.listen(port + 1, '127.0.0.1', resolve))
@@ -120,7 +115,7 @@ test.serial('a taken port: one line, exit code 1, and no directory left', async 
 })
 
 test.serial('a node that cannot start ends the attempt, and its line says why', async (t) => {
-  const data = join(scratch(t), 'data')
+  const data = join(scratchFolder(t), 'data')
   mkdirSync(join(data, 'n1', 'rows'), { recursive: true })
   mkdirSync(join(data, 'n1', 'rows', '000001.sst'))
   const dev = launch(t, await firstPort(), ['--data', data])
@@ -130,7 +125,7 @@ test.serial('a node that cannot start ends the attempt, and its line says why', 
 })
 
 test.serial('when dev itself is killed its nodes do not stay behind', async (t) => {
-  const dev = launch(t, await firstPort(), ['--data', join(scratch(t), 'data')])
+  const dev = launch(t, await firstPort(), ['--data', join(scratchFolder(t), 'data')])
   await untilReady(dev)
   const pids = dev.pids()
   t.is(pids.length, 3)
@@ -146,7 +141,7 @@ test.serial('settings of the surroundings do not reach the nodes behind the back
     ROTUNDA_JOIN: '127.0.0.1:1',
     ROTUNDA_PARTITIONS: '64',
   }
-  const dev = launch(t, await firstPort(), ['--data', join(scratch(t), 'data'), '--nodes', '1'], env)
+  const dev = launch(t, await firstPort(), ['--data', join(scratchFolder(t), 'data'), '--nodes', '1'], env)
   await untilReady(dev)
   const { q } = JSON.parse((await http('GET', `${dev.urls[0]}/v1/cluster`)).body.toString()) as { q: number }
   t.is(q, 64)
@@ -154,8 +149,8 @@ test.serial('settings of the surroundings do not reach the nodes behind the back
 
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
-onPosix('when npm, which started dev, is told to stop, the cluster stops too', async (t) => {
-  const directory = scratch(t)
+variant(onPosix)('when npm, which started dev, is told to stop, the cluster stops too', async (t) => {
+  const directory = scratchFolder(t)
   const port = await firstPort()
   const start = `true && "${process.execPath}" "${LAUNCHER}" dev --nodes 1 --engine memory --port ${port}`
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ scripts: { start } }))

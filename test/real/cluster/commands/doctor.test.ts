@@ -1,7 +1,7 @@
 /** `rotunda doctor` against real nodes: one is down, one has a full disk, one a wrong clock. */
 import test, { type ExecutionContext } from 'ava'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -40,14 +40,14 @@ async function says(t: ExecutionContext, node: TestNode, lines: readonly RegExp[
 }
 
 test('a whole cluster is well', async (t) => {
-  const { nodes } = await TestCluster.start(t)
+  const { nodes } = await ProcessCluster.start(t)
   const { code, said } = await doctor(nodes[0]!)
   t.regex(said, /^All is well with 3 members: .*\n$/)
   t.is(code, 0)
 })
 
 test('one member is gone; then one has no room, and one a wrong clock', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n3.kill()
   await says(t, n1, [

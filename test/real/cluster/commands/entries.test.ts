@@ -5,12 +5,12 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 
-async function world(t: Parameters<typeof TestCluster.start>[0], ...flags: string[]) {
-  const { nodes, directory } = await TestCluster.start(t, {
+async function world(t: Parameters<typeof ProcessCluster.start>[0], ...flags: string[]) {
+  const { nodes, directory } = await ProcessCluster.start(t, {
     nodes: 1,
     flags: ['--engine', 'memory', ...flags],
   })
@@ -91,9 +91,9 @@ test.serial('a directory goes in, and comes out as it was', async (t) => {
 })
 
 test.serial('an expiry is set, extended, shown, exported and imported', async (t) => {
-  const { url, run } = await world(t)
-  const expiry = async (bucket: string) =>
-    String((await http('GET', kv(url, bucket, 'a'))).headers['rotunda-expires'])
+  const { url, directory, run } = await world(t)
+  const expiry = async (bucket: string, key = 'a') =>
+    String((await http('GET', kv(url, bucket, key))).headers['rotunda-expires'])
   await run('put b a x --ttl 30m')
   const [version] = JSON.parse((await run('get b a --json')).stdout.toString()).versions
   t.is(Date.parse(version.expiresAt) - Date.parse(version.writtenAt), 30 * 60_000)
@@ -114,11 +114,68 @@ test.serial('an expiry is set, extended, shown, exported and imported', async (t
   })
   for (const unusable of ['touch b a', 'touch b a --ttl none', 'put b a x --ttl 0', 'put b a x --ttl 1M'])
     t.is((await run(unusable)).code, 2, unusable)
+
+  const older = await run('import c - --json', '{"key":"a","value":"old","expiresAt":"2020-01-01"}')
+  t.like(JSON.parse(`${older.stdout}`), { stored: 0, expired: 1, notStored: 0 })
+  t.is(await expiry('c'), expiresAt)
+
+  const [table, files] = [join(directory, 'd.csv'), join(directory, 'files/')]
+  await run(
+    'import d -',
+    `{"key":"a","value":{"n":1},"expiresAt":"${expiresAt}"}\n{"key":"b","value":{"n":2}}`,
+  )
+  t.like(await run(`export d ${table}`), { code: 0, stderr: '' })
+  await http('PUT', `${url}/v1/buckets/saved`, { body: '{"ttlSeconds":3600}' })
+  await run(`import untouched ${table} --key-field key`)
+  // As a spreadsheet saves it, with a new row.
+  await run('import saved - --key-field key', `${readFileSync(table, 'utf8').replaceAll('"', '')}c,3,\r\n`)
+  t.is(`${(await run('export untouched -')).stdout}`, `${(await run('export d -')).stdout}`)
+  t.deepEqual([await expiry('saved'), await expiry('saved', 'b')], [expiresAt, 'undefined'])
+  t.regex(await expiry('saved', 'c'), /^2/)
+  const toFiles = await run(`export d ${files}`)
+  t.deepEqual([toFiles.code, readdirSync(files)], [1, ['b']])
+  t.regex(toFiles.stderr, /a: it expires.*--drop-expiry/)
+  t.deepEqual(
+    [(await run(`export d ${files} --drop-expiry`)).code, readdirSync(files).sort()],
+    [0, ['a', 'b']],
+  )
+
+  // Only a permanent key, of a bucket with a time to live.
+  await run('put saved b {"n":2} --content-type application/json --ttl none')
+  await run(`export saved ${table} --prefix b`)
+  t.like(await run(`import saved ${table} --key-field key`), { code: 0, stderr: '' })
+  t.is(await expiry('saved', 'b'), 'undefined')
+  const permanent = await run(`export saved ${files} --prefix b`)
+  t.is(permanent.code, 1)
+  t.regex(permanent.stderr, /b: it never expires.*--drop-expiry/)
+  await run(`export saved ${table} --prefix b --drop-expiry`)
+  for (const from of [`${table} --key-field key`, `${files} --prefix b`])
+    t.regex((await run(`import saved ${from}`)).stderr, /1 key without expiresAt got the ttlSeconds of saved/)
+})
+
+test.serial('commands for plain keys are refused where only atomic keys are', async (t) => {
+  const { url, directory, run } = await world(t)
+  const file = join(directory, 'b.ndjson')
+  const line = '{"key":"k","value":1}'
+  writeFileSync(file, line)
+  await run('atomic create b k 1')
+  const writes = ['put b k 2', 'change b k {"set":{"n":1}}', `import b ${file}`]
+  for (const command of [...writes, 'delete b k', 'clear b', `export b ${file}`]) {
+    const { code, stderr } = await run(command)
+    t.is(code, 1, command)
+    t.regex(stderr, /^rotunda: .*(--atomic|rotunda atomic).*--plain.*\n$/, command)
+  }
+  t.deepEqual([(await http('GET', kv(url, 'b', 'k'))).status, readFileSync(file, 'utf8')], [404, line])
+  t.is((await run('put b k 2 --plain')).code, 0)
+  t.is((await run(`import b ${file}`)).code, 0)
+  const deleted = await run('delete b k')
+  t.deepEqual([deleted.code, /the atomic key b\/k is still there/.test(deleted.stderr)], [0, true])
+  t.is((await run('clear b --plain')).code, 0)
 })
 
 test.serial('the lines of an older export come in, and the import says what they cannot tell', async (t) => {
   const { url, run } = await world(t)
-  await http('PUT', `${url}/v1/buckets/b`, { body: '{"ttlSeconds":3600}' })
+  await http('PUT', `${url}/v1/buckets/b`, { body: '{"ttlSeconds":3600,"sloppy":false}' })
   const { code, stderr } = await run(
     'import b -',
     '{"key":"a","versions":[{"value":"closed"},{"value":"open"}]}',
@@ -126,9 +183,11 @@ test.serial('the lines of an older export come in, and the import says what they
   t.is(code, 0)
   t.regex(
     stderr,
-    /^rotunda: 1 key without expiresAt got the ttlSeconds of b.*curl -X PUT -d '{}'.*\n.*before 0\.7\.0.*\n$/,
+    /^rotunda: 1 key without expiresAt got the ttlSeconds of b.*curl -X PUT -d '{"r":null,"w":null,"sloppy":false,"resolve":null,"ttlSeconds":null}'.*\n.*before 0\.7\.0.*\n$/,
   )
-  t.regex(`${(await run('export b -')).stdout}`, /"closed","expiresAt":"2.*"open","expiresAt":"2/)
+  const exported = await run('export b -')
+  t.regex(`${exported.stdout}`, /"closed","expiresAt":"2.*"open","expiresAt":"2/)
+  t.regex(exported.stderr, /-d '{"r":null,"w":null,"sloppy":false,"resolve":null,"ttlSeconds":3600}'/)
 })
 
 test.serial('a copy names the tokens that do not reach it', async (t) => {

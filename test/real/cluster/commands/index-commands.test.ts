@@ -94,19 +94,47 @@ test.serial('a backup of a data directory has the indexes that are not dropped',
   t.deepEqual(indexes, [STATUS, TOTAL, ATOMIC, GROUPED])
 })
 
+test.serial('several fields are typed and shown with commas, and come back from a backup', async (t) => {
+  node = await startNode(options)
+  await node.bucket('sales').setMany([
+    ['a', { city: 'bonn', status: 'open', total: 30, 'net, €': 1 }],
+    ['b', { city: 'bonn', status: 'open', total: 9 }],
+    ['c', { city: 'bonn', status: 'paid', total: 40 }],
+    ['d', { city: 'kiel', status: 'open', total: 50 }],
+  ])
+  const [fields, query] = ['city,status,total', 'list sales --index city,status,total']
+  t.is(await run(`index create sales ${fields} --wait`), `The index on ${fields} of sales is ready.\n`)
+  t.is(await run(`${query} --equals ["bonn","open"]`), 'b\na\n')
+  t.is(await run(`${query} --one-of [["bonn","open"],["kiel","open"]] --from 10`), 'a\nd\n')
+  t.regex(await run(`${query} --equals [bonn,open,9]`), /^exit code 2.*'\["bonn","open",9\]'/s)
+  t.regex(await run('list sales --index status,city'), /no index on just the fields "status", "city"/)
+  t.regex(await run('index create sales', 'net, €'), /^exit code 2.*space after a comma/s)
+  t.regex(await run('index create sales a,b,c,d,e'), /^exit code 2.*up to 4 different/s)
+  await run('index create sales --wait', 'net\\, €')
+  t.is(await run('list sales --index', 'net\\, €'), 'a\n')
+  t.regex(await run('index list sales'), /^city,status,total +ready\nnet\\, € +ready$/m)
+
+  await run('backup', join(root, 'several'))
+  t.regex(await run(`index drop sales ${fields}`), /^Dropped/)
+  t.regex(await run('restore', join(root, 'several')), /index on city,status,total of sales is being built/)
+  const restored = node.documents('sales').index(['city', 'status', 'total'])
+  t.is(await restored.count({ equals: ['bonn'], timeoutMs: 60_000 }), 3)
+  await node.stop()
+})
+
 test.serial('the doctor says why a build waits, and the member stays settled', async (t) => {
   node = await startNode({ ...options, freeSpaceFloor: '1PiB' })
   const get = (path: string) => fetch(node.url + path)
   await until('the disk counts as full', async () =>
     (await (await get('/v1/cluster')).text()).includes('"isFull":true'),
   )
-  t.regex(await run('index create orders note'), /exists/)
+  t.regex(await run('index create orders note,city'), /exists/)
   await until('the build waits', async () =>
     /^rotunda_indexes_waiting 1/m.test(await (await get('/metrics')).text()),
   )
   t.regex(
     await run('doctor --json'),
-    /n1 has not built the index on note: 0 % done, n1 waits for free disk space/,
+    /n1 has not built the index on note,city: 0 % done, n1 waits for free disk space/,
   )
   t.is((await get('/health/settled')).status, 200)
 })

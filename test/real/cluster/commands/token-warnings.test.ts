@@ -2,13 +2,13 @@
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
 import type { ClusterJson } from '../../../../src/common/status/cluster-json.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
 async function setUp(t: ExecutionContext) {
   const flags = ['--engine', 'memory', '--require-auth=false']
-  const { url, setup } = (await TestCluster.start(t, { nodes: 1, flags })).nodes[0]!
+  const { url, setup } = (await ProcessCluster.start(t, { nodes: 1, flags })).nodes[0]!
   const secretFile = setup.flags[setup.flags.indexOf('--secret-file') + 1]!
   const made = await rotunda([
     'token',

@@ -3,13 +3,13 @@ import { join } from 'node:path'
 import test from 'ava'
 import { connect } from '../../../../src/client/node.js'
 import type { ActivityJson } from '../../../../src/common/status/activity-json.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
 
 test('top adds up both transports and all processes, and names stay text', async (t) => {
   t.timeout(200_000, 'machines under test may be slow')
-  const { nodes, directory } = await TestCluster.prepare(t, {
+  const { nodes, directory } = await ProcessCluster.prepare(t, {
     nodes: 1,
     flags: ['--engine', 'memory', '--cores', '2', '--require-auth=false'],
   })

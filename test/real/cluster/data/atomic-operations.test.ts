@@ -8,7 +8,7 @@ import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodePromise } from '../../../../src/protocol/atomic/register.js'
 import { objectOf } from '../../../support/model/objects.js'
 import { atomicKey } from '../../../support/processes/atomic.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -25,7 +25,7 @@ const restoreRows = (node: TestNode, query: string, body: Uint8Array) =>
   node.request('POST', `/v1/cluster/restore?${query}`, { body })
 
 test('a backup keeps atomic keys, and their versions go on growing wherever it is restored', async (t) => {
-  const [source, ...others] = await Promise.all([1, 1, 1].map((nodes) => TestCluster.start(t, { nodes })))
+  const [source, ...others] = await Promise.all([1, 1, 1].map((nodes) => ProcessCluster.start(t, { nodes })))
   const [n1] = source!.nodes as [TestNode]
   // As if its clock had been a year ahead.
   const floor = (Date.now() + 365 * 86_400_000) * 1_000
@@ -57,7 +57,7 @@ test('a backup keeps atomic keys, and their versions go on growing wherever it i
 })
 
 test('restored rows of atomic keys are checked, and count as their first use', async (t) => {
-  const [n1] = (await TestCluster.start(t, { nodes: 1, flags: MEMORY })).nodes as [TestNode]
+  const [n1] = (await ProcessCluster.start(t, { nodes: 1, flags: MEMORY })).nodes as [TestNode]
   const rowKey = makeRowKey(atomicBucket(Buffer.from('b')), Buffer.from('k'))
   const restore = async (object: Uint8Array) =>
     (await restoreRows(n1, '', encodeRows([{ rowKey, object }]))).status
@@ -72,7 +72,7 @@ test('restored rows of atomic keys are checked, and count as their first use', a
 })
 
 test('the doctor says which atomic keys lack a majority, and their owner is removed only by force', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--n', '2'] })
+  const cluster = await ProcessCluster.start(t, { flags: ['--n', '2'] })
   const [n1, , n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const keys = Array.from({ length: 12 }, (_, number) => atomicKey(n1, `k${number}`))
   const versions = await Promise.all(keys.map((key) => key.create('v')))

@@ -1,6 +1,6 @@
 /** Properties of buckets on real nodes: gossiped, kept over a restart, and obeyed when owners are away. */
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -25,7 +25,7 @@ async function untilEverywhere(nodes: readonly TestNode[], bucket: string, w: st
 test.serial(
   'requests take what is set for their bucket, and say themselves where they want something else',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     t.is(await setBucket(n1, 'safe', { r: 'all', w: 'all' }), 200)
     t.is(await setBucket(n2, 'quick', { r: 1, w: 'one' }), 200)
@@ -56,7 +56,7 @@ test.serial(
 )
 
 test.serial('a strict bucket counts owners only; nodes that stand in count for the others', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 5 })
+  const cluster = await ProcessCluster.start(t, { nodes: 5 })
   const [n1] = cluster.nodes as [TestNode]
   t.is(await setBucket(n1, 'strict', { sloppy: false }), 200)
   await until('strict everywhere', async () => {

@@ -1,11 +1,11 @@
 /** Clients change documents on real nodes while one is killed. */
 import test from 'ava'
 import { connect, type RotundaError } from '../../../../src/client/node.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { until } from '../../../support/processes/until.js'
 
 test('every change counts once, and only one that its document may have forgotten fails', async (t) => {
-  const { nodes } = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
+  const { nodes } = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const urls = nodes.map(({ url }) => url)
   const keys = Array.from({ length: 12 }, (_, number) => `k${number}`)
   const failures: RotundaError[] = []

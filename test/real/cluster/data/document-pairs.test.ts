@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { connect, newest } from '../../../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
+import { variant } from '../../../support/full-run.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 import { application } from '../../ecosystem/hosts/application.js'
@@ -101,7 +102,7 @@ test.serial('a document that a partition has grown past the limit is exported an
   }
 })
 
-test.serial(
+variant(test.serial)(
   'a document that began from a put is restored into a cluster that has begun it anew',
   async (t) => {
     const backup = join(application(t), 'backup')

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { connect } from '../../../../src/client/node.js'
 import { inFullRun } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { MYSQLD, MysqlServer } from '../../../support/processes/mysql-server.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -21,7 +21,7 @@ for (const setup of [
       t.teardown(() => server.remove())
       flags.push('--mysql-url', server.url)
     }
-    const node = (await TestCluster.prepare(t, { nodes: 1, flags })).nodes[0]!
+    const node = (await ProcessCluster.prepare(t, { nodes: 1, flags })).nodes[0]!
     node.launch()
     await node.untilSettled()
     const db = await connect(node.url, { timeoutMs: 60_000 })

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { connect } from '../../../../src/client/node.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 
 const MiB = 1024 * 1024
@@ -16,7 +16,7 @@ const onLinux = process.platform === 'linux' ? test : test.skip
 
 onLinux('listings, entries and clear stay within a container that is smaller than the values', async (t) => {
   const env: Record<string, string> = {}
-  const cluster = await TestCluster.prepare(t, { nodes: 1, flags: ['--durability', 'os'], env })
+  const cluster = await ProcessCluster.prepare(t, { nodes: 1, flags: ['--durability', 'os'], env })
   const preload = join(cluster.directory, 'container.cjs')
   writeFileSync(preload, `process.constrainedMemory = () => ${CONTAINER_BYTES}\n`)
   env.NODE_OPTIONS = `--require ${preload}`

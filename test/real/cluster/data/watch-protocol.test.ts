@@ -421,8 +421,9 @@ test.serial('a brief watch gets less of a key with one version, and takes nothin
   const [brief, whole] = both.map(({ all }) => all.find(({ found }) => found)!) as [Said, Said]
   const { context, versions, ...rest } = whole
   const { value, contentType, expiresAt } = versions[0]
-  t.truthy(context && expiresAt)
-  t.deepEqual(brief, { ...rest, versions: [{ value, contentType, expiresAt }] })
+  t.truthy(context && expiresAt && brief.atMs)
+  // Each stream reads the clock itself.
+  t.deepEqual(brief, { ...rest, atMs: brief.atMs, versions: [{ value, contentType, expiresAt }] })
 })
 
 test.serial('events keep any key and value apart from their own syntax', async (t) => {

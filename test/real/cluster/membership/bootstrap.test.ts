@@ -3,8 +3,9 @@ import { rmSync } from 'node:fs'
 import { createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -49,7 +50,7 @@ async function isOne(t: ExecutionContext, nodes: readonly TestNode[]): Promise<v
 }
 
 test.serial('one list for all, started one after the other, the first one last', async (t) => {
-  const cluster = await TestCluster.prepare(t, { byList: true })
+  const cluster = await ProcessCluster.prepare(t, { byList: true })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const first = `127.0.0.1:${n1.setup.peerPort}`
   n3.launch()
@@ -78,21 +79,24 @@ test.serial('one list for all, started one after the other, the first one last',
   t.is(await get(n3, 'k'), 'v')
 })
 
-test.serial('the first of the list dies as soon as it has begun: nobody begins another one', async (t) => {
-  const cluster = await TestCluster.prepare(t, { byList: true })
-  const n1 = cluster.nodes[0]!
-  for (const node of cluster.nodes) node.launch()
-  await until('n1 has begun', () => n1.lines.some((line) => line.includes('identity-confirmed')))
-  await n1.kill()
-  n1.launch()
-  await cluster.untilWhole()
-  await isOne(t, cluster.nodes)
-})
+variant(test.serial)(
+  'the first of the list dies as soon as it has begun: nobody begins another one',
+  async (t) => {
+    const cluster = await ProcessCluster.prepare(t, { byList: true })
+    const n1 = cluster.nodes[0]!
+    for (const node of cluster.nodes) node.launch()
+    await until('n1 has begun', () => n1.lines.some((line) => line.includes('identity-confirmed')))
+    await n1.kill()
+    n1.launch()
+    await cluster.untilWhole()
+    await isOne(t, cluster.nodes)
+  },
+)
 
 test.serial(
   'a node without its disk, started by its list, finds the cluster and is who it was',
   async (t) => {
-    const cluster = await TestCluster.start(t, { byList: true })
+    const cluster = await ProcessCluster.start(t, { byList: true })
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const before = await view(n2)
     t.is(await put(n1, 'k', 'v'), 204)
@@ -111,49 +115,58 @@ test.serial(
   },
 )
 
-test.serial('in memory: one that ends comes back to the others, and all that end begin anew', async (t) => {
-  const cluster = await TestCluster.start(t, { byList: true, flags: ['--engine', 'memory'] })
-  const [n1, n2] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const before = await view(n1)
-  t.is(await put(n1, 'k', 'v'), 204)
-  await n1.kill()
-  n1.launch()
-  await cluster.untilWhole()
-  t.is((await view(n1)).clusterId, before.clusterId)
-  t.is(await get(n1, 'k'), 'v')
-  for (const node of cluster.nodes) await node.kill()
-  for (const node of cluster.nodes) node.launch()
-  await cluster.untilWhole()
-  await isOne(t, cluster.nodes)
-  t.not((await view(n1)).clusterId, before.clusterId)
-  t.is(await get(n2, 'k'), 'status 404')
-})
+variant(test.serial)(
+  'in memory: one that ends comes back to the others, and all that end begin anew',
+  async (t) => {
+    const cluster = await ProcessCluster.start(t, { byList: true, flags: ['--engine', 'memory'] })
+    const [n1, n2] = cluster.nodes as [TestNode, TestNode, TestNode]
+    const before = await view(n1)
+    t.is(await put(n1, 'k', 'v'), 204)
+    await n1.kill()
+    n1.launch()
+    await cluster.untilWhole()
+    t.is((await view(n1)).clusterId, before.clusterId)
+    t.is(await get(n1, 'k'), 'v')
+    for (const node of cluster.nodes) await node.kill()
+    for (const node of cluster.nodes) node.launch()
+    await cluster.untilWhole()
+    await isOne(t, cluster.nodes)
+    t.not((await view(n1)).clusterId, before.clusterId)
+    t.is(await get(n2, 'k'), 'status 404')
+  },
+)
 
-test.serial('a first node that lost its disk, started as on its first day, joins by itself', async (t) => {
-  const cluster = await TestCluster.start(t)
-  const [n1, n2] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const before = await view(n2)
-  t.is(await put(n1, 'k', 'v'), 204)
-  await n1.kill()
-  rmSync(n1.setup.directory, { recursive: true })
-  n1.launch()
-  await until('n1 is in the cluster', async () => {
-    const found = await view(n1).catch(() => undefined)
-    return found?.clusterId === before.clusterId
-  })
-  await cluster.untilWhole()
-  t.deepEqual((await view(n1)).members.map(({ id }) => id).sort(), before.members.map(({ id }) => id).sort())
-  t.is(await get(n1, 'k'), 'v')
-  await n1.stop()
-  n1.launch()
-  await cluster.untilWhole()
-  t.is((await view(n1)).clusterId, before.clusterId)
-})
+variant(test.serial)(
+  'a first node that lost its disk, started as on its first day, joins by itself',
+  async (t) => {
+    const cluster = await ProcessCluster.start(t)
+    const [n1, n2] = cluster.nodes as [TestNode, TestNode, TestNode]
+    const before = await view(n2)
+    t.is(await put(n1, 'k', 'v'), 204)
+    await n1.kill()
+    rmSync(n1.setup.directory, { recursive: true })
+    n1.launch()
+    await until('n1 is in the cluster', async () => {
+      const found = await view(n1).catch(() => undefined)
+      return found?.clusterId === before.clusterId
+    })
+    await cluster.untilWhole()
+    t.deepEqual(
+      (await view(n1)).members.map(({ id }) => id).sort(),
+      before.members.map(({ id }) => id).sort(),
+    )
+    t.is(await get(n1, 'k'), 'v')
+    await n1.stop()
+    n1.launch()
+    await cluster.untilWhole()
+    t.is((await view(n1)).clusterId, before.clusterId)
+  },
+)
 
 test.serial(
   'one that has taken a key there ends, says how to join, and says so again; --new-cluster lets it go on',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     // While the others are down, it takes a write that they never see.
     for (const node of cluster.nodes) await node.kill()
@@ -196,30 +209,33 @@ test.serial(
   },
 )
 
-onPosix('two of three that lost their disks and found each other go back to the third', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
-  const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const before = await view(n3)
-  t.is(await put(n3, 'k', 'v'), 204)
-  n3.signal('SIGSTOP')
-  await Promise.all([n1.kill(), n2.kill()])
-  n1.launch()
-  n2.launch()
-  await until('they are two', async () => (await view(n2).catch(() => undefined))?.members.length === 2)
-  t.not((await view(n1)).clusterId, before.clusterId)
-  n3.signal('SIGCONT')
-  await until(
-    'n1 is back',
-    async () => (await view(n1).catch(() => undefined))?.clusterId === before.clusterId,
-  )
-  await cluster.untilWhole()
-  await isOne(t, cluster.nodes)
-  await untilFilled(n3)
-  t.is(await get(n2, 'k'), 'v')
-})
+variant(onPosix)(
+  'two of three that lost their disks and found each other go back to the third',
+  async (t) => {
+    const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
+    const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
+    const before = await view(n3)
+    t.is(await put(n3, 'k', 'v'), 204)
+    n3.signal('SIGSTOP')
+    await Promise.all([n1.kill(), n2.kill()])
+    n1.launch()
+    n2.launch()
+    await until('they are two', async () => (await view(n2).catch(() => undefined))?.members.length === 2)
+    t.not((await view(n1)).clusterId, before.clusterId)
+    n3.signal('SIGCONT')
+    await until(
+      'n1 is back',
+      async () => (await view(n1).catch(() => undefined))?.clusterId === before.clusterId,
+    )
+    await cluster.untilWhole()
+    await isOne(t, cluster.nodes)
+    await untilFilled(n3)
+    t.is(await get(n2, 'k'), 'v')
+  },
+)
 
 test.serial('a balancer’s address finds the cluster, and begins none', async (t) => {
-  const cluster = await TestCluster.prepare(t)
+  const cluster = await ProcessCluster.prepare(t)
   const ports = cluster.nodes.map(({ setup }) => setup.peerPort)
   const [port] = (await freePorts(1)) as [number]
   let turn = 0
@@ -253,11 +269,11 @@ test.serial('a balancer’s address finds the cluster, and begins none', async (
   await isOne(t, nodes)
 })
 
-test.serial(
+variant(test.serial)(
   'founders that lost their disks return, and the doctor names the writes that they took meanwhile',
   async (t) => {
     t.timeout(240_000)
-    const cluster = await TestCluster.prepare(t)
+    const cluster = await ProcessCluster.prepare(t)
     const list = cluster.nodes.slice(0, 2).map(({ setup }) => `127.0.0.1:${setup.peerPort}`)
     const nodes = cluster.nodes.map((node) =>
       again(t, node, '--join', list.join(), '--cores', '2', '--partitions', '16'),
@@ -311,7 +327,7 @@ test.serial(
 )
 
 test.serial('a node whose advertised address cannot be dialled waits, and is not recorded', async (t) => {
-  const [n1, n2] = (await TestCluster.prepare(t, { nodes: 2 })).nodes as [TestNode, TestNode]
+  const [n1, n2] = (await ProcessCluster.prepare(t, { nodes: 2 })).nodes as [TestNode, TestNode]
   const [unused] = await freePorts(1)
   n1.launch()
   n2.launch('--peer-advertise', `127.0.0.1:${unused}`)

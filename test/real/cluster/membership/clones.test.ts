@@ -2,8 +2,9 @@
 import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
@@ -41,7 +42,7 @@ const get = async (node: TestNode, key: string) => `${(await node.request('GET',
 const addressOf = ({ setup }: TestNode) => `127.0.0.1:${setup.peerPort}`
 
 onPosix('snapshots that are started beside their originals end, stay ended, and can be read', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [n1] = cluster.nodes as Three
   t.is(await put(n1, 'before'), 204)
   const copies: TestNode[] = []
@@ -80,8 +81,8 @@ onPosix('snapshots that are started beside their originals end, stay ended, and 
   )
 })
 
-onPosix('a frozen member that a copy has replaced ends when it wakes', async (t) => {
-  const cluster = await TestCluster.start(t)
+variant(onPosix)('a frozen member that a copy has replaced ends when it wakes', async (t) => {
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as Three
   const successor = await copyOf(t, n3)
   successor.launch()
@@ -109,7 +110,7 @@ onPosix('a frozen member that a copy has replaced ends when it wakes', async (t)
 })
 
 test.serial('halves that have removed each other both go on, report it, and can be merged', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as Three
   const remove = (node: TestNode, name: string) =>
     until(
@@ -157,7 +158,7 @@ test.serial('halves that have removed each other both go on, report it, and can 
 })
 
 test.serial('a new node whose list leads to two clusters joins neither, and names both', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+  const cluster = await ProcessCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
   const [production] = cluster.nodes as Three
   const [staging, newcomer] = [
     await beside(t, production, 'm1', 'm1'),
@@ -177,10 +178,10 @@ test.serial('a new node whose list leads to two clusters joins neither, and name
   }
 })
 
-onPosix(
+variant(onPosix)(
   'a snapshot of a single node with two cores that has served alone rolls no counter back',
   async (t) => {
-    const cluster = await TestCluster.prepare(t, { flags: ['--partitions', '8'] })
+    const cluster = await ProcessCluster.prepare(t, { flags: ['--partitions', '8'] })
     const [n1, n2, n3] = cluster.nodes as Three
     const keys = [...'abcdefgh']
     const countUp = async (node: TestNode) => {

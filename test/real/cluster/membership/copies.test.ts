@@ -1,6 +1,6 @@
 /** N is raised from 3 to 5 and lowered again, on real processes that hold data and are at work. */
 import test, { type ExecutionContext } from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { KEYS, Load, putMany, readsBack, untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -8,6 +8,7 @@ import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
 interface Plan {
+  readonly basis: string
   readonly movedPartitions: number
   readonly movedBytes: number
   readonly moves: readonly { readonly from: string | null; readonly to: string | null }[]
@@ -33,8 +34,10 @@ async function change(
   const plan = JSON.parse(planned.stdout.toString()) as Plan
   t.is(plan.movedPartitions, n > before ? (n - before) * Q : 0)
   t.true(plan.moves.every(({ from, to }) => (n > before ? from : to) === null))
-  const { code, stderr } = await rotunda(['ring', 'copies', `${n}`, '--url', n1.url])
+  const confirm = () => rotunda(['ring', 'copies', `${n}`, '--basis', plan.basis, '--url', n1.url])
+  const { code, stderr } = await confirm()
   t.is(code, 0)
+  t.regex((await confirm()).stderr, /The cluster has changed since this plan/)
   t.is(
     stderr.includes(`each key has ${n} copies instead of ${before}, and the others are deleted`),
     n < before,
@@ -59,7 +62,7 @@ async function isWhereItBelongs(node: TestNode, key: string, n: number): Promise
 
 test.serial('from three copies to five and back under load: nothing fails, and quorums follow', async (t) => {
   t.timeout(300_000, 'machines under test may be slow')
-  const cluster = await TestCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
+  const cluster = await ProcessCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
   const { nodes } = cluster
   for (const node of nodes) node.launch()
   await untilRebalanced(nodes, ALL)

@@ -1,7 +1,7 @@
 /** Parts of one cluster that lost each other's addresses become one again through seeds; two clusters never do. */
 import { join } from 'node:path'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -22,7 +22,7 @@ async function up(node: TestNode): Promise<string[]> {
 test.serial(
   'two islands whose addresses all changed are one again when one node is given seeds of both',
   async (t) => {
-    const cluster = await TestCluster.start(t, { nodes: 4 })
+    const cluster = await ProcessCluster.start(t, { nodes: 4 })
     const ports = await freePorts(4)
     for (const node of cluster.nodes) await node.stop()
     // All nodes move to new addresses. Seeds connect only n1 with n2, and n3 with n4.
@@ -50,7 +50,7 @@ test.serial(
 )
 
 test.serial('two clusters stay two, and both say why', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 1 })
+  const cluster = await ProcessCluster.start(t, { nodes: 1 })
   const n1 = cluster.nodes[0]!
   const [port, peerPort] = (await freePorts(2)) as [number, number]
   const directory = join(cluster.directory, 'other')

@@ -4,8 +4,9 @@
  */
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { balancer } from '../../../support/model/balancer.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { type Ended, rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -25,7 +26,7 @@ const command = (...args: string[]): Promise<Ended> => rotunda(args, { timeoutMs
 
 /** Three members of which n2 and n3 tell clients this address instead of their own. */
 async function misled(t: ExecutionContext, addressOf: (nodes: readonly TestNode[]) => string) {
-  const prepared = await TestCluster.prepare(t, { flags: ONE_COPY })
+  const prepared = await ProcessCluster.prepare(t, { flags: ONE_COPY })
   const address = addressOf(prepared.nodes)
   for (const [index, node] of prepared.nodes.entries())
     if (index === 0) node.launch()
@@ -34,7 +35,7 @@ async function misled(t: ExecutionContext, addressOf: (nodes: readonly TestNode[
   return prepared
 }
 
-async function isWhole(t: ExecutionContext, cluster: TestCluster, url: string): Promise<void> {
+async function isWhole(t: ExecutionContext, cluster: ProcessCluster, url: string): Promise<void> {
   await fill(cluster.nodes[0]!.url)
   const directory = join(cluster.directory, `copy of ${new URL(url).port}`)
   const taken = await command('backup', directory, '--url', url, '--json')
@@ -45,7 +46,7 @@ async function isWhole(t: ExecutionContext, cluster: TestCluster, url: string): 
   t.like(JSON.parse(restored.stdout.toString()), { keys: KEYS, held: 0, canTell: true })
 }
 
-test.serial(
+variant(test.serial)(
   'members that tell the address of another one: everything is in the backup, and status warns',
   async (t) => {
     const cluster = await misled(t, ([n1]) => `127.0.0.1:${n1!.setup.port}`)
@@ -81,7 +82,7 @@ test.serial(
 test.serial(
   'a backup that lacks a member ends with exit code 1 and names it; one that has left it does not',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     await fill(n1.url)
     await n3.kill()

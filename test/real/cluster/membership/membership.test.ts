@@ -1,7 +1,8 @@
 /** Accepted and refused joins, with real processes. */
 import { cpSync, rmSync } from 'node:fs'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -23,8 +24,8 @@ async function putMany(node: TestNode, from: number, to: number): Promise<void> 
   }
 }
 
-test.serial('five nodes that start at once agree on one table', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 5 })
+variant(test.serial)('five nodes that start at once agree on one table', async (t) => {
+  const cluster = await ProcessCluster.start(t, { nodes: 5 })
   const views = await Promise.all(cluster.nodes.map((node) => node.json<Cluster>('/v1/cluster')))
   t.is(new Set(views.map(({ ringDigest }) => ringDigest)).size, 1)
   const rings = await Promise.all(cluster.nodes.map((node) => node.json('/v1/cluster/ring')))
@@ -38,7 +39,7 @@ test.serial('five nodes that start at once agree on one table', async (t) => {
 })
 
 test.serial('a directory restored from an old copy is set aside, and the node filled again', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2] = cluster.nodes as [TestNode, TestNode]
   await putMany(n1, 0, 50)
   await n2.stop()

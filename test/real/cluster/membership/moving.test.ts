@@ -1,6 +1,7 @@
 /** Members that join and leave a cluster of real processes that holds data, while clients write and read. */
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { KEYS, Load, putMany, readsBack, untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -21,7 +22,7 @@ test.serial(
   'under load a fourth node joins, and an old one leaves and stops: nothing fails, nothing is missed',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 4 })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 4 })
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     for (const node of [n1, n2, n3]) node.launch()
     await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
@@ -48,29 +49,32 @@ test.serial(
   },
 )
 
-test.serial('a dead member is removed, and its partitions are held by all of the others again', async (t) => {
-  t.timeout(300_000, 'machines under test may be slow')
-  const cluster = await TestCluster.start(t, { nodes: 4 })
-  const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
-  await putMany(n1)
-  const alive = await rotunda(['remove', 'n4', '--url', n1.url])
-  t.is(alive.code, 2)
-  t.regex(alive.stderr, /n4 is alive/)
-  await n4.kill()
-  await until('n1 hears n4 no more', async () =>
-    (await n1.json<Cluster>('/v1/cluster')).members.some(
-      ({ name, liveness }) => name === 'n4' && liveness === 'down',
-    ),
-  )
-  t.is((await rotunda(['remove', 'n4', '--url', n1.url])).code, 0)
-  await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
-  for (let i = 0; i < KEYS; i++)
-    t.is((await http('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
-  n4.launch()
-  t.is((await n4.ended()).code, 1, 'it does not come back')
-  t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
-  n4.lines.length = 0
-  n4.launch()
-  t.is((await n4.ended()).code, 1, 'nor when it is started again')
-  t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
-})
+variant(test.serial)(
+  'a dead member is removed, and its partitions are held by all of the others again',
+  async (t) => {
+    t.timeout(300_000, 'machines under test may be slow')
+    const cluster = await ProcessCluster.start(t, { nodes: 4 })
+    const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
+    await putMany(n1)
+    const alive = await rotunda(['remove', 'n4', '--url', n1.url])
+    t.is(alive.code, 2)
+    t.regex(alive.stderr, /n4 is alive/)
+    await n4.kill()
+    await until('n1 hears n4 no more', async () =>
+      (await n1.json<Cluster>('/v1/cluster')).members.some(
+        ({ name, liveness }) => name === 'n4' && liveness === 'down',
+      ),
+    )
+    t.is((await rotunda(['remove', 'n4', '--url', n1.url])).code, 0)
+    await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
+    for (let i = 0; i < KEYS; i++)
+      t.is((await http('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
+    n4.launch()
+    t.is((await n4.ended()).code, 1, 'it does not come back')
+    t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
+    n4.lines.length = 0
+    n4.launch()
+    t.is((await n4.ended()).code, 1, 'nor when it is started again')
+    t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
+  },
+)

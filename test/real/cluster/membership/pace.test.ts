@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import test from 'ava'
 import type { ClusterJson } from '../../../../src/common/status/cluster-json.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -16,7 +16,7 @@ async function run({ url }: TestNode, ...args: readonly string[]) {
 
 test.serial('a pace is set for every process, is audited, and outlives a restart', async (t) => {
   t.timeout(200_000, 'machines under test may be slow')
-  const cluster = await TestCluster.start(t, { nodes: 2 })
+  const cluster = await ProcessCluster.start(t, { nodes: 2 })
   const [n1, n2] = cluster.nodes as [TestNode, TestNode]
   await n2.stop()
   n2.launch('--cores', '2', '--transfer-rate', '20MB')
@@ -61,7 +61,11 @@ test.serial('a pace is set for every process, is audited, and outlives a restart
 
 test.serial('status and the doctor at another node show how far a refill has come', async (t) => {
   t.timeout(200_000, 'machines under test may be slow')
-  const cluster = await TestCluster.start(t, { nodes: 2, byList: true, flags: ['--transfer-rate', '32KiB'] })
+  const cluster = await ProcessCluster.start(t, {
+    nodes: 2,
+    byList: true,
+    flags: ['--transfer-rate', '32KiB'],
+  })
   const [n1, n2] = cluster.nodes as [TestNode, TestNode]
   for (let key = 0; key < 200; key++)
     await n1.request('PUT', `/v1/kv/a/${key}?w=all`, { body: randomBytes(16_000) })

@@ -1,7 +1,8 @@
 /** A dead member of a real cluster is replaced by a new host, and then comes back. */
 import { rmSync } from 'node:fs'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { KEYS, Load, putMany, readsBack, untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -48,13 +49,13 @@ test.serial(
   'under load a newcomer takes the place of a dead member and owns what it owned; that one comes back and stands aside',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 5 })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 5 })
     const [n1, n2, n3, n4, n5] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode, TestNode]
     for (const node of [n1, n2, n3, n4]) node.launch()
     await untilRebalanced([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
     await putMany(n1)
     n5.launch('--replace', 'n2')
-    t.is((await n5.ended()).code, 1, 'n2 is alive')
+    t.is((await n5.ended()).code, 2, 'n2 is alive, and no unit may retry')
     t.regex(n5.lines.join('\n'), /n2 is alive: only a member that is dead can be replaced/)
     const owned = await partitionsOf(n1, 'n2')
     await n2.kill()
@@ -82,7 +83,7 @@ test.serial(
 
 test.serial('a place is kept for a machine that is to come, and it is told who is waited for', async (t) => {
   t.timeout(300_000, 'machines under test may be slow')
-  const cluster = await TestCluster.prepare(t, { nodes: 4 })
+  const cluster = await ProcessCluster.prepare(t, { nodes: 4 })
   const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   for (const node of [n1, n2, n3]) node.launch()
   await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
@@ -113,11 +114,11 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
     t.is((await http('GET', `${kv(n4.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
 })
 
-test.serial(
+variant(test.serial)(
   'a machine that lost its disk between two parts of the cluster is one member in the end',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 4 })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 4 })
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     n1.launch()
     n2.launch()

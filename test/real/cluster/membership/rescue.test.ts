@@ -2,7 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -15,7 +16,7 @@ async function run(...args: string[]) {
 test.serial(
   'a node with another secret is named, removes the others only by force, and their writes come back',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const [n1, n2, before] = cluster.nodes as [TestNode, TestNode, TestNode]
     await before.stop()
     const secret = join(cluster.directory, 'other-secret')
@@ -69,10 +70,10 @@ test.serial(
   },
 )
 
-test.serial(
+variant(test.serial)(
   'hints of a removed founder are restored without --allow-reaped, and leave --wait outlasts the member',
   async (t) => {
-    const cluster = await TestCluster.start(t, { flags: ['--n', '1', '--partitions', '64'] })
+    const cluster = await ProcessCluster.start(t, { flags: ['--n', '1', '--partitions', '64'] })
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const sees = (node: TestNode, name: string, liveness: RegExp) =>
       until(`${name} is ${liveness}`, async () => {

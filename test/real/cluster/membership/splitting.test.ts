@@ -1,6 +1,6 @@
 /** More partitions, on real processes that hold data and are at work: nothing moves, nothing fails, nothing is repaired, no tree is built anew. */
 import test, { type ExecutionContext } from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http } from '../../../support/processes/http.js'
 import { Load, putMany, readsBack, untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -66,7 +66,7 @@ test.serial(
   'from 64 to 1,024 partitions under load, over a restart, and then a fourth node gets its exact share',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 4, flags: ['--partitions', `${Q}`] })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 4, flags: ['--partitions', `${Q}`] })
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     const three = [n1, n2, n3]
     for (const node of three) node.launch()

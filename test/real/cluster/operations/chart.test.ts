@@ -11,7 +11,7 @@ import type { ExecutionContext } from 'ava'
 import { parseAllDocuments } from 'yaml'
 import { ROOT } from '../../../house/repository.js'
 import { needing } from '../../../support/needing.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import type { Manifest } from '../../../support/processes/control-plane.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
@@ -55,7 +55,7 @@ class StatefulSet {
   readonly #directory: string
   readonly #slots: readonly TestNode[]
 
-  constructor(t: ExecutionContext, { nodes, directory }: TestCluster) {
+  constructor(t: ExecutionContext, { nodes, directory }: ProcessCluster) {
     this.#slots = nodes
     this.#directory = directory
     this.ca = makeCa(directory)
@@ -209,7 +209,7 @@ withHelm('the CronJob adds a point with a token, and is not taken for a node', a
   const { metadata, spec } = find('CronJob', 'db-backup').spec.jobTemplate.spec.template
   t.notDeepEqual(metadata.labels, set.selector.matchLabels)
   t.truthy(find('PersistentVolumeClaim', spec.volumes[0].persistentVolumeClaim.claimName))
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1, flags: ['--require-auth'] })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1, flags: ['--require-auth'] })
   const node = new TestNode({ ...nodes[0]!.setup, ca: makeCa(directory) })
   t.teardown(() => node.kill())
   node.launch(
@@ -238,7 +238,7 @@ withHelm('the CronJob adds a point with a token, and is not taken for a node', a
 
 withHelm('install, upgrade, drains with lost volumes, a cold start and scaling lose no key', async (t) => {
   t.timeout(600_000)
-  const set = new StatefulSet(t, await TestCluster.prepare(t, { nodes: 4 }))
+  const set = new StatefulSet(t, await ProcessCluster.prepare(t, { nodes: 4 }))
   await set.apply()
   await set.untilAllReady()
   // Node checks the certificate against the header.

@@ -1,6 +1,6 @@
 /**
  * Plays compose.yaml and its steps in the manual on real nodes, without Docker. Settings and the health check come from
- * the file; only addresses and mounts are exchanged. `npm run platforms -- containers` runs real containers.
+ * the file; only addresses and mounts are exchanged. `npm run part -- platforms containers` runs real containers.
  */
 import { exec } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import type { ExecutionContext } from 'ava'
 import { parse } from 'yaml'
 import { ROOT } from '../../../house/repository.js'
 import { needing } from '../../../support/needing.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -22,7 +22,7 @@ const withShell = needing('sh', process.platform !== 'win32')
 
 /** `docker compose up --wait` with one service, and then the manual's `token create` in it. Returns that string. */
 async function play(t: ExecutionContext, tls: string): Promise<string> {
-  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { nodes: 1 })
   const { setup } = nodes[0]!
   const shell = (script: string, env = {}) =>
     promisify(exec)(script, { cwd: directory, env: cleanEnvironment(env) })

@@ -6,14 +6,18 @@ import test from 'ava'
 import driver from '../../../../src/adapters/caches/unstorage.js'
 import { connect } from '../../../../src/client/node.js'
 import { Certificates } from '../../../support/model/certificates.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 
 test('one connection string is all that a client, a store or a command needs', async (t) => {
   const made = new Certificates((remove) => t.teardown(remove))
   const [ca, { certificate, key }] = [made.authority.certificate, made.make('node')]
   const flags = ['--engine', 'memory', '--tls-cert', certificate, '--tls-key', key]
-  const { nodes, directory } = await TestCluster.start(t, { nodes: 2, flags, ca: readFileSync(ca, 'utf8') })
+  const { nodes, directory } = await ProcessCluster.start(t, {
+    nodes: 2,
+    flags,
+    ca: readFileSync(ca, 'utf8'),
+  })
   const create = ['token', 'create', '--connection-string', '--url', nodes[0]!.url, '--ca', ca]
   const secret = ['--secret-file', join(directory, 'secret'), '--lock-out']
   const created = await rotunda([...create, 'admin', '--scope', 'admin', ...secret])

@@ -2,8 +2,9 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { TestNode } from '../../../support/processes/test-node.js'
@@ -15,7 +16,7 @@ async function run({ url }: TestNode, ...args: readonly string[]) {
 }
 
 test('a member that keeps starting is named by itself, and by others while it is down', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 2 })
+  const cluster = await ProcessCluster.start(t, { nodes: 2 })
   const [n1, n2] = cluster.nodes as [TestNode, TestNode]
   const restart = async (how: 'stop' | 'kill', starts: number) => {
     await n2[how]()
@@ -37,7 +38,7 @@ test('a member that keeps starting is named by itself, and by others while it is
 })
 
 test('a member that gets probes but no values is urgent, and so are the writes that fail for it', async (t) => {
-  const cluster = await TestCluster.prepare(t, { nodes: 2 })
+  const cluster = await ProcessCluster.prepare(t, { nodes: 2 })
   const [n1, { setup }] = cluster.nodes as [TestNode, TestNode]
   const planter = new URL('../../../support/processes/plant-build.js', import.meta.url).href
   const env = { NODE_OPTIONS: `--import=${planter}`, [BUILD_VARIABLE]: 'small-frames' }
@@ -64,7 +65,7 @@ test('a member that gets probes but no values is urgent, and so are the writes t
 })
 
 test('a removal that loses partitions says so, and every member repeats it until it is acknowledged', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--n', '1'] })
+  const cluster = await ProcessCluster.start(t, { flags: ['--n', '1'] })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
   const missing = async () => {
@@ -118,8 +119,8 @@ test('a removal that loses partitions says so, and every member repeats it until
   t.regex((await run(n1, 'doctor')).said, /^All is well/)
 })
 
-test('three of five nodes come back empty, and the cluster says what is lost', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 5 })
+variant(test)('three of five nodes come back empty, and the cluster says what is lost', async (t) => {
+  const cluster = await ProcessCluster.start(t, { nodes: 5 })
   const [n1, n2] = cluster.nodes as [TestNode, TestNode]
   const emptied = cluster.nodes.slice(2)
   const keys = Array.from({ length: 100 }, (_, number) => kv(n1.url, 'b', `k${number}`))

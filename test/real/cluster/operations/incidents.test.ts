@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava'
 import { readableLine } from '../../../../src/io/readable-line.js'
 import { IS_FULL } from '../../../support/full-run.js'
 import { needing } from '../../../support/needing.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -24,7 +24,7 @@ async function check(t: ExecutionContext, { says, never }: Cell, read: () => Pro
 }
 
 async function play(t: ExecutionContext, incident: Incident): Promise<void> {
-  const { nodes, directory } = await TestCluster.start(t, { flags: ['--partitions', '16'] })
+  const { nodes, directory } = await ProcessCluster.start(t, { flags: ['--partitions', '16'] })
   const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
   let keys = 0
   const call = async () => {

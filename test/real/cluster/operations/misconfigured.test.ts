@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { Finding } from '../../../../src/diagnostics/finding.js'
 import { Certificates } from '../../../support/model/certificates.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -18,7 +18,7 @@ test('an open member and a certificate without the advertised address are report
     for (const file of ['certificate', 'key'] as const) copyFileSync(pair[file], live[file])
   }
   const tls = ({ certificate, key }: typeof live) => ['--tls-cert', certificate, '--tls-key', key]
-  const { nodes, directory } = await TestCluster.prepare(t, {
+  const { nodes, directory } = await ProcessCluster.prepare(t, {
     nodes: 2,
     flags: ['--cores', '2', '--partitions', '16'],
     ca: readFileSync(made.authority.certificate, 'utf8'),
@@ -48,7 +48,9 @@ test('an open member and a certificate without the advertised address are report
 
   for (const node of nodes) {
     await logs(node, /"warn".*"condition":"member-open","member":"n2"/)
-    t.regex(await metrics(node), /^rotunda_member_open\{member="n2"\} 1$/m)
+    // Its second process may have logged that before the first one knows it.
+    const isCounted = async () => /^rotunda_member_open\{member="n2"\} 1$/m.test(await metrics(node))
+    await until(`${node.setup.name} counts the open member`, isCounted, 60_000)
   }
   t.deepEqual(await urgent(/anyone can|require-auth|certificate does/i), ['now n2'])
   t.regex(await metrics(n2), /^rotunda_tls_certificate_lacks_address 0$/m)

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { Certificates } from '../../../support/model/certificates.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -13,7 +13,7 @@ test('ok-to-stop says no at once, through any member, while a file would fail th
   const [shared, own, other] = [made.make('shared'), made.make('own'), made.make('other')]
   const authority = made.authority.certificate
   const ca = readFileSync(authority, 'utf8')
-  const cluster = await TestCluster.prepare(t, { flags: ['--partitions', '8'], ca })
+  const cluster = await ProcessCluster.prepare(t, { flags: ['--partitions', '8'], ca })
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const [config, clientCa] = [made.path('config.json'), made.path('clients.pem')]
   const secret = join(cluster.directory, 'secret')

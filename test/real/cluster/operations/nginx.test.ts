@@ -1,10 +1,9 @@
 /** The manual's example for nginx, in front of stand-ins for nodes that answer as the test says. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { ROOT } from '../../../house/repository.js'
@@ -12,6 +11,7 @@ import { needing } from '../../../support/needing.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http } from '../../../support/processes/http.js'
 import { until } from '../../../support/processes/until.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
 const hasNginx = process.platform !== 'win32' && spawnSync('nginx', ['-v']).status === 0
 const withNginx = needing('nginx', hasNginx, test.serial)
@@ -32,8 +32,7 @@ async function proxy(t: ExecutionContext, statusOf: (node: number, path: string)
     }),
   )
   const [port] = await freePorts(1)
-  const folder = mkdtempSync(join(tmpdir(), 'rotunda-nginx-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = scratchFolder(t)
   const example = EXAMPLE.replace(/10\.0\.0\.(\d):7400/g, (_, node) => `127.0.0.1:${ports[node - 1]}`)
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (kind) => `${kind}_temp_path ${folder};`,

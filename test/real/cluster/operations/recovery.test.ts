@@ -1,15 +1,16 @@
 /** Recoveries on real nodes, by the shipped commands alone: the unit's own line, the real rclone, the doctor's advice. */
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { ROOT } from '../../../house/repository.js'
+import { variant } from '../../../support/full-run.js'
 import { needing } from '../../../support/needing.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
 const DEPLOYMENT = join(ROOT, 'examples/deployment')
 const FLAGS = ['--partitions', '8']
@@ -34,8 +35,7 @@ async function statesIn(series: string, ...flags: string[]): Promise<string[]> {
 
 /** The host of the backup job. Only the paths of the unit are exchanged, and its remote is a directory. */
 function backupHost(t: ExecutionContext) {
-  const root = mkdtempSync(join(tmpdir(), 'rotunda-recovery-'))
-  t.teardown(() => rmSync(root, { recursive: true, force: true }))
+  const root = scratchFolder(t)
   const [series, storage] = [join(root, 'disk'), join(root, 'storage')]
   mkdirSync(storage)
   writeFileSync(join(root, 'rotunda'), `#!/bin/sh\nexec '${process.execPath}' '${LAUNCHER}' "$@"\n`, {
@@ -71,7 +71,7 @@ withRclone(
   async (t) => {
     t.timeout(3 * WAIT_MS)
     const { series, remote, job, loseDisk } = backupHost(t)
-    const old = await TestCluster.start(t, { flags: FLAGS })
+    const old = await ProcessCluster.start(t, { flags: FLAGS })
     const first = old.nodes[0]!
     t.is((await ask(first, ['import', 'carts', '-'], lines('early', 20))).code, 0)
     t.like(await job(first), { code: 0 })
@@ -87,7 +87,7 @@ withRclone(
 
     for (const node of old.nodes) await node.kill()
     loseDisk()
-    const node = (await TestCluster.start(t, { nodes: 2, flags: FLAGS })).nodes[0]!
+    const node = (await ProcessCluster.start(t, { nodes: 2, flags: FLAGS })).nodes[0]!
     // The timer fires before anybody has restored anything.
     const early = await job(node)
     t.is(early.code, 1)
@@ -119,7 +119,7 @@ withRclone(
 withRclone('the off-site copy loses only what --keep has dropped', async (t) => {
   t.timeout(3 * WAIT_MS)
   const { series, remote, job, connect, loseDisk } = backupHost(t)
-  const node = (await TestCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
+  const node = (await ProcessCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
   const points = (directory: string) => readdirSync(join(directory, 'points')).sort()
   t.is((await ask(node, ['import', 'carts', '-'], lines('k', 5))).code, 0)
   connect(false)
@@ -148,11 +148,11 @@ withRclone('the off-site copy loses only what --keep has dropped', async (t) => 
   t.deepEqual(points(remote), points(series))
 })
 
-test.serial(
+variant(test.serial)(
   "after a loss the hourly job goes on, and the doctor's advice brings the keys back",
   async (t) => {
     t.timeout(3 * WAIT_MS)
-    const cluster = await TestCluster.start(t, { nodes: 2, flags: [...FLAGS, '--n', '1'], byList: true })
+    const cluster = await ProcessCluster.start(t, { nodes: 2, flags: [...FLAGS, '--n', '1'], byList: true })
     const [node, lost] = cluster.nodes as [TestNode, TestNode]
     const series = join(cluster.directory, 'series')
     const job = ['backup', series, '--series', '--keep', '1ms']
@@ -193,7 +193,7 @@ test.serial(
   'a restored cluster is expected to have backups, and a staging cluster gets no series',
   async (t) => {
     t.timeout(3 * WAIT_MS)
-    const start = () => TestCluster.start(t, { nodes: 1, flags: FLAGS })
+    const start = () => ProcessCluster.start(t, { nodes: 1, flags: FLAGS })
     const [cluster, other] = [await start(), await start()]
     const [node, staging] = [cluster.nodes[0]!, other.nodes[0]!]
     const series = join(cluster.directory, 'series')

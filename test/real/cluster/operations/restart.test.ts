@@ -2,8 +2,8 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { thinkTime } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { thinkTime, variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -28,7 +28,7 @@ async function get(node: TestNode, key: string): Promise<string> {
 }
 
 test.serial('all nodes killed at once: every acknowledged write is there again', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const acknowledged: string[] = []
   let writing = true
   t.teardown(() => {
@@ -51,41 +51,44 @@ test.serial('all nodes killed at once: every acknowledged write is there again',
   }
 })
 
-test.serial('a rolling restart under load: nothing acknowledged is lost, nodes stop cleanly', async (t) => {
-  const cluster = await TestCluster.start(t)
-  const acknowledged: string[] = []
-  let writing = true
-  t.teardown(() => {
-    writing = false
-  })
-  let isStarting = false
-  const writer = (async () => {
-    for (let count = 0; writing; count++) {
-      const key = `rolling-${count}`
-      if (await put(cluster.nodes[count % 3]!, key, `value of ${key}`)) acknowledged.push(key)
-      if (isStarting) await thinkTime()
+variant(test.serial)(
+  'a rolling restart under load: nothing acknowledged is lost, nodes stop cleanly',
+  async (t) => {
+    const cluster = await ProcessCluster.start(t)
+    const acknowledged: string[] = []
+    let writing = true
+    t.teardown(() => {
+      writing = false
+    })
+    let isStarting = false
+    const writer = (async () => {
+      for (let count = 0; writing; count++) {
+        const key = `rolling-${count}`
+        if (await put(cluster.nodes[count % 3]!, key, `value of ${key}`)) acknowledged.push(key)
+        if (isStarting) await thinkTime()
+      }
+    })()
+    for (const node of cluster.nodes) {
+      const before = acknowledged.length
+      await until('writes go on', () => acknowledged.length > before + 30)
+      t.deepEqual(await node.stop(), { code: 0, signal: null })
+      const without = acknowledged.length
+      await until('writes go on without it', () => acknowledged.length > without + 10)
+      isStarting = true
+      node.launch()
+      await cluster.untilWhole()
+      isStarting = false
     }
-  })()
-  for (const node of cluster.nodes) {
-    const before = acknowledged.length
-    await until('writes go on', () => acknowledged.length > before + 30)
-    t.deepEqual(await node.stop(), { code: 0, signal: null })
-    const without = acknowledged.length
-    await until('writes go on without it', () => acknowledged.length > without + 10)
-    isStarting = true
-    node.launch()
-    await cluster.untilWhole()
-    isStarting = false
-  }
-  writing = false
-  await writer
-  for (const key of acknowledged) {
-    for (const node of cluster.nodes) t.is(await get(node, key), `value of ${key}`)
-  }
-})
+    writing = false
+    await writer
+    for (const key of acknowledged) {
+      for (const node of cluster.nodes) t.is(await get(node, key), `value of ${key}`)
+    }
+  },
+)
 
 test.serial('with --drain a node serves on after it was told to stop, and tells balancers', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory', '--drain', '2'] })
+  const cluster = await ProcessCluster.start(t, { nodes: 1, flags: ['--engine', 'memory', '--drain', '2'] })
   const node = cluster.nodes[0]!
   const ended = node.stop()
   await until('it is not ready', async () => !(await node.isReady()))
@@ -95,7 +98,7 @@ test.serial('with --drain a node serves on after it was told to stop, and tells 
 })
 
 test.serial('a node comes back as itself, whatever --join says', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const n2 = cluster.nodes[1]!
   const before = await n2.json<Identity>('/v1/cluster')
   await n2.stop()
@@ -107,8 +110,8 @@ test.serial('a node comes back as itself, whatever --join says', async (t) => {
   t.is(after.members.length, 3)
 })
 
-test.serial('the whole cluster stopped and started: one cluster, the same members', async (t) => {
-  const cluster = await TestCluster.start(t)
+variant(test.serial)('the whole cluster stopped and started: one cluster, the same members', async (t) => {
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const before = await n1.json<Identity>('/v1/cluster')
   t.true(await put(n1, 'k', 'v'))
@@ -124,7 +127,7 @@ test.serial('the whole cluster stopped and started: one cluster, the same member
 })
 
 test.serial('a node whose directory was wiped is let back in, and filled by the others', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const before = await n1.json<Identity>('/v1/cluster')
   for (let count = 0; count < 50; count++) t.true(await put(n1, `${count}`, `value ${count}`))
@@ -145,34 +148,37 @@ test.serial('a node whose directory was wiped is let back in, and filled by the 
   for (let count = 0; count < 50; count++) t.is(await get(n3, `${count}`), `value ${count}`)
 })
 
-test.serial('a single node: killed again and again under load, nothing acknowledged is lost', async (t) => {
-  const cluster = await TestCluster.start(t, { nodes: 1 })
-  const node = cluster.nodes[0]!
-  const acknowledged: string[] = []
-  for (let round = 0; round < 3; round++) {
-    let writing = true
-    t.teardown(() => {
+variant(test.serial)(
+  'a single node: killed again and again under load, nothing acknowledged is lost',
+  async (t) => {
+    const cluster = await ProcessCluster.start(t, { nodes: 1 })
+    const node = cluster.nodes[0]!
+    const acknowledged: string[] = []
+    for (let round = 0; round < 3; round++) {
+      let writing = true
+      t.teardown(() => {
+        writing = false
+      })
+      const writers = Array.from({ length: 8 }, async (_, writer) => {
+        for (let count = 0; writing; count++) {
+          const key = `${round}-${writer}-${count}`
+          if (await put(node, key, `value of ${key}`)) acknowledged.push(key)
+        }
+      })
+      const before = acknowledged.length
+      await until('a hundred more are acknowledged', () => acknowledged.length > before + 100)
+      await node.kill()
       writing = false
-    })
-    const writers = Array.from({ length: 8 }, async (_, writer) => {
-      for (let count = 0; writing; count++) {
-        const key = `${round}-${writer}-${count}`
-        if (await put(node, key, `value of ${key}`)) acknowledged.push(key)
-      }
-    })
-    const before = acknowledged.length
-    await until('a hundred more are acknowledged', () => acknowledged.length > before + 100)
-    await node.kill()
-    writing = false
-    await Promise.all(writers)
-    node.launch()
-    await node.untilReady()
-  }
-  for (const key of acknowledged) t.is(await get(node, key), `value of ${key}`)
-})
+      await Promise.all(writers)
+      node.launch()
+      await node.untilReady()
+    }
+    for (const key of acknowledged) t.is(await get(node, key), `value of ${key}`)
+  },
+)
 
 test.serial('the secret is rotated by three rolling restarts; nothing is refused on the way', async (t) => {
-  const cluster = await TestCluster.prepare(t, { flags: ['--engine', 'rocksdb'] })
+  const cluster = await ProcessCluster.prepare(t, { flags: ['--engine', 'rocksdb'] })
   const [old, fresh] = ['the old secret of this cluster', 'the fresh secret of this cluster']
   const restartWith = async (...keys: string[]): Promise<void> => {
     writeFileSync(join(cluster.directory, 'secret'), `${keys.join('\n')}\n`)
@@ -198,8 +204,8 @@ test.serial('the secret is rotated by three rolling restarts; nothing is refused
   t.is(await get(cluster.nodes[2]!, 'k'), 'two')
 })
 
-test.serial('a node with another secret stays outside, and harms nobody', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
+variant(test.serial)('a node with another secret stays outside, and harms nobody', async (t) => {
+  const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, , n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n3.stop()
   const other = join(cluster.directory, 'other-secret')

@@ -2,8 +2,9 @@
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import test from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -22,7 +23,7 @@ async function asked(node: TestNode, query: string): Promise<number> {
 onPosix('no member may go while another is down, draining, or empty in one of its processes', async (t) => {
   t.timeout(180_000)
   const flags = ['--transfer-rate', '1MiB', '--partitions', '16']
-  const { nodes } = await TestCluster.prepare(t, { flags, byList: true })
+  const { nodes } = await ProcessCluster.prepare(t, { flags, byList: true })
   const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
   n1.launch()
   await until('n1 listens', async () => (await asked(n1, 'member=n2').catch(() => 0)) === 409)
@@ -79,7 +80,7 @@ onPosix('no member may go while another is down, draining, or empty in one of it
 
 test('a node that restarts is settled once it has the writes that it missed', async (t) => {
   t.timeout(120_000)
-  const { nodes } = await TestCluster.start(t, { nodes: 2, byList: true })
+  const { nodes } = await ProcessCluster.start(t, { nodes: 2, byList: true })
   const [n1, n2] = nodes as [TestNode, TestNode]
   t.regex((await okToStop(n1, 'n2', '--wait')).join(), /^1,.*with N = 2 a majority needs every owner/)
   await n2.stop()
@@ -93,10 +94,10 @@ test('a node that restarts is settled once it has the writes that it missed', as
   t.is(found.filter(({ status }) => status === 200).length, keys.length)
 })
 
-onPosix('the steps for a site that is gone for good leave the other site in service', async (t) => {
+variant(onPosix)('the steps for a site that is gone for good leave the other site in service', async (t) => {
   t.timeout(180_000)
   const flags = ['--n', '4', '--partitions', '16']
-  const { nodes } = await TestCluster.prepare(t, { nodes: 6, flags, byList: true })
+  const { nodes } = await ProcessCluster.prepare(t, { nodes: 6, flags, byList: true })
   const [east, west] = [nodes.slice(0, 3), nodes.slice(3)]
   const [n1] = nodes as [TestNode]
   const run = (...args: string[]) => rotunda([...args, '--url', n1.url])

@@ -1,15 +1,18 @@
 /** `rotunda init`, `invite` and `join` with real nodes on loopback. The tests follow each other. */
+import { execFile } from 'node:child_process'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
-import test from 'ava'
-import { invitationText, parseInvitation } from '../../../../src/formats/invitation.js'
+import { promisify } from 'node:util'
+import test, { type ExecutionContext } from 'ava'
+import { invitationText, parseInvitation, ROTATION_PREFIX } from '../../../../src/formats/invitation.js'
 import { keyPem, newAuthority, newKey, newServerPair } from '../../../../src/io/x509.js'
+import { rotationCode } from '../../../../src/server/rotation.js'
 import { onPosix } from '../../../support/on-posix.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http } from '../../../support/processes/http.js'
@@ -45,7 +48,7 @@ class Host {
   }
 
   run(...args: string[]): Promise<Ended> {
-    return rotunda([...args, '--config', this.path('config.json')])
+    return rotunda([...args, '--config', this.path('config.json')], { timeoutMs: 300_000 })
   }
 
   start(...flags: string[]): void {
@@ -57,6 +60,15 @@ class Host {
   async firstStart(...flags: string[]): Promise<void> {
     this.start(...flags)
     await until('the first start', () => !existsSync(this.path('data/first-start')), 120_000)
+  }
+
+  async untilSettled(): Promise<void> {
+    const isSettled = async () => (await this.ask('GET', '/health/settled')).status === 200
+    await until('it has its share', isSettled, 120_000)
+  }
+
+  get ended(): Promise<Ended> | undefined {
+    return this.#running?.ended
   }
 
   async stop(): Promise<void> {
@@ -74,6 +86,19 @@ class Host {
   async invite(...flags: string[]): Promise<{ id: string; invitation: string }> {
     return JSON.parse(`${(await this.run('invite', '--json', ...flags)).stdout}`)
   }
+}
+
+/** Returns the server's address. */
+async function listening(t: ExecutionContext, server: Server): Promise<string> {
+  t.teardown(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+function issuedBy(ca: string, caKey: string) {
+  const authority = { certificate: new X509Certificate(ca), key: createPrivateKey(caKey) }
+  const pair = newServerPair(authority, ['127.0.0.1'], { fromMs: 0, untilMs: Date.now() + 3_600_000 })
+  return { cert: String(pair.certificate), key: keyPem(pair.key) }
 }
 
 const first = await Host.named('n1')
@@ -98,6 +123,14 @@ onPosix('init goes on after a failure, overwrites nothing, and its tokens work',
   t.is((await first.ask('GET', '/v1/tokens')).status, 200)
   t.is((await first.ask('GET', '/v1/tokens', first.read('status.token'))).status, 403)
   t.is((await first.ask('PUT', '/v1/kv/carts/alice', undefined, { milk: 1 })).status, 204)
+  t.is((await first.run('token', 'create', 'shop', '--scope', 'read', '--connection-string')).code, 0)
+})
+
+onPosix('the curl command that an export prints works as it is', async (t) => {
+  await first.ask('PUT', '/v1/buckets/strict', undefined, { sloppy: false })
+  const [command] = /curl .*/.exec((await first.run('export', 'strict', '-')).stderr)!
+  await promisify(execFile)('sh', ['-c', command], { env: { PATH: process.env.PATH } })
+  t.like(JSON.parse((await first.ask('GET', '/v1/buckets/NEW')).text), { sloppy: false })
 })
 
 onPosix('an admin token makes no invitation', async (t) => {
@@ -118,11 +151,9 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
     validity,
   )
   const mock = createServer({ cert: String(forged.certificate), key: keyPem(forged.key) })
-  t.teardown(() => void mock.close())
-  await once(mock.listen(0, '127.0.0.1'), 'listening')
   let heard = 0
   mock.on('secureConnection', (socket) => socket.on('data', () => heard++))
-  const toMock = invitationText({ ...opened, address: `127.0.0.1:${(mock.address() as AddressInfo).port}` })
+  const toMock = invitationText({ ...opened, address: await listening(t, mock) })
   const fooled = await rotunda(['join', toMock, ...second.flags], {
     env: { NODE_TLS_REJECT_UNAUTHORIZED: '0' },
   })
@@ -130,12 +161,7 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
   t.is(heard, 0)
 
   // The mock becomes a slow link to the member: the request gets there, and the command is killed before the answer.
-  const authority = {
-    certificate: new X509Certificate(first.read('ca.pem')),
-    key: createPrivateKey(first.read('ca.key')),
-  }
-  const real = newServerPair(authority, ['127.0.0.1'], validity)
-  mock.setSecureContext({ cert: String(real.certificate), key: keyPem(real.key) })
+  mock.setSecureContext(issuedBy(first.read('ca.pem'), first.read('ca.key')))
   const kill = new AbortController()
   const killed = rotunda(['join', toMock, ...second.flags], { signal: kill.signal })
   const [request] = await once(mock, 'request')
@@ -160,15 +186,16 @@ onPosix('join sends nothing to an impostor, and can be repeated after a kill by 
     (await rotunda(['join', invitation, ...second.flags, ...more])).code
   t.is(await again('--replace', 'n9'), 0)
   t.like(JSON.parse(second.read('data/first-start')), { place: { of: 'n9' } })
-  t.is(await again(), 0)
+  second.start()
+  t.like(await second.ended, { code: 2 })
+  second.start()
+  t.regex((await second.ended)!.stderr, /No present member is named n9.*"rotunda join" is repeated/)
+  const inPieces = await rotunda(['join', invitation.slice(0, 10), invitation.slice(10), ...second.flags])
+  t.is(inPieces.code, 0)
   await second.firstStart()
   t.deepEqual([await again(), await again('--replace', 'n9')], [0, 2])
   t.is((await second.ask('GET', '/v1/kv/carts/alice')).status, 200)
-  await until(
-    'it has its share',
-    async () => (await second.ask('GET', '/health/settled')).status === 200,
-    120_000,
-  )
+  await second.untilSettled()
 })
 
 onPosix('a new machine gets the name of a dead one only, whose tokens then end', async (t) => {
@@ -176,23 +203,125 @@ onPosix('a new machine gets the name of a dead one only, whose tokens then end',
   second = await Host.named('n2')
   t.regex((await rotunda(['join', invitation, ...second.flags])).stderr, /n2 is up/)
   await dead.stop()
-  await until(
-    'join succeeds',
-    async () => (await rotunda(['join', invitation, ...second.flags])).code === 0,
-    120_000,
-  )
+  let joined: Ended | undefined
+  const hasJoined = async () => {
+    joined = await rotunda(['join', invitation, ...second.flags])
+    return joined.code === 0
+  }
+  await until('join succeeds', hasJoined, 120_000)
+  t.regex(`${joined?.stdout}`, /^n2 is set up to take the place that the cluster keeps for it/)
+  t.like(JSON.parse(second.read('data/first-start')), { place: { of: 'n2' } })
   await second.firstStart()
+  t.regex(
+    (await first.run('token', 'list', '--token-file', dead.path('admin.token'))).stderr,
+    /use another token/,
+  )
   for (const file of ['admin.token', 'status.token']) {
     t.is((await first.ask('GET', '/v1/cluster', dead.read(file))).status, 401)
     t.is((await first.ask('GET', '/v1/cluster', second.read(file))).status, 200)
   }
 })
 
+onPosix('rotate gives the new keys to members only, and nothing old fetches them', async (t) => {
+  const old = { secret: first.read('secret').trim(), ca: first.read('ca.pem'), key: first.read('ca.key') }
+  const { invitation } = await first.invite()
+  const wanted = { allow: [{ bucket: 'carts', key: 'alice' }] }
+  const narrow = JSON.parse((await first.ask('POST', '/v1/tokens/narrow', undefined, wanted)).text).token
+  t.is((await first.ask('GET', '/v1/kv/carts/alice', narrow)).status, 200)
+  const made = await first.run('token', 'create', 'early', '--scope', 'read', '--connection-string')
+  const withOldString = { env: { ROTUNDA_URL: `${made.stdout}`.trim() }, timeoutMs: 300_000 }
+  t.regex(
+    (await rotunda(['export', 'strict', '-'], withOldString)).stderr,
+    / --cacert CA_FILE -H "Authorization: Bearer TOKEN" /,
+  )
+  const word = `${(await first.run('rotate')).stdout}`.trim().split(' ')[2]!
+  t.not(first.read('secret').trim(), old.secret)
+  t.regex((await second.run('rotate')).stderr, /a rotation is under way: "rotunda rotate" on n1/)
+  t.regex((await second.run('rotate', 'finish')).stderr, /this host lacks the new keys/)
+
+  // The invitation trusts only the old CA, so it also shows that such clients still connect.
+  const stranger = await Host.named('n4')
+  t.regex((await rotunda(['join', invitation, ...stranger.flags])).stderr, /Finish its rotation first/)
+  const opened = parseInvitation(word, ROTATION_PREFIX)
+  const redeem = (code: string, name: string) =>
+    first.ask('POST', '/v1/rotation/redeem', undefined, { code, name })
+  const code = Buffer.from(opened.code).toString('hex')
+  t.like(await redeem(rotationCode(old.secret), 'n2'), { status: 401 })
+  t.like(await redeem(code, 'n4'), { status: 400 })
+  const early = { code: rotationCode(old.secret), step: 'finish' }
+  t.like(await first.ask('POST', '/v1/rotation/advance', undefined, early), { status: 401 })
+
+  const address = await listening(
+    t,
+    createServer(issuedBy(old.ca, old.key), () => t.fail()),
+  )
+  const fooled = await second.run('rotate', invitationText({ ...opened, address }, ROTATION_PREFIX))
+  t.regex(fooled.stderr, /no certificate from the cluster's CA.*was not sent/)
+
+  // As behind NAT, the host does not reach the address that it advertises.
+  await second.stop()
+  second.start(
+    '--advertise',
+    await listening(
+      t,
+      createTcpServer((socket) => socket.destroy()),
+    ),
+  )
+  await second.untilSettled()
+  const fromInput = ['rotate', '-', '--config', second.path('config.json')]
+  const last = await rotunda(fromInput, { input: `${word}\n`, timeoutMs: 300_000 })
+  t.is(last.code, 0)
+  t.regex(last.stderr, /--connection-string\nThen end/)
+  t.like(await second.run('rotate', 'finish'), { code: 0 })
+  for (const file of ['secret', 'ca.pem', 'ca.key']) t.is(second.read(file), first.read(file))
+  t.false(first.read('ca.pem').includes(old.ca) || existsSync(first.path('data/rotation')))
+  t.like(await redeem(code, 'n2'), { status: 401 })
+  t.is((await first.ask('GET', '/v1/kv/carts/alice', narrow)).status, 401)
+  t.is((await first.ask('GET', '/v1/kv/carts/alice?r=all')).status, 200)
+  t.regex(`${(await first.run('rotate', 'finish')).stdout}`, /^No rotation is under way/)
+  t.regex((await rotunda(['get', 'carts', 'alice'], withOldString)).stderr, /rotated, make a new string/)
+  t.regex((await first.run('rotate', '')).stderr, /this is no code of a rotation/)
+  await second.stop()
+  second.start()
+})
+
+onPosix('the first host leaves with a warning, and joins again', async (t) => {
+  await second.untilSettled()
+  t.is(
+    (await first.run('leave', 'n1', '--one-copy', '--wait')).stderr.match(/may name no member/g)?.length,
+    1,
+  )
+  t.like(await first.ended, { code: 0 })
+  const { invitation } = await second.invite()
+  const [secret, ca, caKey] = [second.read('secret').trim(), second.read('ca.pem'), second.read('ca.key')]
+  const ofOlderRelease = createServer(issuedBy(ca, caKey), (_, response) =>
+    response
+      .setHeader('content-type', 'application/json')
+      .end(JSON.stringify({ secret, ca, caKey, join: [], settings: {} })),
+  )
+  const older = invitationText({
+    ...parseInvitation(invitation),
+    address: await listening(t, ofOlderRelease),
+  })
+  t.regex((await rotunda(['join', older, ...first.flags])).stderr, /older release.*otherwise move .* aside/)
+  // As if it had left in the middle of a rotation.
+  const rotation = { former: 'f'.repeat(43), secret, ca, caKey, bridge: ca, signs: 'former' }
+  writeFileSync(first.path('data/rotation'), JSON.stringify(rotation))
+  const joined = await rotunda(['join', invitation, ...first.flags])
+  t.false(existsSync(first.path('data/rotation')))
+  t.regex(`${joined.stdout}`, /^n1 is set up to join the cluster/, joined.stderr)
+  await first.firstStart()
+  t.is((await first.ask('GET', '/v1/kv/carts/alice')).status, 200)
+  t.is(readdirSync(first.path('data')).filter((name) => name.startsWith('set-aside-')).length, 1)
+})
+
 onPosix('the first host begins no cluster after the loss of its disk, until it is told to', async (t) => {
   await Promise.all([first.stop(), second.stop()])
   rmSync(first.path('data'), { recursive: true })
   t.is((await rotunda(['init', ...first.flags])).code, 0)
-  const args = ['start', '--config', first.path('config.json')]
+  // As init has written it.
+  const alone = ['--join', JSON.parse(first.read('config.json')).peerListen]
+  const args = ['start', '--config', first.path('config.json'), ...alone]
   const waiting = await rotunda(args, {
     signalWhen: (log) => /waiting-to-join|"ready"/.test(log) && 'SIGTERM',
   })

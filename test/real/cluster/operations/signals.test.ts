@@ -6,7 +6,7 @@ import { delimiter, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -19,7 +19,7 @@ onPosix('every process of a node serves on after SIGHUP and SIGUSR1, and opens n
   t.timeout(120_000, 'machines under test may be slow')
   // This option opens nothing. It only gives a debugger a free port.
   const env = { NODE_OPTIONS: '--inspect-port=127.0.0.1:0' }
-  const { nodes } = await TestCluster.prepare(t, {
+  const { nodes } = await ProcessCluster.prepare(t, {
     nodes: 1,
     env,
     flags: ['--engine', 'memory', '--cores', '2'],
@@ -78,7 +78,7 @@ function inTerminal(t: ExecutionContext, line: string) {
 
 /** `line` gets the command that starts a node, and may send its output to the file `log`. */
 async function nodeInTerminal(t: ExecutionContext, line: (start: string) => string) {
-  const node = (await TestCluster.prepare(t, { nodes: 1 })).nodes[0]!
+  const node = (await ProcessCluster.prepare(t, { nodes: 1 })).nodes[0]!
   const { port, peerPort, flags } = node.setup
   const addresses = `--listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`
   const terminal = inTerminal(
@@ -151,7 +151,7 @@ withTerminal('a node under npx stops when npx gets SIGTERM', async (t) => {
 
 withTerminal('a hangup ends other commands only if their output goes to the terminal', async (t) => {
   t.timeout(300_000, 'machines under test may be slow')
-  const { url } = (await TestCluster.start(t, { nodes: 1 })).nodes[0]!
+  const { url } = (await ProcessCluster.start(t, { nodes: 1 })).nodes[0]!
   const pause = 'echo > began; until [ -e go ]; do sleep 0.05; done'
   // The first record is larger than a pipe holds, so the import runs when the pause begins.
   const records = `<(trap '' HUP; printf '{"key":"a","value":"%0200000d"}\\n' 0; ${pause})`

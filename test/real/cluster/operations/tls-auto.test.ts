@@ -1,6 +1,5 @@
 /** A node with `tls: auto`, as its clients see it. It is embedded, so that the test sets its clock and its limits. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
@@ -9,10 +8,10 @@ import type { NodeSettings } from '../../../../src/embedded/settings.js'
 import { startNode } from '../../../../src/embedded/start-node.js'
 import { keyPem, newAuthority, newKey } from '../../../../src/io/x509.js'
 import { http } from '../../../support/processes/http.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
 const YEAR_MS = 365 * 86_400_000
-const folder = mkdtempSync(join(tmpdir(), 'rotunda-tls-auto-'))
-test.after.always(() => rmSync(folder, { recursive: true, force: true }))
+const folder = scratchFolder()
 const key = newKey()
 const ca = String(newAuthority(key, { fromMs: 0, untilMs: Date.now() + YEAR_MS }))
 for (const [name, text] of Object.entries({ 'ca.pem': ca, 'ca.key': keyPem(key), secret: 's'.repeat(32) }))

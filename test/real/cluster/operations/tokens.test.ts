@@ -3,7 +3,7 @@ import { chmodSync, existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -44,7 +44,7 @@ async function createShopToken(
 }
 
 test('tokens are created, spread and revoked in a cluster that requires them, and outlast restarts', async (t) => {
-  const { nodes, directory } = await TestCluster.prepare(t, { flags: ['--require-auth'], byList: true })
+  const { nodes, directory } = await ProcessCluster.prepare(t, { flags: ['--require-auth'], byList: true })
   for (const node of nodes) node.launch()
   await Promise.all(nodes.map((node) => node.untilReady()))
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode]

@@ -10,7 +10,7 @@ import { VERSION } from '../../../../src/common/version.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
 import { thinkTime } from '../../../support/full-run.js'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { keysOf, putAll, wrong } from '../../../support/processes/stored.js'
@@ -65,7 +65,7 @@ class MixedCluster {
   readonly #replaced: TestNode[] = []
 
   /** The nodes are killed when the test ends. */
-  constructor(t: ExecutionContext, cluster: TestCluster, build?: Build) {
+  constructor(t: ExecutionContext, cluster: ProcessCluster, build?: Build) {
     this.nodes = cluster.nodes.map((node) => as(node, build))
     t.teardown(() => this.#end(t))
   }
@@ -211,7 +211,7 @@ async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: strin
 
 for (const release of MIXED)
   testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {
-    const mixed = new MixedCluster(t, await TestCluster.prepare(t), release)
+    const mixed = new MixedCluster(t, await ProcessCluster.prepare(t), release)
     await mixed.start()
     const running = load(mixed)
     t.teardown(async () => void (await running.stop()))
@@ -250,7 +250,7 @@ testWith(
     // With one copy per key, each watch depends on what the other release tells it.
     const mixed = new MixedCluster(
       t,
-      await TestCluster.prepare(t, { nodes: 2, flags: ['--n', '1'] }),
+      await ProcessCluster.prepare(t, { nodes: 2, flags: ['--n', '1'] }),
       PREVIOUS,
     )
     await mixed.start()
@@ -280,74 +280,44 @@ testWith(
   },
 )
 
-testWith(
-  PREVIOUS,
-  'narrow tokens work throughout an upgrade and back, and spare the other kind after it',
-  async (t) => {
-    const prepared = await TestCluster.prepare(t, { nodes: 2, flags: ['--anonymous-narrow-tokens'] })
-    const mixed = new MixedCluster(t, prepared, PREVIOUS)
-    await mixed.start()
-    const urls = mixed.nodes.map(({ url }) => url)
-    const client = async (url: string, options: Parameters<typeof connect>[1]) => {
-      const db = await connect(url, { direct: false, timeoutMs: 60_000, ...options })
-      t.teardown(() => db.close())
-      return db
-    }
-    const servers = await Promise.all(
-      urls.flatMap((url) => (['websocket', 'http'] as const).map((transport) => client(url, { transport }))),
+testWith(PREVIOUS, 'exact updates of all kinds count once through either release', async (t) => {
+  const mixed = new MixedCluster(t, await ProcessCluster.prepare(t))
+  mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
+  await mixed.start()
+  const keys = keysOf('key', 8)
+  const add = (value?: { n: number }) => ({ n: (value?.n ?? 0) + 1 })
+  // Beside the previous release, an update of a plain key cannot learn the fate of an attempt that timed out.
+  const inDoubt: string[] = []
+  const countThrough = async ({ url }: TestNode) => {
+    const db = await connect(url, { direct: false, timeoutMs: 60_000 })
+    t.teardown(() => db.close())
+    type Count = { n: number }
+    const kinds = [db.bucket<Count>('plain'), db.documents<Count>('documents'), db.atomic<Count>('atomic')]
+    await Promise.all(
+      kinds.flatMap((kind, at) =>
+        keys.map((key) =>
+          kind.update(key, add).catch((error) => {
+            if (at > 0 || !error.isIndeterminate) throw error
+            inDoubt.push(key)
+          }),
+        ),
+      ),
     )
-    const tokenBy = async (server: (typeof servers)[number], atomic: boolean) =>
-      (await server.narrowToken({ allow: [{ bucket: 'b', key: 'k', atomic }] })).token
-    /** For each node, the status of a read of the plain key and of the atomic one. Only the latter exists. */
-    const reach = async (token: string) => {
-      const headers = { Authorization: `Bearer ${token}` }
-      const reads = urls.flatMap((url) => ['kv', 'atomic'].map((kind) => `${url}/v1/${kind}/b/k`))
-      return (await Promise.all(reads.map((url) => http('GET', url, { headers }))))
-        .map(({ status }) => status)
-        .join(' ')
+    return kinds
+  }
+  const [kinds] = await Promise.all(mixed.nodes.map(countThrough))
+  for (const [at, kind] of kinds!.entries())
+    for (const key of keys) {
+      const n = (await kind.get(key)).value?.n ?? 0
+      const least = at > 0 ? 3 : 3 - inDoubt.filter((one) => one === key).length
+      t.true(n >= least && n <= 3, `${key} of kind ${at} has ${n}`)
     }
-    const BOTH = '404 200 404 200'
-    const balance = servers[1]!.atomic<number>('b')
-    await balance.set('k', 0)
-    const held = await tokenBy(servers[0]!, false)
-
-    // A browser at the node that goes back first. It gets its tokens from the other one.
-    const browser = await client(urls[0]!, { token: () => tokenBy(servers[2]!, true) })
-    const watch = browser.atomic<number>('b').watch({ key: 'k' })[Symbol.asyncIterator]()
-    const check = async (wire: number, plain: string, atomic: string) => {
-      await mixed.untilInUse(wire, 1)
-      const { value } = await balance.increment('k')
-      for (let seen: unknown; seen !== value;) {
-        const step = await watch.next()
-        if (step.done) throw new Error('the watch has ended')
-        if (step.value.type === 'change') seen = step.value.value
-      }
-      for (const server of servers)
-        t.deepEqual(
-          [await reach(await tokenBy(server, false)), await reach(await tokenBy(server, true))],
-          [plain, atomic],
-        )
-      t.is(await reach(held), BOTH)
-    }
-    await check(PREVIOUS.wire, BOTH, BOTH)
-    await mixed.exchange(0)
-    await check(PREVIOUS.wire, BOTH, BOTH)
-    await mixed.exchange(1)
-    await check(WIRE, '404 403 404 403', '403 200 403 200')
-
-    const exact = await tokenBy(servers[0]!, false)
-    browser.reauthenticate()
-    await t.throwsAsync(browser.bucket('b').get('k'), { code: 'FORBIDDEN' })
-    await mixed.exchange(0, PREVIOUS)
-    await check(PREVIOUS.wire, BOTH, BOTH)
-    // The old release refuses a token that it cannot hold to one kind.
-    t.is(await reach(exact), '401 401 404 403')
-    t.deepEqual(mixed.faults, [])
-  },
-)
+  t.true(inDoubt.length <= keys.length, `${inDoubt.length} updates are in doubt`)
+  t.deepEqual(mixed.faults, [])
+})
 
 testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  const mixed = new MixedCluster(t, await ProcessCluster.prepare(t, { nodes: 2 }))
   mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
   await mixed.start()
   const finding = `Members run different builds: n1 with ${VERSION}; n2 with ${PREVIOUS.version}`
@@ -365,7 +335,7 @@ testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', asyn
 test.serial(
   'a build that has no version in common is refused: exit, logs of both sides, status',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const sentence = /n1 runs Rotunda [^ ]+, and this release links with 9\.0\.0 or later\./
     const n4 = as(
@@ -383,7 +353,7 @@ test.serial(
     t.deepEqual(await n4.ended(), { code: 1, signal: null })
     t.true(n4.lines.some((line) => line.startsWith('rotunda: ') && sentence.test(line)))
     const backwards =
-      /n1 \(Rotunda [^ ]+\) speaks wire version 19 to 20 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
+      /n1 \(Rotunda [^ ]+\) speaks wire version 20 to 21 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
     t.true(n1.lines.some((line) => line.includes('"peer-refused"') && backwards.test(line)))
     t.like((await n1.json<Cluster>('/v1/cluster')).refused, [{ name: 'n4', why: 'no-common-version' }])
     t.regex(
@@ -406,7 +376,7 @@ test.serial(
 )
 
 test.serial('a cluster that is too old to link is upgraded only by stopping all members', async (t) => {
-  const mixed = new MixedCluster(t, await TestCluster.prepare(t), 'bygone')
+  const mixed = new MixedCluster(t, await ProcessCluster.prepare(t), 'bygone')
   await mixed.start()
   const [old1, old2, old3] = mixed.nodes as [TestNode, TestNode, TestNode]
   const [n1, n2, n3] = mixed.nodes.map((node) => as(node)) as [TestNode, TestNode, TestNode]
@@ -415,8 +385,8 @@ test.serial('a cluster that is too old to link is upgraded only by stopping all 
   await putAll(old1, keys)
   const advice = (name: string) =>
     new RegExp(
-      `${name} runs Rotunda [\\d.]+, and this release links with 0\\.10\\.0 or later\\. ` +
-        'Upgrade every member to 0\\.10\\.0 first, or stop all members and start them with this release',
+      `${name} runs Rotunda [\\d.]+, and this release links with 0\\.11\\.0 or later\\. ` +
+        'Upgrade every member to 0\\.11\\.0 first, or stop all members and start them with this release',
     )
 
   // A node that is upgraded alone exits, and the old build starts on its directory again.
@@ -456,7 +426,7 @@ test.serial('a cluster that is too old to link is upgraded only by stopping all 
 test.serial(
   'a storage version is used when every member has recorded it, and from then on needs its builds',
   async (t) => {
-    const prepared = await TestCluster.prepare(t)
+    const prepared = await ProcessCluster.prepare(t)
     const mixed = new MixedCluster(t, prepared)
     await mixed.start()
     await mixed.exchange(0, 'next')

@@ -7,7 +7,7 @@ import test from 'ava'
 import { RocksdbEngine } from '../../../../src/io/engines/rocksdb/engine.js'
 import { liveCount, rowObject } from '../../../../src/kernel/index.js'
 import type { ScanRow } from '../../../../src/ports/engine.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -61,7 +61,7 @@ async function counted(node: TestNode, name: string): Promise<number> {
 }
 
 test.serial('a node that was away holds the same bytes as the others again, and nobody reads', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'rocksdb'] })
+  const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'rocksdb'] })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`)
   const contexts = new Map<string, string>()

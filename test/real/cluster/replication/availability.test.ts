@@ -5,7 +5,7 @@ import test from 'ava'
 import { WebSocket } from 'ws'
 import { type Client, connect, type RotundaError } from '../../../../src/client/node.js'
 import { inFullRun } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -141,7 +141,7 @@ for (const size of [3, ...inFullRun(5)])
   test.serial(
     `on ${size} nodes, calls work as the table says while owners of their keys are down`,
     async (t) => {
-      const { nodes } = await TestCluster.start(t, {
+      const { nodes } = await ProcessCluster.start(t, {
         nodes: size,
         byList: true,
         flags: ['--engine', 'memory'],
@@ -200,7 +200,7 @@ for (const cores of [1, ...inFullRun(2)])
     `with --cores ${cores}, a strict write counts no fallback, and a quick client writes all the same`,
     async (t) => {
       const flags = ['--engine', 'memory', '--n', '1', '--cores', `${cores}`]
-      const { nodes } = await TestCluster.start(t, { nodes: 2, byList: true, flags })
+      const { nodes } = await ProcessCluster.start(t, { nodes: 2, byList: true, flags })
       const [asked, owner] = nodes as [TestNode, TestNode]
       const key = (await keysOf(asked, 'plain', [owner]).next()).value!
       await using ws = await connect(asked.url, { direct: false })

@@ -1,7 +1,7 @@
 /** Hinted handoff with real processes: most of a cluster dies, writes go on, and all hints are replayed. */
 import test from 'ava'
 import { sized } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
@@ -35,7 +35,7 @@ async function pendingHints(node: TestNode): Promise<number> {
 test.serial(
   'three of five nodes are killed; writes go on, and when they are back all is handed to them',
   async (t) => {
-    const cluster = await TestCluster.start(t, { nodes: 5 })
+    const cluster = await ProcessCluster.start(t, { nodes: 5 })
     const [n1, n2, ...others] = cluster.nodes as [TestNode, TestNode, ...TestNode[]]
     for (let i = 0; i < KEYS; i++)
       t.is((await http('PUT', kv(n1.url, 'b', `before${i}`), { body: 'old' })).status, 204)
@@ -80,7 +80,7 @@ test.serial(
 test.serial(
   'with one node of five left every write is accepted at w=1, and found there at r=1',
   async (t) => {
-    const cluster = await TestCluster.start(t, { nodes: 5 })
+    const cluster = await ProcessCluster.start(t, { nodes: 5 })
     const [last, ...others] = cluster.nodes as [TestNode, ...TestNode[]]
     await Promise.all(others.map((node) => node.kill()))
     await until('the dead are noticed', () => sees(last, [last]))

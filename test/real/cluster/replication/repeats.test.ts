@@ -1,7 +1,7 @@
 /** Puts that a proxy repeats, and puts that replace all versions, on real nodes. */
 import test from 'ava'
 import { onPosix } from '../../../support/on-posix.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv, type Reply } from '../../../support/processes/http.js'
 import { RepeatingProxy } from '../../../support/processes/repeating-proxy.js'
 import { rotunda } from '../../../support/processes/run.js'
@@ -27,7 +27,7 @@ function values({ status, headers, body }: Reply): string[] {
 test.serial(
   'an answer is lost and the put goes to the next node: every node shows one version',
   async (t) => {
-    const cluster = await TestCluster.start(t)
+    const cluster = await ProcessCluster.start(t)
     const urls = cluster.nodes.map(({ url }) => url)
     const proxy = await RepeatingProxy.start(t, urls)
     const shown = async (key: string) =>
@@ -58,7 +58,7 @@ test.serial(
 
 test.serial('replace=true one after the other leaves one value, whichever node takes it', async (t) => {
   // With five nodes two of them do not own the key, and pass the put on.
-  const cluster = await TestCluster.start(t, { nodes: 5, flags: ['--engine', 'memory'] })
+  const cluster = await ProcessCluster.start(t, { nodes: 5, flags: ['--engine', 'memory'] })
   const urls = cluster.nodes.map(({ url }) => url)
   for (const key of ['a', 'b', 'c', 'd'])
     for (const [time, url] of [...urls, ...urls].entries()) {
@@ -79,7 +79,7 @@ test.serial('replace=true one after the other leaves one value, whichever node t
 })
 
 onPosix('a copy that one node alone has does not outlive a write that has seen the other one', async (t) => {
-  const cluster = await TestCluster.start(t)
+  const cluster = await ProcessCluster.start(t)
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const keys = Array.from({ length: 8 }, (_, index) => `k${index}`)
   const contexts = new Map<string, string>()

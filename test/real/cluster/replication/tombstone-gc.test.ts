@@ -1,6 +1,6 @@
 /** Tombstone GC on three real nodes with RocksDB. Tombstones go, unless a node that may hold the value is down. */
 import test from 'ava'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -44,7 +44,7 @@ async function isCollected(nodes: readonly TestNode[]): Promise<boolean> {
 test.serial(
   'tombstones go when all members are there, and stay while one is away, who is named',
   async (t) => {
-    const cluster = await TestCluster.start(t, { flags: ['--engine', 'rocksdb'] })
+    const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'rocksdb'] })
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     await putAndDelete(n1)
     t.true((await clusterOf(n1)).tombstones > 0)

@@ -2,8 +2,8 @@
 import { Agent } from 'node:http'
 import test from 'ava'
 import { connect } from '../../../../src/client/node.js'
-import { inFullRun } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { inFullRun, variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { untilRebalanced } from '../../../support/processes/load.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -31,7 +31,7 @@ interface Ring {
   readonly partitions: readonly (readonly number[])[]
 }
 
-async function started(cluster: TestCluster): Promise<void> {
+async function started(cluster: ProcessCluster): Promise<void> {
   for (const [index, { weight, zone }] of HOSTS.entries())
     cluster.nodes[index]!.launch('--weight', `${weight}`, '--zone', zone)
   await untilRebalanced(
@@ -75,31 +75,34 @@ async function get(node: TestNode, key: string, agent: Agent): Promise<string | 
   return isRight ? undefined : `GET ${key} at ${node.setup.name}: ${status} ${body}`
 }
 
-test.serial('weights 1, 1, 2, 4, 8 in three zones: each machine gets its due of the keys', async (t) => {
-  t.timeout(300_000, 'machines under test may be slow')
-  const cluster = await TestCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
-  const { nodes } = cluster
-  await started(cluster)
-  const { members, partitions } = await nodes[0]!.json<Ring>('/v1/cluster/ring')
-  const hostOf = members.map(({ name }) => Number(name.slice(1)) - 1)
-  for (const owners of partitions) {
-    const zones = owners.map((owner) => HOSTS[hostOf[owner]!]!.zone)
-    t.is(new Set(zones).size, 3, 'every partition is in all three zones')
-  }
-  const before = await written(nodes)
-  await using db = await connect(nodes[0]!.url, { timeoutMs: 60_000 })
-  const entries = Array.from({ length: KEYS }, (_, number) => [`k${number}`, number] as const)
-  await db.bucket<number>(BUCKET).setMany(entries, { w: 'all' })
-  const rows = (await written(nodes)).map((count, node) => count - before[node]!)
-  const shares = rows.map((count, node) => count / ((KEYS * HOSTS[node]!.due) / Q))
-  t.log(`rows of each node, as a share of its due: ${shares.map((share) => share.toFixed(3)).join(', ')}`)
-  for (const share of shares) t.true(Math.abs(share - 1) < 0.05, `${share} of its due`)
-})
+variant(test.serial)(
+  'weights 1, 1, 2, 4, 8 in three zones: each machine gets its due of the keys',
+  async (t) => {
+    t.timeout(300_000, 'machines under test may be slow')
+    const cluster = await ProcessCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
+    const { nodes } = cluster
+    await started(cluster)
+    const { members, partitions } = await nodes[0]!.json<Ring>('/v1/cluster/ring')
+    const hostOf = members.map(({ name }) => Number(name.slice(1)) - 1)
+    for (const owners of partitions) {
+      const zones = owners.map((owner) => HOSTS[hostOf[owner]!]!.zone)
+      t.is(new Set(zones).size, 3, 'every partition is in all three zones')
+    }
+    const before = await written(nodes)
+    await using db = await connect(nodes[0]!.url, { timeoutMs: 60_000 })
+    const entries = Array.from({ length: KEYS }, (_, number) => [`k${number}`, number] as const)
+    await db.bucket<number>(BUCKET).setMany(entries, { w: 'all' })
+    const rows = (await written(nodes)).map((count, node) => count - before[node]!)
+    const shares = rows.map((count, node) => count / ((KEYS * HOSTS[node]!.due) / Q))
+    t.log(`rows of each node, as a share of its due: ${shares.map((share) => share.toFixed(3)).join(', ')}`)
+    for (const share of shares) t.true(Math.abs(share - 1) < 0.05, `${share} of its due`)
+  },
+)
 
 for (const lost of [...inFullRun('a', 'b'), 'c'])
   test.serial(`without zone ${lost} every key can still be read and written`, async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
     const { nodes } = cluster
     await started(cluster)
     t.deepEqual(await forEach(nodes, REPEATED, put), [])

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
 import { sized } from '../../../support/full-run.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { SteppedDisk } from '../../../support/processes/stepped-disk.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -69,7 +69,7 @@ interface Row {
 
 export class CliffStage {
   readonly disk: SteppedDisk
-  readonly cluster: TestCluster
+  readonly cluster: ProcessCluster
   readonly n1: TestNode
   /** It has not been started. */
   readonly n2: TestNode
@@ -86,7 +86,7 @@ export class CliffStage {
     const preload = join(disk.directory, 'preload.cjs')
     writeFileSync(preload, preloadOf(join(disk.directory, 'reaps')))
     const env = { ...disk.env, NODE_OPTIONS: `--require ${preload}` }
-    const cluster = await TestCluster.prepare(t, { nodes: 2, env, flags: ['--cache-bytes', '128KiB'] })
+    const cluster = await ProcessCluster.prepare(t, { nodes: 2, env, flags: ['--cache-bytes', '128KiB'] })
     const stage = new CliffStage(t, disk, cluster)
     // What n2 misses comes by anti-entropy, and what n1 misses by hints.
     stage.n1.launch('--hint-bytes', '0')
@@ -101,7 +101,7 @@ export class CliffStage {
     return stage
   }
 
-  private constructor(t: ExecutionContext, disk: SteppedDisk, cluster: TestCluster) {
+  private constructor(t: ExecutionContext, disk: SteppedDisk, cluster: ProcessCluster) {
     this.#t = t
     this.disk = disk
     this.cluster = cluster

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { variant } from '../../../support/full-run.js'
 import { needing } from '../../../support/needing.js'
 import { CAN_STEP } from '../../../support/processes/stepped-disk.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
@@ -81,7 +82,7 @@ onSlowDisk('long calls and the jobs of one node keep a slow disk busy, and hold 
   t.deepEqual(stage.cliffs, [])
 })
 
-onSlowDisk('jobs between members keep a slow disk busy, and hold up no user', async (t) => {
+variant(onSlowDisk)('jobs between members keep a slow disk busy, and hold up no user', async (t) => {
   const stage = await CliffStage.start(t)
   const { db, n1, n2, cluster } = stage
   /** While n2 lacks partitions, only n1 can answer for them. */

@@ -9,13 +9,14 @@ import * as manifests from '../../../../src/backup/files/manifest.js'
 import { HttpMembers } from '../../../../src/cli/remote/http-members.js'
 import { connect } from '../../../../src/client/node.js'
 import { ROOT } from '../../../house/repository.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { variant } from '../../../support/full-run.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { untilRebalanced } from '../../../support/processes/load.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
 async function world(t: ExecutionContext, nodes: number, flags: readonly string[] = []) {
-  const cluster = await TestCluster.start(t, { nodes, flags })
+  const cluster = await ProcessCluster.start(t, { nodes, flags })
   const node = cluster.nodes[0]!
   const db = await connect(node.url, { timeoutMs: 30_000 })
   t.teardown(() => db.close())
@@ -330,15 +331,18 @@ test.serial('an overwrite destroys nothing that a flawed backup cannot speak for
   t.regex((await rotunda(salvage)).stderr, /as in an earlier point/)
 })
 
-test.serial('each process of a node is reached after a listing has left a connection open', async (t) => {
-  const { node } = await world(t, 1, ['--cores', '2'])
-  await untilRebalanced([node], ['n1', 'n1/2'])
-  const members = await HttpMembers.find(new URL(node.url))
-  t.teardown(() => members.close())
-  const [first, second] = members.all.toSorted((one, other) => one.name.length - other.name.length)
-  await members.ask(first!, { method: 'GET', path: '/v1/atomic/b' }, false)
-  t.is((await members.view(second!))?.self, second!.id)
-})
+variant(test.serial)(
+  'each process of a node is reached after a listing has left a connection open',
+  async (t) => {
+    const { node } = await world(t, 1, ['--cores', '2'])
+    await untilRebalanced([node], ['n1', 'n1/2'])
+    const members = await HttpMembers.find(new URL(node.url))
+    t.teardown(() => members.close())
+    const [first, second] = members.all.toSorted((one, other) => one.name.length - other.name.length)
+    await members.ask(first!, { method: 'GET', path: '/v1/atomic/b' }, false)
+    t.is((await members.view(second!))?.self, second!.id)
+  },
+)
 
 /** Kills the command as soon as `when` holds. */
 async function killed(t: ExecutionContext, args: readonly string[], when: () => boolean): Promise<void> {
@@ -349,32 +353,35 @@ async function killed(t: ExecutionContext, args: readonly string[], when: () => 
   t.is((await closed)[1], 'SIGKILL', `${args[0]} had not ended`)
 }
 
-test.serial('killed, a backup goes on with the newest values, and an overwrite misses no key', async (t) => {
-  const { cluster, db, node, backups, run, restore, shown } = await world(t, 1)
-  const bucket = db.bucket<string>('b')
-  const setAll = (value: string) =>
-    bucket.setMany(Array.from({ length: 600 }, (_, key) => [`k${key}`, value]))
-  const count = (directory: string, end: string) =>
-    existsSync(directory)
-      ? readdirSync(directory, { recursive: true }).filter((name) => `${name}`.endsWith(end)).length
-      : 0
-  await setAll('last week')
-  await killed(t, ['backup', backups, '--url', node.url], () => count(backups, '.rows') > 20)
-  const series = join(cluster.directory, 'series')
-  await killed(t, ['backup', series, '--series', '--url', node.url], () => count(series, '.rows') > 20)
-  await setAll('this week')
-  const wanted = await shown('b')
-  t.regex((await run('backup', backups)).stderr, /continuing the backup/)
-  await run('backup', series, '--series')
-  for (const from of [backups, series]) t.deepEqual(await shown('b', '--from', from), wanted)
-  t.is(readdirSync(join(series, 'rows')).length, 1)
+variant(test.serial)(
+  'killed, a backup goes on with the newest values, and an overwrite misses no key',
+  async (t) => {
+    const { cluster, db, node, backups, run, restore, shown } = await world(t, 1)
+    const bucket = db.bucket<string>('b')
+    const setAll = (value: string) =>
+      bucket.setMany(Array.from({ length: 600 }, (_, key) => [`k${key}`, value]))
+    const count = (directory: string, end: string) =>
+      existsSync(directory)
+        ? readdirSync(directory, { recursive: true }).filter((name) => `${name}`.endsWith(end)).length
+        : 0
+    await setAll('last week')
+    await killed(t, ['backup', backups, '--url', node.url], () => count(backups, '.rows') > 20)
+    const series = join(cluster.directory, 'series')
+    await killed(t, ['backup', series, '--series', '--url', node.url], () => count(series, '.rows') > 20)
+    await setAll('this week')
+    const wanted = await shown('b')
+    t.regex((await run('backup', backups)).stderr, /continuing the backup/)
+    await run('backup', series, '--series')
+    for (const from of [backups, series]) t.deepEqual(await shown('b', '--from', from), wanted)
+    t.is(readdirSync(join(series, 'rows')).length, 1)
 
-  await bucket.clear()
-  const flags = ['--bucket', 'b', '--overwrite']
-  await killed(t, ['restore', backups, ...flags, '--url', node.url], () => count(backups, '.progress') > 0)
-  await setAll('the bad release went on')
-  const continued = await restore(...flags)
-  t.regex(continued.stderr, /continuing where it stopped/)
-  t.like(continued, { keys: 600, changed: 600 })
-  t.deepEqual(await shown('b'), wanted)
-})
+    await bucket.clear()
+    const flags = ['--bucket', 'b', '--overwrite']
+    await killed(t, ['restore', backups, ...flags, '--url', node.url], () => count(backups, '.progress') > 0)
+    await setAll('the bad release went on')
+    const continued = await restore(...flags)
+    t.regex(continued.stderr, /continuing where it stopped/)
+    t.like(continued, { keys: 600, changed: 600 })
+    t.deepEqual(await shown('b'), wanted)
+  },
+)

@@ -1,7 +1,3 @@
-/** Restarts within the process, on the real engine and network. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
@@ -9,6 +5,7 @@ import { startNode } from '../../../../src/embedded/start-node.js'
 import type { StorageGuard } from '../../../../src/node/1-base/storage/index.js'
 import { RunningNode } from '../../../../src/node/7-assembly/running.js'
 import { until } from '../../../support/processes/until.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
 test('a restart after a repair keeps nothing of the closed run in memory', async (t) => {
   setFlagsFromString('--expose-gc')
@@ -20,8 +17,7 @@ test('a restart after a repair keeps nothing of the closed run in memory', async
     guards.push(new WeakRef(this.parts.guard))
     begin.call(this)
   }
-  const data = mkdtempSync(join(tmpdir(), 'rotunda-restarts-'))
-  t.teardown(() => rmSync(data, { recursive: true, force: true }))
+  const data = scratchFolder(t)
   const node = await startNode({
     name: 'n1',
     data,

@@ -4,14 +4,14 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import type { UsageJson } from '../../../../src/common/status/cluster-json.js'
-import { TestCluster } from '../../../support/processes/cluster.js'
+import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { foundInFiles } from '../../../support/processes/stored.js'
 
 test('usage sums up the processes of a member, and compact erases cleared values from their files', async (t) => {
   t.timeout(200_000, 'machines under test may be slow')
-  const node = (await TestCluster.prepare(t, { nodes: 1 })).nodes[0]!
+  const node = (await ProcessCluster.prepare(t, { nodes: 1 })).nodes[0]!
   const { directory } = node.setup
   const run = (...args: string[]) => rotunda([...args, '--url', node.url])
   node.launch('--cores', '2')

@@ -119,7 +119,8 @@ export class Round {
     const { user, dump } = this.#import
     const others = user.flags(dump).filter((word, at, all) => word !== flag && all[at - 1] !== flag)
     const { settings } = invocationOf(['import', 'b', 'f', ...others, flag, value]).invocation
-    const options = { ...settings, timeZone: 'UTC', name: 'f', notes: new Notes(() => {}) }
+    const timeZone = settings.types.some(([, type]) => type.startsWith('time')) ? 'UTC' : undefined
+    const options = { ...settings, timeZone, name: 'f', notes: new Notes(() => {}) }
     const records = new Map<string, unknown>()
     try {
       for await (const one of recordsOf(Readable.from([dump.bytes]), options))

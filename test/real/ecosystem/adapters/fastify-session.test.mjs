@@ -25,6 +25,10 @@ function application(store, during, maxAge) {
   app.get('/fields', async ({ session }) => Object.keys(session).join())
   app.get('/cart', async ({ session }) => session.cart?.join() ?? 'empty')
   app.get('/logout', ({ session }) => session.destroy().then(() => 'bye'))
+  app.get('/leave', async ({ session }) => {
+    delete session.user
+    return 'bye'
+  })
   app.get('/add/:item', async ({ session, params }) => {
     session.cart = [...(session.cart ?? []), params.item]
     return params.item === 'slow' ? await during() : 'added'
@@ -86,6 +90,13 @@ for (const [entry, Store] of Object.entries({ fastify: RotundaStore, express: Ex
     expect(await other('/me')).toBe('alice')
     expect(await one(path)).toBe('bye')
     expect(await one('/me')).toBe('none')
+  })
+
+for (const [entry, Store] of Object.entries({ fastify: RotundaStore, express: ExpressStore }))
+  test(`${entry}: a slow request does not bring back a deleted field`, async () => {
+    const [one, other] = await loggedIn((browse) => browse('/leave'), { Store })
+    await one('/add/slow')
+    expect([await other('/me'), await other('/cart')]).toEqual(['none', 'slow'])
   })
 
 // 11.0 leaves the old session in the store.

@@ -10,8 +10,11 @@ const MANUAL = readFileSync(new URL('../../../../docs/integrations/README.md', i
 export function versionOf(name, end, major) {
   const entry = `| \`rotunda-client/${name.replace('@fastify/', 'fastify-')}\` |`
   const row = MANUAL.split('\n').find((line) => line.includes(entry))
-  const versions = Array.from(row.matchAll(/\^([\d.]+)/g), ([, version]) =>
-    `${version}.0.0`.split('.', 3),
-  ).filter(([first]) => major === undefined || first === `${major}`)
-  return `${name}@${end === 'oldest' ? versions[0].join('.') : versions.at(-1)[0]}`
+  const versions = Array.from(row.matchAll(/\^(\d+)[\w.-]*/g)).filter(
+    ([, first]) => major === undefined || first === `${major}`,
+  )
+  const [range, first] = versions.at(end === 'oldest' ? 0 : -1)
+  // Only a range that names a prerelease lets npm install one.
+  if (range.includes('-')) return `${name}@${end === 'oldest' ? range.slice(1) : range}`
+  return `${name}@${end === 'oldest' ? `${range.slice(1)}.0.0`.split('.', 3).join('.') : first}`
 }

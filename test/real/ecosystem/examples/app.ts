@@ -9,7 +9,7 @@ import { started } from './started.js'
 const NODE = /^ *(n\d) +http:\S+ +pid (\d+)$/
 
 interface Shop {
-  readonly items: { item: string; cents: number; count: number }[]
+  readonly items: { item: string; cents: number; count: number; left: number }[]
   readonly newcomers: string[]
   readonly online: string[]
 }
@@ -47,6 +47,9 @@ async function shopByPage(t: TestContext, port: number, password: string): Promi
   await see('0 × bread')
   await page.run("document.querySelector('table button').click()")
   await see('1 × bread')
+  await page.run("document.querySelector('#order').click()")
+  await see('29 left')
+  await see('0 × bread')
   return 1
 }
 
@@ -74,12 +77,14 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
   const signUps = await statuses(4, () => alice.ask('POST', '/sign-up', { name: 'alice', password }))
   assert.deepEqual(signUps, [200, 409, 409, 409])
   assert.equal((await bob.ask('POST', '/sign-up', { name: 'bob', password })).status, 200)
-  const [before] = [await alice.shop(), await bob.shop()]
+  await Promise.all([alice.shop(), bob.shop()])
   for (const _ of [0, 1])
     await until('both are online', async () => `${(await bob.shop()).online}` === 'alice,bob')
   await until('the report is written', () => linesWith('writes the report') > 0)
 
   const attemptsLeft = 5 - (await shopByPage(t, port, password))
+
+  const before = await alice.shop()
 
   const nodes = lines.flatMap((line) => NODE.exec(line)?.[2] ?? [])
   assert.equal(nodes.length, 3, lines.join('\n'))
@@ -99,6 +104,16 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
   for (const _ of [0, 1]) assert.deepEqual((await alice.shop()).items, items)
   assert.deepEqual((await alice.shop()).newcomers, ['bob', 'alice'])
   assert.equal((await alice.ask('POST', '/cart/caviar')).status, 400)
+
+  // Two devices check out one cart, and one of them clicks three times.
+  let click = 0
+  const orders = await statuses(4, () => alice.ask('PUT', `/orders/${click++ === 0 ? 'phone' : 'laptop'}`))
+  assert.match(`${orders}`, /^200,(409,409|200,200),409$/)
+  await statuses(11, () => bob.ask('POST', '/cart/milk'))
+  const refused = await bob.ask('PUT', '/orders/1')
+  assert.deepEqual([refused.status, ((await refused.json()) as Error).message], [409, 'Only 10 × milk left.'])
+  assert.deepEqual((await alice.shop()).items[1], { ...items[1], count: 0, left: 10 })
+
   await alice.ask('POST', '/sign-out')
   assert.deepEqual(await statuses(2, () => alice.ask('GET', '/shop')), [401, 401])
   // At midnight there is a second one, of another day.

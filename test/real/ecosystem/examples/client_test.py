@@ -70,6 +70,39 @@ class Client(unittest.TestCase):
         self.assertEqual(list(self.db.keys("many", "key 10")), [key for key, _ in done[1000:1100]])
         self.assertEqual(list(self.db.keys("none")), [])
 
+    def test_3_transactions(self):
+        db, accounts = self.db, ["a", "b", "c"]
+
+        def transfer(source, target):
+            def work(tx):
+                tx.set("bank", source, b"%d" % (int(tx.get("bank", source)) - 1))
+                tx.set("bank", target.encode(), b"%d" % (int(tx.get("bank", target)) + 2))
+
+            db.transaction(work)
+
+        def fail(tx):
+            tx.delete("bank", "a")
+            self.assertIsNone(tx.get("bank", b"a"))
+            raise KeyError(tx.get("bank", "b"), tx.get("bank", "c"))
+
+        db.transaction(lambda tx: [tx.set("bank", name, b"0") for name in accounts])
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(transfer, accounts * 4, ["b", "c", "a"] * 4))
+        self.assertRaises(KeyError, db.transaction, fail)
+        self.assertEqual(db.transaction(lambda tx: [tx.get("bank", name) for name in accounts]), [b"4"] * 3)
+
+    def test_4_a_transaction_is_repeated_under_its_name_until_its_fate_is_known(self):
+        db, requests = self.scripted(None, {"code": "TRANSACTION_CONFLICT", "written": "no"}, {"status": "committed"})
+        db.transaction(lambda tx: tx.delete("b", "k"))
+        first, repeat, rerun = [request["operation"] for request in requests]
+        self.assertTrue(first == repeat != rerun)
+        self.assertEqual(["age" in request for request in requests], [False, True, False])
+
+    def test_4_an_error_from_reads_that_do_not_fit_runs_the_transaction_again(self):
+        one, two = ({"status": "value", "version": number, "value": b"%d" % number} for number in (1, 2))
+        db, _ = self.scripted(one, two, {"code": "CONDITION_FAILED"}, two, two, {"status": "snapshot"})
+        db.transaction(lambda tx: self.assertEqual(tx.get("b", "x"), tx.get("b", "y")))
+
     def scripted(self, *answers, **options):
         """A mock node that gives these answers, and hangs up for None. Returns its client, and the requests with their times."""
         script, requests = iter(answers), []

@@ -2,7 +2,7 @@
  * Generates clients from a node's /openapi.json with the commands of docs/develop/other-languages.md, and runs the programs in
  * generated/ with them. Each sends the changes of changes.json, and must store the same.
  *
- *   npm run generated-client -- [go] [java] [python]
+ *   npm run part -- openapi [go] [java] [python]
  */
 
 import assert from 'node:assert/strict'

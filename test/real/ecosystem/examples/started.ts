@@ -9,7 +9,7 @@ import type { TestContext } from 'node:test'
 import { cleanEnvironment } from '../../../support/processes/run.js'
 
 export const ROOT = join(import.meta.dirname, '..', '..', '..', '..', '..')
-const COMMAND = /^npm ci && npm run ([\w:]+)/m
+const COMMAND = /^npm ci && ([^#\n]+)/m
 
 /** Resolves with a growing list of output lines once the output matches `ready`. Sends Ctrl-C when the test ends. */
 export async function started(
@@ -18,13 +18,18 @@ export async function started(
   env: Readonly<Record<string, string>>,
   ready: RegExp,
 ): Promise<readonly string[]> {
-  const script = COMMAND.exec(readFileSync(join(ROOT, 'examples', example, 'README.md'), 'utf8'))?.[1]
-  assert.ok(script, `the README of ${example} gives its command`)
+  const command = COMMAND.exec(readFileSync(join(ROOT, 'examples', example, 'README.md'), 'utf8'))?.[1]
+  assert.ok(command, `the README of ${example} gives its command`)
   // A separate process group can be signalled as a terminal would do it.
-  const child = spawn('npm', ['run', script], {
+  const child = spawn(command, {
+    shell: true,
     cwd: ROOT,
     // An example may install packages, from a registry with its own CA.
-    env: { ...cleanEnvironment(env), NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS },
+    env: {
+      ...cleanEnvironment(env),
+      NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
+      npm_config_audit: 'false',
+    },
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   })

@@ -1,5 +1,5 @@
 /**
- * `npm run frameworks`: installs both tarballs into fresh applications of the heavy frameworks, at the newest and the oldest
+ * `npm run part -- frameworks`: installs both tarballs into fresh applications of the heavy frameworks, at the newest and the oldest
  * version that is served, and runs the tests in their folders.
  *
  *   node test/real/ecosystem/frameworks/main.mjs [--keep DIR] [--only install|test] [NAME…]
@@ -19,7 +19,8 @@ const APPLICATIONS = {
   'better-auth': ['better-auth', versionOf('better-auth', 'newest')],
   'better-auth-oldest': ['better-auth', versionOf('better-auth', 'oldest')],
   nest: ['nest', '@nestjs/core@12 @nestjs/common@12 @nestjs/platform-express@12 @nestjs/throttler@6'],
-  nitro: ['nitro', 'nitropack@2'],
+  'nitro-3': ['nitro', `nitro@3 rolldown@1 ${versionOf('unstorage', 'newest')}`],
+  'nitro-2': ['nitro', 'nitropack@2'],
   'next-16': ['next', `${versionOf('next', 'newest', 16)} react@19 react-dom@19`],
   'next-16-oldest': ['next', `${versionOf('next', 'oldest', 16)} react@19 react-dom@19`],
   'next-15': ['next', `${versionOf('next', 'newest', 15)} react@19 react-dom@19`],

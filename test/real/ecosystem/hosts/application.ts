@@ -11,8 +11,9 @@ const { stageClient } = await import(pathToFileURL(join(ROOT, 'native/packaging/
 
 /** Makes the folder with these files in it, and removes it after the test. It blocks, so call it before nodes start in this process. */
 export function application(t: ExecutionContext, files: Readonly<Record<string, string>> = {}): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rotunda-application-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  // Not `scratchFolder`: it loads ava, and programs that run without ava import this file.
+  const folder = mkdtempSync(join(tmpdir(), 'rotunda-test-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
   mkdirSync(join(folder, 'node_modules'))
   symlinkSync(ROOT, join(folder, 'node_modules', 'rotunda'), 'junction')
   stageClient(join(folder, 'node_modules', 'rotunda-client'))

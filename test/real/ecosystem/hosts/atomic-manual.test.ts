@@ -11,7 +11,7 @@ import { startTestCluster } from '../../../../src/testing/index.js'
 import { ROOT } from '../../../house/repository.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
-import { rejection } from '../../conformance/client-world.js'
+import { rejection } from '../../client/client-world.js'
 
 const PAGE = ['docs/develop/locks.md', 'docs/recipes/atomic-keys.md', 'docs/reference/http.md']
   .map((page) => readFileSync(join(ROOT, page), 'utf8'))

@@ -1,5 +1,5 @@
 /** An application that depends on `rotunda-client`, and has `rotunda` for its tests. */
-import { symlinkSync } from 'node:fs'
+import { globSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { ROOT } from '../../../house/repository.js'
@@ -44,4 +44,11 @@ test('a test cluster fits the types, the stores and the errors of the client’s
   const tsc = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
   t.deepEqual(await runNode(folder, tsc, ...options, 'shop.mts'), { ending: 0, output: '' })
   t.deepEqual(await runNode(folder, 'shop.mjs'), { ending: 0, output: '' })
+})
+
+test('the classes of the client’s package have their own names', (t) => {
+  const files = globSync(join(application(t), 'node_modules/rotunda-client/dist/**/*.js'))
+  const code = files.map((file) => readFileSync(file, 'utf8')).join('\n')
+  t.regex(code, /var RotundaError = class RotundaError /)
+  t.is(code.match(/^var \w+ = class (_\w+|\w+\d)\b|^var \w+\d = class\b/gm), null)
 })

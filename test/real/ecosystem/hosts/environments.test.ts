@@ -1,8 +1,8 @@
 /**
- * The package in bundles, under fake timers and in other realms. These tests imitate the tools; `npm run hosts` runs
+ * The package in bundles, under fake timers and in other realms. These tests imitate the tools; `npm run part -- hosts` runs
  * the real ones.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { compileFunction, createContext, runInContext, runInNewContext } from 'node:vm'
@@ -126,10 +126,11 @@ test('a CommonJS file finds the types with node16', async (t) => {
   t.deepEqual(await runNode(folder, tsc, ...flags, 'app.cts'), { ending: 0, output: '' })
 })
 
-test('every export can be required, and names its types for node10', (t) => {
-  const { exports, types, typesVersions } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+test('every export can be required, and has types for require and for import', (t) => {
+  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   for (const subpath of Object.keys(exports).filter((name) => !name.endsWith('.json'))) {
     t.regex(exports[subpath].require, /^\.\/dist\/src\/commonjs\/[\w-]+\.cjs$/, subpath)
-    t.is(subpath === '.' ? types : typesVersions['*'][subpath.slice(2)]?.[0], exports[subpath].types.default)
+    for (const way of ['require', 'default'])
+      t.true(existsSync(join(ROOT, exports[subpath].types[way])), subpath)
   }
 })

@@ -6,7 +6,6 @@ import test from 'ava'
 import { transform } from 'esbuild'
 import { startTestCluster } from '../../../../src/testing/index.js'
 import { ROOT, repositorySources } from '../../../house/repository.js'
-import { recipeCodeOf } from '../samples/recipe-code.js'
 import { application, runNode } from './application.js'
 
 const page = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
@@ -37,7 +36,6 @@ test('every merge that a page prints is tested here', (t) => {
   t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
     'docs/develop/conflicts.md',
     'docs/develop/mirrors.md',
-    'docs/develop/mirrors.md',
   ])
 })
 
@@ -53,54 +51,6 @@ for (const path of CART_PAGES) {
     t.deepEqual(await runNode(folder, 'cart.mjs'), { ending: 7, output: '' })
   })
 }
-
-test.serial(
-  'docs/recipes/cart.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
-  async (t) => {
-    const printed = recipeCodeOf('docs/recipes/cart.md').join('\n')
-    const program = `import { SKIP } from 'rotunda-client'
-      export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
-    const { shopOf } = await import(
-      pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href
-    )
-    const [tab, other] = (['n1', 'n3'] as const).map((name) => shopOf(cluster.node(name)))
-    const add = (product: string) => other.putIn('ada', product)
-    const pieces = async () => (await tab.carts.get('ada')).value.pieces
-    const products = (all: { product: string }[] = []) => all.map(({ product }) => product).sort()
-    const ordered = async (number: number) => products((await tab.orders.get(`ada/${number}`)).value)
-
-    await add('milk')
-    const [milk] = await pieces()
-    await Promise.all([tab, tab, other].map((shop) => shop.takeOut('ada', milk)))
-    await add('milk')
-    await Promise.all([tab, tab, other].map((shop) => shop.checkOut('ada')))
-    t.deepEqual([await ordered(1), await ordered(2), await pieces()], [['milk'], [], []])
-
-    // The first checkout dies after it has made its order. The user adds more, also while the retry runs.
-    await add('tea')
-    const create = tab.orders.create.bind(tab.orders)
-    tab.orders.create = (...given: unknown[]) =>
-      create(...given).then(() => Promise.reject(new Error('died')))
-    await t.throwsAsync(tab.checkOut('ada'), { message: 'died' })
-    await add('gum')
-    tab.orders.create = (...given: unknown[]) => add('tea').then(() => create(...given))
-    await tab.checkOut('ada')
-    t.deepEqual([await ordered(2), await ordered(3), products(await pieces())], [['tea'], [], ['gum', 'tea']])
-
-    // Two tabs check out again and again beside the adds: each piece is bought once.
-    tab.orders.create = create
-    let isAdding = true
-    const checkouts = [tab, other].map(async (shop) => {
-      while (isAdding) await shop.checkOut('ada')
-    })
-    for (let count = 0; count < 40; count++) await add('egg')
-    isAdding = false
-    await Promise.all(checkouts)
-    const all = products(await pieces())
-    for await (const key of tab.orders.keys()) all.push(...products((await tab.orders.get(key)).value))
-    t.is(all.filter((product) => product === 'egg').length, 40)
-  },
-)
 
 test.serial('docs/develop/client.md: the first program books a seat', async (t) => {
   const printed = blocks(page('docs/develop/client.md'), 'ts')[0]!
@@ -138,26 +88,6 @@ test('docs/develop/mirrors.md: the list of who is online shows who comes and goe
     ${mergesIn(page('docs/develop/mirrors.md'))[0]}`
   const folder = application(t, { 'online.mjs': (await transform(program, { loader: 'ts' })).code })
   t.deepEqual(await runNode(folder, 'online.mjs'), { ending: 7, output: '' })
-})
-
-test('docs/develop/mirrors.md: the hooks for React have stable snapshots, and follow a change', async (t) => {
-  // React renders without end if a snapshot differs between two reads.
-  const program = `import assert from 'node:assert/strict'
-    import { connect, newest } from 'rotunda/client'
-    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
-    const changes = []
-    function useSyncExternalStore(subscribe, snapshot) {
-      assert.equal(snapshot(), snapshot())
-      changes.push(new Promise(subscribe))
-      return snapshot()
-    }
-    ${mergesIn(page('docs/develop/mirrors.md'))[1]!.replace(/^import .*/, '')}
-    const render = () => [useFlag('shop/a'), useIsCurrent(), useAllFlags()]
-    assert.deepEqual(render(), [undefined, true, []])
-    await Promise.all([db.bucket('flags').set('shop/a', { on: true }), changes[0], changes[2]])
-    assert.deepEqual(render(), [{ on: true }, true, [['shop/a', { on: true }]]])
-    await db.close()`
-  t.deepEqual(await runNode(application(t, { 'hooks.mjs': program }), 'hooks.mjs'), { ending: 0, output: '' })
 })
 
 test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {

@@ -1,4 +1,4 @@
-/** `npm run hosts`: the tarball with the real test runners, bundlers and package managers. They are fetched for this run, which takes minutes. */
+/** `npm run part -- hosts`: the tarball with the real test runners, bundlers and package managers. They are fetched for this run, which takes minutes. */
 import assert from 'node:assert/strict'
 import { exec } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -63,7 +63,6 @@ for (const environment of ['node', 'jsdom']) {
 }
 
 for (const [module, resolution] of [
-  ['commonjs', 'node10'],
   ['node16', 'node16'],
   ['esnext', 'bundler'],
 ]) {

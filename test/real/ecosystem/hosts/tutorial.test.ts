@@ -1,6 +1,6 @@
 /**
  * The tutorial's programs, taken from its page and run against `rotunda dev` with the client's own package. Only the
- * ports and the client's timeout differ. `npm run try` runs the steps with curl.
+ * ports and the client's timeout differ. `npm run part -- start` runs the steps with curl.
  */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'

@@ -3,7 +3,7 @@
  * all of them as a release does, and lets each platform's own Node install it and take the tour. It also follows the
  * deployment page, on systemd, in containers and on Kubernetes.
  *
- *   npm run platforms [-- windows musl arm systemd containers kubernetes]
+ *   npm run part -- platforms [windows musl arm systemd containers kubernetes]
  *
  * Exit code: 1 if a platform has failed, else 77 if one was not run, else 0.
  */

@@ -10,7 +10,7 @@ import path from 'node:path'
 import { inFullRun } from '../../../../dist/test/support/full-run.js'
 
 const ROOT = path.join(import.meta.dirname, '..', '..', '..', '..')
-const SUITES = ['', '-watch', ...inFullRun('-atomic', '-atomic-faults', '-documents', '-expiry', '-mirror')]
+const SUITES = ['watch', ...inFullRun('atomic', 'atomic-faults', 'documents', 'expiry', 'mirror')]
 /** These start a program as Node would be started, or a node with TLS in the test's own process. */
 const NEED_NODE = ['*keeps a process alive*', 'rotunda watch *', '*over TLS*']
 
@@ -34,7 +34,9 @@ function passes(name) {
       .sort()
       .map((build) => path.join(builds, build, program + (process.platform === 'win32' ? '.exe' : '')))
       .find(existsSync)
-    const files = SUITES.map((suite) => `dist/test/real/conformance/client${suite}.test.js`)
+    const files = ['basics/client', ...SUITES.map((suite) => `client/client-${suite}`)].map(
+      (file) => `dist/test/real/${file}.test.js`,
+    )
     const matches = [...NEED_NODE, ...skipped].map((title) => `--match=!${title}`)
     const all = [...args, 'test/real/ecosystem/runtimes/ava.mjs', ...matches, ...files]
     return spawnSync(found, all, { cwd: ROOT, env, stdio: 'inherit' }).status === 0

@@ -15,20 +15,19 @@ const RATE_LIMITS = 'docs/integrations/rate-limits.md'
 const EXPRESS = "import express from 'express'\nconst app = express()"
 const FASTIFY = "import fastify from 'fastify'\nconst app = fastify({ trustProxy: true })"
 const FASTIFY_URL = "await app.listen({ host: '127.0.0.1', port: 0 })"
-const REACT = "import { createElement } from 'react'\nimport { create } from 'react-test-renderer'"
+const REACT = "import { createElement, Fragment } from 'react'\nimport { create } from 'react-test-renderer'"
 
 /** Each `console.log(value)   // expected` becomes an assertion. */
 const asPrinted = (code: string): string =>
   code.replace(/^console\.log\((.*)\) +\/\/ (.*)/gm, 'assert.deepEqual($1, $2)')
 
 export const FRAMES: readonly Frame[] = [
-  ...'backfill cart delete-tenant devices find-by-email tenants transfer unique-fields'
-    .split(' ')
-    .map((name) => ({
-      page: `docs/recipes/${name}.md`,
-      text: `from './${name}.mjs'`,
-      around: asPrinted,
-    })),
+  ...'backfill delete-tenant devices tenants'.split(' ').map((name) => ({
+    page: `docs/recipes/${name}.md`,
+    text: `from './${name}.mjs'`,
+    around: asPrinted,
+  })),
+  { page: 'docs/develop/transactions.md', text: 'function sell', around: asPrinted },
   {
     page: 'docs/develop/locks.md',
     text: 'buildReport',
@@ -173,9 +172,9 @@ assert.deepEqual([await storage.getItem('tea'), await db.bucket('unstorage').cou
   {
     // Mounts the driver as Nitro does. test/real/ecosystem/frameworks builds an application with Nitro itself.
     page: 'docs/integrations/unstorage.md',
-    text: 'storage: { cache:',
+    text: 'kv: { cache:',
     around: (code) => `import { createStorage } from 'unstorage'
-const { driver, ...options } = { ${code} }.storage.cache
+const { driver, ...options } = { ${code} }.kv.cache
 await createStorage({ driver: (await import(driver)).default(options) }).setItem('tea', 3)
 assert.equal(await db.bucket('unstorage').count({ prefix: 'cache' }), 1)`,
   },
@@ -188,38 +187,41 @@ for (const file of [module.exports.cacheHandler, ...Object.values(module.exports
   require('node:assert').equal(require(file).default.name, 'RotundaCacheHandler')`,
   },
   {
-    page: 'docs/develop/mirrors.md',
-    text: 'useFlag',
+    page: 'docs/develop/react.md',
+    text: 'function Room',
     around: (code) => `${REACT}
 ${code}
-const view = create(createElement(() => JSON.stringify([useFlag('shop/a'), useIsCurrent(), useAllFlags()])))
-await until(() => view.toJSON() === '[null,true,[]]')
-await db.bucket('flags').set('shop/a', 1)
-await until(() => view.toJSON() === '[1,true,[["shop/a",1]]]')`,
+const shown = () => JSON.stringify(view.toJSON()?.children?.map((item) => item.children?.[0]))
+await messages.setMany(['a/1', 'b/1'].map((key) => [key, { text: key }]))
+const view = create(createElement(Room, { room: 'a' }))
+await until(() => shown() === '["a/1"]')
+await messages.set('a/2', { text: 'hello' })
+await until(() => shown() === '["hello","a/1"]')
+view.update(createElement(Room, { room: 'b' }))
+await until(() => shown() === '["b/1"]')`,
   },
   {
-    page: 'docs/develop/mirrors.md',
+    page: 'docs/develop/react.md',
+    text: 'useOpenOrders',
+    around: (code) => `${REACT}
+${code}
+await byTime.create()
+const view = create(createElement(() => JSON.stringify(useOpenOrders('bonn').entries.map(([key]) => key))))
+await db.documents('orders').setMany([
+  ['a', { city: 'bonn', status: 'open', placedAt: 2 }],
+  ['b', { city: 'bonn', status: 'paid', placedAt: 1 }],
+  ['c', { city: 'bonn', status: 'open', placedAt: 1 }],
+])
+await until(() => view.toJSON() === '["c","a"]')`,
+  },
+  {
+    page: 'docs/develop/react.md',
     text: 'useCart',
     around: (code) => `${REACT}
 ${code}
-const view = create(createElement(() => JSON.stringify([useCart()])))
-await until(() => view.toJSON() !== null)
+const view = create(createElement(() => JSON.stringify([useCart(undefined), useCart(user)])))
 await db.documents('carts').set(user, { tea: 1 })
-await until(() => view.toJSON() === '[{"tea":1}]')`,
-  },
-  {
-    page: 'docs/develop/mirrors.md',
-    text: 'useNewestMessages',
-    around: (code) => `${REACT}
-${code}
-const Room = ({ room }) => JSON.stringify(useNewestMessages(room).entries.map(([key]) => key))
-await db.documents('messages').setMany(['a/1', 'b/1'].map((key) => [key, { text: key }]))
-const view = create(createElement(Room, { room: 'a' }))
-await until(() => view.toJSON() === '["a/1"]')
-await db.documents('messages').set('a/2', { text: 'hello' })
-await until(() => view.toJSON() === '["a/2","a/1"]')
-view.update(createElement(Room, { room: 'b' }))
-await until(() => view.toJSON() === '["b/1"]')`,
+await until(() => view.toJSON() === '[null,{"tea":1}]')`,
   },
   {
     // The proxy closes the first connection, and answers the second with 502.

@@ -1,5 +1,5 @@
 /**
- * `npm run samples`: installs the tarball of `rotunda-client` beside the libraries that the manual uses. Every sample
+ * `npm run part -- samples`: installs the tarball of `rotunda-client` beside the libraries that the manual uses. Every sample
  * must compile there, and run to its end on a test cluster. Tests in test/real/ecosystem/hosts and test/real/manual call the functions that
  * samples only declare.
  *
@@ -95,8 +95,10 @@ test('no page has a program that is not taken for a sample', () => {
   const others = pagesOfManual().flatMap((page) => {
     const fences = [...textOf(page).matchAll(/(?:```|~~~)(.*)/g)]
     const languages = fences.filter((_, index) => index % 2 === 0).map(([, language]) => language!)
-    assert.equal(languages.filter((one) => one === 'js' || one === 'ts').length, samplesOf(page).length, page)
-    return languages.filter((one) => !['js', 'ts', ...NO_PROGRAMS].includes(one)).map((one) => [page, one])
+    assert.equal(languages.filter((one) => /^(jsx?|ts)$/.test(one)).length, samplesOf(page).length, page)
+    return languages
+      .filter((one) => !['js', 'jsx', 'ts', ...NO_PROGRAMS].includes(one))
+      .map((one) => [page, one])
   })
   assert.deepEqual(others, IN_OTHER_LANGUAGES)
 })

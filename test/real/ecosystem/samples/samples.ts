@@ -7,6 +7,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { transformSync } from 'esbuild'
 import { lineAt, ROOT } from '../../../house/repository.js'
 import { FRAMES } from './frames.js'
 
@@ -152,19 +153,24 @@ export function textOf(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8').replaceAll('\r\n', '\n')
 }
 
+/** Its frame imports `createElement`. */
+const withoutJsx = (code: string): string =>
+  transformSync(code, { loader: 'jsx', jsxFactory: 'createElement', jsxFragment: 'Fragment' }).code
+
 export function samplesOf(page: string): Sample[] {
   const text = textOf(page)
   const values = GIVEN_STATEMENTS.filter(({ code }) => !code.startsWith('import type'))
   const earlier = { mjs: [...values], mts: [...GIVEN_STATEMENTS] }
-  const fences = text.matchAll(/^( *)```(js|ts)\n(.*?)^\1```/gms)
+  const fences = text.matchAll(/^( *)```(jsx?|ts)\n(.*?)^\1```/gms)
   return [...fences].map(({ 1: indent, 2: language, 3: indented, index }) => {
     const code = indented!.replace(new RegExp(`^${indent}`, 'gm'), '')
     const extension = language!.startsWith('t') ? 'mts' : 'mjs'
     const frame = FRAMES.find((one) => one.page === page && code.includes(one.text))
-    const framed = frame?.around(code) ?? code
+    const plain = language === 'jsx' ? withoutJsx(code) : code
+    const framed = frame?.around(plain) ?? plain
     const named = /^\/\/ ([\w.-]+\.[cm]?[jt]s)\n/.exec(code)?.[1]
     const before = borrowed(statementsOf(framed), named ? values : earlier[extension])
-    if (named === undefined) earlier[extension].push(...statementsOf(code))
+    if (named === undefined) earlier[extension].push(...statementsOf(plain))
     const line = lineAt(text, index)
     const program = [...before.map((one) => one.code), framed].join('\n')
     return { page, line, code, file: named ?? `line-${line}.${extension}`, program }

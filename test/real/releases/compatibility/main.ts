@@ -1,6 +1,6 @@
 /**
- * `npm run compatibility -- [--release REF] [FILE…]`: plays the previous release's own tests of the client, the routes
- * and the commands against this build. A FILE is such as `real/conformance/client`. Exit code 77: the history lacks the release.
+ * `npm run part -- compatibility [--release REF] [FILE…]`: plays the previous release's own tests of the client, the routes
+ * and the commands against this build. A FILE is its path in that release, such as `real/manual/values`. Exit code 77: the history lacks the release.
  */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'

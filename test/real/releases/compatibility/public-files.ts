@@ -3,8 +3,8 @@ import { readdirSync } from 'node:fs'
 import { join, sep } from 'node:path'
 
 const PUBLIC = [
-  /^real\/conformance\/(client(?!-bundle)|bulk|start-node|next-cache|.*-stor(e|es|age)$)/,
-  /^real\/conformance\/(http-|websocket|.*-protocol|bucket-list|.*tokens|reasons|written)/,
+  /^real\/\w+\/(client(?!-bundle|-model)|bulk|start-node|next-cache|[\w-]*-stor(e|es|age)$)[^/]*$/,
+  /^real\/\w+\/(http-|websocket|[\w-]*-protocol|bucket-list|[\w-]*tokens|reasons|written)[^/]*$/,
   // The model hooks into private parts of its own client. Today's model plays its cases on that client instead.
   /^real\/manual\/(?!client-model)/,
   /^real\/ecosystem\/hosts\/(.*manual|test-cluster)/,

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 import { extract } from '../build.js'
 import { ROOT } from '../table.js'
+import { MOCK_EDITS } from './differences.js'
 
 const { npmScript } = await import(pathToFileURL(join(ROOT, 'native/packaging/npm.mjs')).href)
 
@@ -23,9 +24,11 @@ export async function stage(ref: string, folder: string): Promise<string> {
     fs.cpSync(join(ROOT, part), join(folder, part), { recursive: true })
   }
   fs.symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  await compileTests(folder, movedModules(ref))
   const manifestOf = (root: string) => JSON.parse(fs.readFileSync(join(root, 'package.json'), 'utf8'))
   const { version, ava, devDependencies } = manifestOf(folder)
+  for (const { file, find, replace } of MOCK_EDITS[version] ?? [])
+    fs.writeFileSync(join(folder, file), fs.readFileSync(join(folder, file), 'utf8').replace(find, replace))
+  await compileTests(folder, movedModules(ref))
   installForTests(folder, `fast-check@${devDependencies['fast-check']}`)
   fs.writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifestOf(ROOT), ava }))
   return version

@@ -1,5 +1,5 @@
 /**
- * `npm run archive -- [REF…]`: lets releases store the sample, and packs what they wrote into
+ * `npm run part -- archive [REF…]`: lets releases store the sample, and packs what they wrote into
  * archives/. Without a REF it is this checkout, as the last step of a release. An archive is never made again.
  */
 import { execFileSync } from 'node:child_process'
@@ -209,7 +209,11 @@ async function heldOf(node: TestNode): Promise<Held> {
 }
 
 // RocksDB writes the host's name into each table.
-if (hostname() !== 'localhost') throw new Error('the host must be named localhost: use "npm run archive"')
+if (hostname() !== 'localhost') {
+  const renamed = ['--map-root-user', '--uts', 'sh', '-c', 'hostname localhost && exec "$@"', 'sh']
+  execFileSync('unshare', [...renamed, ...process.argv], { stdio: 'inherit' })
+  process.exit(0)
+}
 const present = RELEASES.at(-1)!
 for (const ref of process.argv.length > 2 ? process.argv.slice(2) : [present.ref]) {
   const release = RELEASES.find((one) => one.ref === ref)

@@ -13,14 +13,14 @@ const USAGE = `Usage: npm run check -- [--since COMMIT] [--minutes N] [--list]
 
 /** Quick tests that read the repository or a bundle as a whole, so that any change can break them. */
 const ALWAYS = [
-  'house/tidy',
+  'house/rules/tidy',
   'house/guarantees',
   'house/dependencies',
   'house/package',
   'house/protocol-page',
   'house/releases',
   'unit/sim/sim-canaries',
-  'real/conformance/client-bundle',
+  'real/client/client-bundle',
 ].map((name) => `test/${name}.test.ts`)
 
 const SIMULATED = /^(src\/(common|formats|kernel|node|ports|protocol|wire)|test\/generated\/sim|crates)\//

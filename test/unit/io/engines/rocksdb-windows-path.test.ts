@@ -1,11 +1,11 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { toPromise } from '../../../../src/io/engines/gate.js'
 import { RocksdbEngine } from '../../../../src/io/engines/rocksdb/engine.js'
 import { pathForRocksdb, type WindowsPaths } from '../../../../src/io/engines/rocksdb/windows-path.js'
 import { EngineError } from '../../../../src/ports/engine.js'
+import { scratchFolder } from '../../../support/scratch.js'
 
 const HOME = 'C:\\Home\\José'
 const ROWS = `${HOME}\\data\\rows`
@@ -65,8 +65,7 @@ for (const [title, ...names] of [
 ] as const) {
   // The temporary directory is on the system's drive, which has short names by default.
   test(`RocksDB keeps its rows under a path with ${title}`, async (t) => {
-    const scratch = mkdtempSync(join(tmpdir(), 'rotunda-path-'))
-    t.teardown(() => rmSync(scratch, { recursive: true, force: true }))
+    const scratch = scratchFolder(t)
     const directory = join(scratch, ...names, 'rows')
     mkdirSync(directory, { recursive: true })
     const [key, value] = [Buffer.from('key'), Buffer.from('value')]

@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava'
 import { whyUnreachable } from '../../../../src/io/network/loopback.js'
 import { WsNetwork } from '../../../../src/io/network/ws-network.js'
 import type { AddressFault, Hello } from '../../../../src/ports/network.js'
-import { wsOptions } from '../../../real/conformance/ws-world.js'
+import { wsOptions } from '../../../real/network/ws-world.js'
 
 const OTHER_HOST = '203.0.113.2'
 const THIS_HOST = Object.values(networkInterfaces()).flatMap((each) =>

@@ -9,8 +9,8 @@ import { DiallerHandshake, Keyring } from '../../../../src/io/network/handshake.
 import { acceptEncrypted, bindingOf, dialEncrypted, ownIdentity } from '../../../../src/io/network/tls.js'
 import type { WsNetwork, WsNetworkOptions } from '../../../../src/io/network/ws-network.js'
 import { LINK_BYTES, NONCE_BYTES } from '../../../../src/wire/handshake.js'
-import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
-import { eventually, SECRET, WsWorld } from '../../../real/conformance/ws-world.js'
+import { helloOf, TestNode } from '../../../real/network/network-node.js'
+import { eventually, SECRET, WsWorld } from '../../../real/network/ws-world.js'
 
 const MARK = Buffer.from('what only these two may read')
 const TLS = 0x16

@@ -17,7 +17,7 @@ import {
   seal,
   type Verdict,
 } from '../../../../src/wire/handshake.js'
-import { helloOf } from '../../../real/conformance/network-node.js'
+import { helloOf } from '../../../real/network/network-node.js'
 
 const secret = (text: string) => Buffer.from(text.padEnd(32, '.'))
 const ring = (...texts: string[]) => new Keyring(texts.map(secret))

@@ -11,8 +11,8 @@ import {
   PIECE_HEADER_BYTES,
   sealPiece,
 } from '../../../../src/wire/frame.js'
-import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
-import { eventually, WsWorld } from '../../../real/conformance/ws-world.js'
+import { helloOf, TestNode } from '../../../real/network/network-node.js'
+import { eventually, WsWorld } from '../../../real/network/ws-world.js'
 import { crc32c } from '../engines/crc32c.js'
 import { closeOf, RawPeer } from './raw-peer.js'
 

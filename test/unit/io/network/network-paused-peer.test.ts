@@ -8,8 +8,8 @@ import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Channel } from '../../../../src/ports/network.js'
-import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
-import { eventually, QUICK, WsWorld } from '../../../real/conformance/ws-world.js'
+import { helloOf, TestNode } from '../../../real/network/network-node.js'
+import { eventually, QUICK, WsWorld } from '../../../real/network/ws-world.js'
 
 const MiB = 1024 * 1024
 const onPosix = process.platform !== 'win32'

@@ -6,8 +6,8 @@ import {
   type WsNetwork,
   type WsNetworkOptions,
 } from '../../../../src/io/network/ws-network.js'
-import { connect, helloOf, numberOf, TestNode, u32 } from '../../../real/conformance/network-node.js'
-import { eventually, QUICK, SECRET, WsWorld, wsOptions } from '../../../real/conformance/ws-world.js'
+import { connect, helloOf, numberOf, TestNode, u32 } from '../../../real/network/network-node.js'
+import { eventually, QUICK, SECRET, WsWorld, wsOptions } from '../../../real/network/ws-world.js'
 
 async function pair(
   t: ExecutionContext,
@@ -94,10 +94,11 @@ test.serial(
         for (const node of [a, b]) {
           networkOf(world, node).setSecrets(step)
           load()
-          await sleep(20)
+          await eventually(() => b.frames(a, 'data').length === sent, 'every frame')
+          await untilDelivered(a, b)
+          sent++
         }
       }
-      await eventually(() => b.frames(a, 'data').length === sent, 'every frame')
       t.is(a.count('down') + b.count('down'), 0)
       world.break(a.id, b.id)
       await eventually(() => a.count('up') === 2 && b.count('up') === 2, 'up with the new secret')
@@ -109,6 +110,32 @@ test.serial(
     })
   },
 )
+
+test.serial('a link does not outlive the only secret that its peer has proven', async (t) => {
+  const fresh = Buffer.from('the secret of the next year, just as long')
+  await pair(t, async (world, a, b) => {
+    await connect(world, a, b)
+    networkOf(world, a).setSecrets([fresh, SECRET])
+    networkOf(world, b).setSecrets([SECRET, Buffer.from('a guess, which is just as long as that')])
+    await untilDelivered(a, b)
+    networkOf(world, a).setSecrets([fresh])
+    await eventually(() => a.count('down') === 1 && b.count('down') === 1, 'cut')
+    t.false(a.isUp(b))
+  })
+})
+
+/** A frame follows the pings that were sent before it. */
+async function untilDelivered(a: TestNode, b: TestNode): Promise<void> {
+  for (const channel of ['control', 'data'] as const)
+    for (const [from, to] of [
+      [a, b],
+      [b, a],
+    ] as const) {
+      const before = to.frames(from, channel).length
+      from.send(to, channel, [u32(0)])
+      await eventually(() => to.frames(from, channel).length > before, 'delivered')
+    }
+}
 
 test.serial('each step of a rotation meets a node that reconnects', async (t) => {
   const fresh = Buffer.from('the secret of the next year, just as long')

@@ -7,8 +7,8 @@ import { limits } from '../../../../src/common/limits.js'
 import type { WsNetwork, WsNetworkOptions } from '../../../../src/io/network/ws-network.js'
 import type { Hello } from '../../../../src/ports/network.js'
 import { encodeBegin, encodeChallenge } from '../../../../src/wire/handshake.js'
-import { helloOf, TestNode } from '../../../real/conformance/network-node.js'
-import { eventually, QUICK, WsWorld } from '../../../real/conformance/ws-world.js'
+import { helloOf, TestNode } from '../../../real/network/network-node.js'
+import { eventually, QUICK, WsWorld } from '../../../real/network/ws-world.js'
 import { closeOf, nextOf } from './raw-peer.js'
 
 interface Scene {

@@ -1,7 +1,7 @@
 /** A node's network in a process of its own, for tests that stop or kill it. Says its address, then counts what it receives. */
 import { WsNetwork } from '../../../../src/io/network/ws-network.js'
-import { helloOf } from '../../../real/conformance/network-node.js'
-import { wsOptions } from '../../../real/conformance/ws-world.js'
+import { helloOf } from '../../../real/network/network-node.js'
+import { wsOptions } from '../../../real/network/ws-world.js'
 
 const network = new WsNetwork(wsOptions({ timing: {} }))
 const hello = helloOf('b')

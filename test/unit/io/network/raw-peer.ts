@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { WebSocket } from 'ws'
 import { DiallerHandshake, Keyring } from '../../../../src/io/network/handshake.js'
 import type { Channel, Hello } from '../../../../src/ports/network.js'
-import { SECRET } from '../../../real/conformance/ws-world.js'
+import { SECRET } from '../../../real/network/ws-world.js'
 
 /** The next event of a WebSocket; rejects when it closes instead. Errors are what these tests are about: a close follows. */
 export function nextOf(ws: WebSocket, event: 'open' | 'message'): Promise<Buffer> {

@@ -1,7 +1,7 @@
 /** An atomic key passes from one coordinator to another: the end of streaks, and forwarded writes that lose their owner. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { ANY, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
+import { ABSENT, ANY, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import type { AtomicDone, Failure } from '../../../../src/node/1-base/api/requests.js'
 import type { NodeOptions } from '../../../../src/node/1-base/options.js'
 import { OverdueForwards } from '../../../../src/node/6-features/atomic/overdue-forwards.js'
@@ -9,6 +9,7 @@ import type { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { endOfBlock } from '../../../../src/protocol/atomic/streak.js'
 import type { Message } from '../../../../src/wire/messages.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 import { partitionOfKey } from '../../../generated/sim/check/final-check.js'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../../../support/scripted/scripted-cluster.js'
@@ -52,9 +53,9 @@ class Stage {
   }
 
   /** Sends the request `times` at once. The array fills with the outcomes. */
-  begin(host: SimHost, operation: AtomicOperation = INCREMENT, times = 1): Outcome[] {
+  begin(host: SimHost, operation: AtomicOperation = INCREMENT, times = 1, waitedMs?: number): Outcome[] {
     const outcomes: Outcome[] = []
-    const request = { bucket: BUCKET, key: Buffer.from(KEY), operation }
+    const request = { bucket: BUCKET, key: Buffer.from(KEY), operation, waitedMs }
     host.process!.enter('requests', () => {
       const deadlineMs = host.clock.monotonicMs() + 10_000
       for (let sent = 0; sent < times; sent++)
@@ -427,9 +428,10 @@ test('a node whose own ticks are late does not take an owner for choked', (t) =>
   const isOverdueWithin5s = (tickMs: number) => {
     const owners = new OverdueForwards()
     let isOverdue = false
-    owners.watch(0, 5_000, () => {
+    const onOverdue = () => {
       isOverdue = true
-    })
+    }
+    owners.watch(0, 5_000, onOverdue, () => false)
     for (let nowMs = 0; nowMs < 5_000; nowMs += tickMs) owners.tick(nowMs, 0)
     return isOverdue
   }
@@ -547,4 +549,187 @@ test('a read that accepts the state again makes no watch read again', (t) => {
   prepares = 0
   cluster.wait(5_000)
   t.is(prepares, 0)
+})
+
+const named = (expects: number, more = {}) => ({
+  ...replace(expects, '0'),
+  name: Buffer.from('mine~'),
+  ...more,
+})
+
+test('a create that was held up does not count after its retry was refused', (t) => {
+  const stage = new Stage({}, 4)
+  const { cluster, a, c, d } = stage
+  const held: (() => void)[] = []
+  cluster.filter(({ type }, from, _, send) => type === 'forwardAtomic' && from === d && held.push(send) > 0)
+  const retry = { ageMs: 100, firstSentMs: Math.floor(d.clock.wallMs()) }
+  const first = stage.begin(d, named(ABSENT))
+  const { version } = stage.ask(a, replace(ABSENT, 'rival'))
+  t.like(stage.ask(c, named(ABSENT, { retry })), {
+    result: 'refused',
+    forgotten: false,
+    current: { version },
+  })
+  stage.ask(a, { kind: 'delete', expects: version!, name: undefined })
+  t.deepEqual([held.length, first], [1, []])
+  held[0]!()
+  cluster.until('answered', () => first.length > 0)
+  t.like(first[0], { result: 'refused', current: undefined })
+  t.is(stage.ask(c, GET).current, undefined)
+})
+
+test('the retry of a create goes to no owner that speaks wire version 20', (t) => {
+  const stage = new Stage()
+  const { cluster, a, b } = stage
+  cluster.kill([a])
+  cluster.optionsOf.set(a.name, { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: 20 } } })
+  cluster.start([a])
+  cluster.settle()
+  let forwards = 0
+  cluster.filter(({ type }) => type === 'forwardAtomic' && forwards++ < 0)
+  t.like(stage.ask(b, named(ABSENT, { retry: { ageMs: 1, firstSentMs: 1 } })), { result: 'written' })
+  t.is(forwards, 0)
+})
+
+test('the retry of a replace or a create after a kill knows whether its first attempt has counted', (t) => {
+  // The owner dies before its accept is sent, or when only it has not heard that it was chosen.
+  for (const lost of ['atomicAsk', 'atomicVote'] as const)
+    for (const creates of [false, true]) {
+      const stage = new Stage()
+      const { cluster, a, b, c } = stage
+      const made = stage.ask(a, { ...INCREMENT, by: 0 }).version!
+      if (creates) stage.ask(a, { kind: 'delete', expects: made, name: undefined })
+      const expects = creates ? ABSENT : made
+      const retry = { ageMs: 100, firstSentMs: Math.floor(a.clock.wallMs()) }
+      cluster.filter(({ type }, from, to) => type === lost && (from === a || to === a))
+      stage.begin(a, named(expects))
+      cluster.wait(100)
+      cluster.kill([a])
+      cluster.filter()
+      const hasCounted = lost === 'atomicVote'
+      for (let write = Number(hasCounted); write < limits.atomicNames; write++) stage.ask(b)
+      const told = hasCounted ? { result: 'written' } : { result: 'refused', forgotten: false }
+      t.like(stage.ask(c, named(expects, creates ? { retry } : {})), told, `${lost} ${creates}`)
+      // The dead owner's own row may hold the write.
+      cluster.start([a])
+      cluster.settle()
+      cluster.kill([b])
+      t.is(stage.value(a), `${limits.atomicNames - Number(hasCounted)}`)
+    }
+})
+
+test('a write that fails as not begun is never applied, whichever message comes late', (t) => {
+  const codes = new Set<string>()
+  for (const late of ['forwardAtomic', 'forwardAtomicDone', 'prepare', 'accept', 'atomicVote'])
+    for (const via of ['a', 'd'] as const) {
+      const stage = new Stage({}, 4)
+      const held: (() => void)[] = []
+      stage.cluster.filter(
+        (message, _from, _to, send) =>
+          (message.type === 'atomicAsk' ? message.phase : message.type) === late && held.push(send) > 0,
+      )
+      const { code, begun } = stage.ask(stage[via], named(ABSENT))
+      stage.cluster.filter()
+      for (const send of held) send()
+      stage.cluster.wait(3_000)
+      if (begun !== false) continue
+      codes.add(code!)
+      t.is(stage.ask(stage.a, GET).current, undefined, `${late} ${via}`)
+    }
+  t.true(codes.has('TIMEOUT'))
+})
+
+/** A key on which a write has just lost. `readOf` begins the read of an update that is so old. */
+function contested(hostOf = (stage: Stage) => stage.a) {
+  const stage = new Stage()
+  const host = hostOf(stage)
+  const { version } = stage.ask(stage.a)
+  const readOf = (waitedMs = 0) => stage.begin(host, GET, 1, waitedMs)
+  const answerTo = (outcomes: Outcome[]) => {
+    // A turn is too short for the steps of `until`.
+    for (let ms = 0; ms < 1_000 && outcomes.length === 0; ms++) stage.cluster.wait(1)
+    return outcomes[0]!
+  }
+  const ask = (operation: AtomicOperation) => answerTo(stage.begin(host, operation))
+  ask(replace(1, 'lost'))
+  return { stage, version: version!, readOf, answerTo, ask }
+}
+
+test('updates of a contested key read one at a time, the oldest first, in the round of the write before', (t) => {
+  const { stage, version, readOf, answerTo, ask } = contested()
+  const [first, young, old] = [readOf(), readOf(), readOf(500)]
+  const others = [stage.begin(stage.a, GET), stage.begin(stage.a, replace(1, 'lost'))]
+  t.like(answerTo(first), { current: { version }, outOfTurn: undefined })
+  t.like(others.map(answerTo), [{ result: 'read' }, { result: 'refused' }])
+  t.deepEqual([young, old], [[], []])
+  let last = version
+  for (const [next, left] of [
+    [old, young],
+    [young, []],
+  ]) {
+    const phases = stage.phasesOf(() => (last = ask(replace(last, 'next')).version!))
+    t.deepEqual([phases, left], [ONE_TRIP, []])
+    t.like(next![0], { current: { version: last }, outOfTurn: undefined })
+  }
+})
+
+test('the turn passes on also if its write is refused, and only once', (t) => {
+  const { version, readOf, answerTo, ask } = contested()
+  const [first, second, third] = [readOf(), readOf(), readOf()]
+  answerTo(first)
+  const counted = ask(INCREMENT).version
+  for (const value of ['late', 'later']) t.like(ask(replace(version, value)), { result: 'refused' })
+  t.like(answerTo(second), { current: { version: counted } })
+  t.deepEqual(third, [])
+})
+
+test('a read that would wait long for its turn is answered out of turn', (t) => {
+  const { stage, readOf, answerTo, ask } = contested()
+  let turn = readOf()
+  const young = readOf()
+  for (let turns = 0; turns < 10 && young.length === 0; turns++) {
+    const { version } = answerTo(turn).current!
+    turn = readOf(1_000)
+    stage.cluster.wait(40)
+    ask(replace(version, 'next'))
+  }
+  t.like(young, [{ result: 'read', outOfTurn: true }])
+})
+
+test('after a turn without a write all reads go on, and none waits for a second', (t) => {
+  const { stage, version, readOf, answerTo, ask } = contested()
+  const reads = [readOf(), readOf(), readOf()]
+  for (const read of reads) t.like(answerTo(read), { current: { version }, outOfTurn: undefined })
+  const answeredAfterLoss = () => {
+    ask(replace(1, 'lost'))
+    const both = [readOf(), readOf()]
+    stage.cluster.wait(50)
+    return both.flat().length
+  }
+  t.is(answeredAfterLoss(), 2)
+  stage.cluster.wait(2_000)
+  t.is(answeredAfterLoss(), 1)
+})
+
+test('a slow round does not use up a turn', (t) => {
+  const { stage, version, readOf, answerTo, ask } = contested()
+  const [first, second] = [readOf(), readOf()]
+  answerTo(first)
+  stage.cluster.filter(({ type }, _from, _to, send) => {
+    if (type === 'atomicAsk') stage.cluster.timeline.after(130, 'slow round', send)
+    return type === 'atomicAsk'
+  })
+  const written = ask(replace(version, 'slow'))
+  stage.cluster.filter()
+  t.like(answerTo(second), { current: { version: written.version } })
+  const third = readOf()
+  stage.cluster.wait(50)
+  t.deepEqual(third, [])
+})
+
+test('only the leader of a key lets reads wait for their turn', (t) => {
+  const { stage, readOf } = contested(({ b }) => b)
+  const both = [readOf(), readOf()]
+  stage.cluster.wait(50)
+  t.is(both.flat().length, 2)
 })

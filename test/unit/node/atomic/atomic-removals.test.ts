@@ -176,7 +176,7 @@ test('the removal of members that own nothing yet is not said to lose writes', (
   const view = { state, ring: new Ring(state) }
   t.deepEqual([areJoining(view, joiners), areJoining(view, [idOf(6), N5])], [true, false])
   t.regex(
-    majorityLossText(view, joiners, 'n6,n7', 'remove n6,n7')!,
+    majorityLossText(view, joiners, 'n6,n7', 'remove n6,n7 --force')!,
     /loses no data: rotunda remove n6,n7 --force$/,
   )
   t.regex(majorityLossForecast('n6,n7', { partitions: 9, of: 64, joining: true }), /no write is lost/)

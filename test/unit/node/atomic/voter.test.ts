@@ -11,6 +11,7 @@ import { ANNOUNCED, floorOf, IN_USE } from '../../../../src/protocol/atomic/floo
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeAccepted, encodePromise } from '../../../../src/protocol/atomic/register.js'
 import type { LocalFault } from '../../../../src/protocol/effects.js'
+import { withTransactions } from '../../../../src/protocol/transactions/first-use.js'
 import type { AtomicAsk } from '../../../../src/wire/atomic.js'
 import { ReplicaStatus } from '../../../../src/wire/fields.js'
 import { objectOf } from '../../../support/model/objects.js'
@@ -42,6 +43,10 @@ const STATE = {
 }
 const OLD = encodeAccepted(5, STATE)
 const ACCEPT = { phase: 'accept', addsValue: true, object: encodeAccepted(1024, STATE) } as const
+
+const OLD_PEER = { versions: { wireWith: () => 20 } }
+const USES_TRANSACTIONS: Twist = ({ membership }) =>
+  Object.assign(membership, { state: withTransactions(membership.state) })
 
 function asked(fields: Partial<AtomicAsk>, twist = AS_IS, more = {}) {
   const node = new FakeNode()
@@ -90,6 +95,9 @@ test('Voter abstains in every phase if it may have forgotten something', (t) => 
     [AS_IS, 'ok'],
     [AS_IS, 'refused', { durability: 'os' }],
     [AS_IS, 'stale', { holdsWrites: () => true }],
+    [AS_IS, 'ok', OLD_PEER],
+    [USES_TRANSACTIONS, 'ok'],
+    [USES_TRANSACTIONS, 'unavailable', OLD_PEER],
     [INCOMPLETE, 'unavailable'],
     [FENCED, 'unavailable'],
     [({ membership }) => Object.assign(membership, { isOut: true }), 'unavailable'],

@@ -38,7 +38,11 @@ function world() {
       afterTurn: (work: () => void) => void timers.push(work),
     },
     guard: { slices: new Slices(clock, { afterTurn: setImmediate }) },
-    membership: { self: 'me', ring: { placementOf: () => ({ ring: {}, owners: ['me'], beyond: [] }) } },
+    membership: {
+      self: 'me',
+      latest: { birth: { clusterId: NAME }, buckets: [] },
+      ring: { placementOf: () => ({ ring: {}, owners: ['me'], beyond: [] }) },
+    },
     conversations: {
       nextId: () => 1,
       begin: (machine: RestoreRowMachine, _: number, done: (outcome: RowRestored) => void) => {

@@ -1,4 +1,5 @@
 /** How a coordinator gathers the changes of a document. */
+
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Failure, Written } from '../../../../src/node/1-base/api/requests.js'
@@ -6,8 +7,10 @@ import {
   ChangeQueue,
   type Ended,
   type QueuedChange,
+  type Turn,
 } from '../../../../src/node/5-requests/documents/change-queue.js'
 import type { Clock } from '../../../../src/ports/clock.js'
+import { FakeNode } from '../../../support/scripted/fake-node.js'
 
 const WRITTEN: Written = { status: 'ok', context: new Uint8Array(0), object: undefined, fastest: '' }
 
@@ -17,7 +20,7 @@ class Queue extends ChangeQueue {
   readonly outcomes: (Written | Failure)[] = []
   readonly #open: Ended[] = []
 
-  protected override begin(changes: readonly QueuedChange[], ended: Ended): void {
+  protected override begin({ changes }: Turn, ended: Ended): void {
     this.sizes.push(changes.length)
     this.#open.push(ended)
   }
@@ -43,7 +46,7 @@ class Queue extends ChangeQueue {
 
 function queueWithClock() {
   const time = { nowMs: 0 }
-  return { time, queue: new Queue({ monotonicMs: () => time.nowMs } as Clock) }
+  return { time, queue: new Queue({ monotonicMs: () => time.nowMs } as Clock, new FakeNode().bugs) }
 }
 
 test('queued changes share a write if they ask for the same quorum and fit within its limit', (t) => {

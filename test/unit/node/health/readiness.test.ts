@@ -1,4 +1,4 @@
-/** The readiness probe of Kubernetes. `npm run verdicts -- --probes` draws fresh states. */
+/** The readiness probe of Kubernetes. `npm run part -- verdicts --probes` draws fresh states. */
 import test from 'ava'
 import type { SimHost } from '../../../generated/sim/host.js'
 import { trickle } from '../../../generated/verdicts/calls.js'

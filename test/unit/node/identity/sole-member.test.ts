@@ -68,7 +68,7 @@ test('a snapshot of a cluster that had shrunk to one node is set aside too', (t)
   const shrunk = ScriptedCluster.formed(4, {}, 2)
   const [first] = shrunk.hosts as Three
   shrunk.ask(first, (node, deadlineMs, done) =>
-    node.change({ kind: 'leave', member: 'n2', deadlineMs }, done),
+    node.change({ kind: 'leave', member: 'n2', oneCopy: true, deadlineMs }, done),
   )
   shrunk.until('left', () => shrunk.ended.length > 0)
   shrunk.wait(limits.awaitFoundersMs)

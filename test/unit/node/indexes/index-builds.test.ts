@@ -9,15 +9,23 @@ const NAMES = [indexName({ bucket, field: 'p' }), indexName({ bucket, field: 'g'
 const builds = new IndexBuilds()
 for (const [at, name] of NAMES.entries()) builds.add(`build${at}`, name)
 
+const VERSION_AND_BOOT = 9
+/** The builds of the first boot, in a record of the second. */
+const copied = Buffer.concat([
+  builds.record(2).subarray(0, VERSION_AND_BOOT),
+  builds.record(1).subarray(VERSION_AND_BOOT),
+])
+
+test('a build that 0.11.0 has kept is resumed, and replaced by one that sets keys aside', (t) => {
+  const suspects = (record: Uint8Array, boot: number) =>
+    IndexBuilds.resume(record, { boot, lost: 'nothing' } as OpenReport).all.map(({ isSuspect }) => isSuspect)
+  t.deepEqual([suspects(builds.record(1), 2), suspects(copied, 3)], [[false, false], [true]])
+})
+
 test('a grouped build is resumed, unless 0.5.0 has copied it into a later record', (t) => {
   const resumed = (record: Uint8Array, boot: number) =>
     IndexBuilds.resume(record, { boot, lost: 'nothing' } as OpenReport).all.map(({ name }) => name)
   t.deepEqual(resumed(builds.record(1), 2), NAMES)
-  const versionAndBoot = 9
-  const copied = Buffer.concat([
-    builds.record(2).subarray(0, versionAndBoot),
-    builds.record(1).subarray(versionAndBoot),
-  ])
   t.deepEqual(resumed(copied, 3), [NAMES[0]])
 })
 

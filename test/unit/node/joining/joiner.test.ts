@@ -1,14 +1,12 @@
 /** The addresses that a joining node dials, and the status that it reports. */
 import test from 'ava'
-import { ByteWriter } from '../../../../src/formats/bytes.js'
 import { Joiner } from '../../../../src/node/3-cluster/joining/joiner.js'
 import type { Hello, Network } from '../../../../src/ports/network.js'
-import { encodeMessage } from '../../../../src/wire/messages.js'
 
 const OURS = 'c'.repeat(32)
 
 function joinerOf(addresses: readonly string[], knownIn?: string) {
-  const [dialled, asked, refusals]: [string[], string[], string[]] = [[], [], []]
+  const [dialled, asked]: [string[], string[]] = [[], []]
   const network = {
     dial: (address: string) => dialled.push(address),
     undial() {},
@@ -26,9 +24,9 @@ function joinerOf(addresses: readonly string[], knownIn?: string) {
     log: { debug() {}, info() {}, warn() {}, error() {} },
     begin() {},
     accepted() {},
-    refused: (reason) => void refusals.push(reason),
+    refused: () => {},
   })
-  return { joiner, dialled, asked, refusals }
+  return { joiner, dialled, asked }
 }
 
 function callOf(peerAddress: string, clusterId: string): Hello {
@@ -84,20 +82,6 @@ test('a copy that calls under the id of a listed member is not taken for that me
   joiner.dialReached('b:2', member.nodeId)
   joiner.tick(1)
   t.deepEqual(asked, [member.nodeId])
-})
-
-test('a node that is warned of data loss does not ask again', (t) => {
-  const { joiner, asked, refusals } = joinerOf(['b:2'])
-  const hello = callOf('b:2', OURS)
-  joiner.peerUp(hello.nodeId, hello)
-  joiner.dialReached('b:2', hello.nodeId)
-  joiner.tick(0)
-  const writer = new ByteWriter(256)
-  const empty = { nodeId: '', bootBase: 0, state: new Uint8Array(0) }
-  encodeMessage(writer, { type: 'joinAnswer', id: 1, verdict: 'warned', reason: 'the last copy', ...empty })
-  joiner.frame(hello.nodeId, writer.take())
-  for (const nowMs of [100, 60_000]) joiner.tick(nowMs)
-  t.deepEqual([asked.length, refusals], [1, ['the last copy']])
 })
 
 test('a node joins although two members named different members in their first handshakes', (t) => {

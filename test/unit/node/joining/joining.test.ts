@@ -197,6 +197,16 @@ test('a node that another member has just let in is not let in again', (t) => {
   t.like(returning({ boot: 2, incarnation: 'f'.repeat(16) }), { boot: 2 })
 })
 
+test('a node that starts again before it hears of its admission keeps its own boot', (t) => {
+  const request: JoinRequest = {
+    ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n3', address: 'n3:1', peerAddress: 'n3:2' },
+    ...{ zone: '', weight: 1, boot: 2, incarnation: factsOf(N3, 'n3').incarnation },
+  }
+  const out: MembershipEffect[] = []
+  new Sponsor(new Membership(THREE, THREE.facts[0]!)).request('x', request, VIEW, 0, out)
+  t.like(out, [{ message: { verdict: 'accepted', nodeId: N3, bootBase: 0 } }])
+})
+
 test('a place is kept in vain for a host that is in already under another id', (t) => {
   t.is(staleReservation(KEPT, N1), undefined)
   const twice = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))

@@ -1,5 +1,6 @@
 /** Work for a request ends with its deadline, on every member. */
-import test from 'ava'
+import { mock } from 'node:test'
+import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { Listed } from '../../../../src/node/1-base/api/requests.js'
 import { StorageGuard } from '../../../../src/node/1-base/storage/index.js'
@@ -11,37 +12,33 @@ const KEYS = Array.from({ length: 200 }, (_, at) => `k${1_000 + at}`)
 const RANGE = { bucket: BUCKET, prefix: Buffer.alloc(0), after: undefined, limit: 1_000 }
 const DISK_MS = 100
 
-// Health probes read slow disks too, but not for a request.
-StorageGuard.prototype.probeRead = () => {}
+/** Three members with the keys, on slow disks. */
+function slowCluster(t: ExecutionContext) {
+  t.teardown(() => mock.reset())
+  // Health probes read slow disks too, but not for a request.
+  mock.method(StorageGuard.prototype, 'probeRead', () => {})
+  const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 3_600_000 })
+  const [host] = cluster.hosts as [SimHost]
+  for (const key of KEYS) cluster.write(host, 'put', key)
+  cluster.wait(5_000)
+  for (const { disk } of cluster.hosts) disk.slowMs = DISK_MS
 
-let engineCalls = 0
-for (const name of ['getMany', 'scan'] as const)
-  Object.assign(SimEngine.prototype, {
-    [name]: new Proxy(SimEngine.prototype[name], {
-      apply(call, engine, args) {
-        engineCalls++
-        return Reflect.apply(call, engine, args)
-      },
-    }),
-  })
-
-const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 3_600_000 })
-const [host] = cluster.hosts as [SimHost]
-for (const key of KEYS) cluster.write(host, 'put', key)
-cluster.wait(5_000)
-for (const { disk } of cluster.hosts) disk.slowMs = DISK_MS
-
-/** Begins many requests, and counts the members' disk reads after the deadline. */
-function readsAfter(begin: (key: Buffer, deadlineMs: number) => void): number {
-  const deadlineMs = host.clock.monotonicMs() + 3 * DISK_MS
-  for (const key of KEYS) host.process!.enter('request', () => begin(Buffer.from(key), deadlineMs))
-  cluster.wait(6 * DISK_MS)
-  engineCalls = 0
-  cluster.wait(20 * DISK_MS)
-  return engineCalls
+  /** Begins many requests, and counts the members' disk reads after the deadline. */
+  const readsAfter = (begin: (key: Buffer, deadlineMs: number) => void): number => {
+    const deadlineMs = host.clock.monotonicMs() + 3 * DISK_MS
+    for (const key of KEYS) host.process!.enter('request', () => begin(Buffer.from(key), deadlineMs))
+    cluster.wait(6 * DISK_MS)
+    const reads = [mock.method(SimEngine.prototype, 'getMany'), mock.method(SimEngine.prototype, 'scan')]
+    cluster.wait(20 * DISK_MS)
+    const count = reads.reduce((sum, read) => sum + read.mock.callCount(), 0)
+    for (const read of reads) read.mock.restore()
+    return count
+  }
+  return { cluster, host, readsAfter }
 }
 
 test.serial('listings of keys and buckets read nothing after their deadline', (t) => {
+  const { host, readsAfter } = slowCluster(t)
   t.is(
     readsAfter((_, deadlineMs) => host.node!.list({ ...RANGE, deadlineMs }, () => {})),
     0,
@@ -54,6 +51,7 @@ test.serial('listings of keys and buckets read nothing after their deadline', (t
 })
 
 test.serial('gets that wait for the disk are dropped at their deadline', (t) => {
+  const { host, readsAfter } = slowCluster(t)
   const { storageLookupRows } = limits
   t.teardown(() => void Object.assign(limits, { storageLookupRows }))
   Object.assign(limits, { storageLookupRows: 1 })
@@ -64,6 +62,7 @@ test.serial('gets that wait for the disk are dropped at their deadline', (t) => 
 })
 
 test.serial('a listing that cannot fill its page in time returns shorter ones, and misses no key', (t) => {
+  const { cluster, host } = slowCluster(t)
   const pages: Listed[] = []
   do {
     const request = {

@@ -98,20 +98,6 @@ test('expired rows are listed again when the clocks are set back', (t) => {
   t.is(list({ r: 'all' }), 'a,k100,k101')
 })
 
-test('members leave out nothing while one of them runs 0.10.0', (t) => {
-  const { cluster, n1, n3, set, list } = formed()
-  for (const key of DEAD) set(key, 2_000)
-  cluster.kill([n3])
-  cluster.optionsOf.set(n3.name, { speaks: { wire: { min: 19, max: 19 }, storage: { min: 1, max: 1 } } })
-  cluster.start([n3])
-  cluster.settle()
-  cluster.wait(3_000)
-  const asked = new Set<unknown>()
-  cluster.filter((message) => message.type === 'listRange' && !asked.add(message.omitsEnded))
-  for (const host of [n1, n3]) t.is(list({ r: 'all' }, host), 'a,z')
-  t.deepEqual([...asked], [undefined])
-})
-
 test('deleted atomic keys are left out only if all owners answer', (t) => {
   const { cluster, n1, n3, list, rowsFor } = formed({ steadyMs: 0 })
   const ask = (key: string, kind: 'put' | 'delete') => {
@@ -140,5 +126,5 @@ test('deleted atomic keys are left out only if all owners answer', (t) => {
     return false
   })
   t.is(list(request), 'a,z')
-  t.is(asked.at(-1), undefined)
+  t.is(asked.at(-1), false)
 })

@@ -130,6 +130,25 @@ test('a change is answered once it is on the disk, and no other begins before th
   t.deepEqual(outcomes, [{ status: 'ok', moving: membership.ring.moving.size, partitions: 32, copies: 3 }])
 })
 
+test('a change is refused if another has come since its plan, also during its vote', (t) => {
+  const { name: basis } = node().membership.ring.table
+  const outdated = /^BAD_PARAM: The cluster has changed since this plan/
+  for (const request of EACH_KIND) {
+    const { ask } = node()
+    t.is(ask({ ...request, basis }), 'ok')
+    t.regex(ask({ ...request, basis }), outdated)
+  }
+  for (const kind of ['remove', 'replace'] as const) {
+    const { membership, begin, vote, pass, said } = node()
+    begin({ kind, member: 'n5', by: 'n9', basis })
+    // It has heard of this one, and not saved it yet.
+    membership.offer(withChange(FIVE, act(FIVE, 'leave', 4)), [])
+    vote()
+    pass(2_000)
+    t.regex(said(), outdated)
+  }
+})
+
 test('a change that the disk does not take by its deadline is answered once, as in doubt', (t) => {
   const { begin, pass, save, said } = node()
   begin(WEIGHT)

@@ -1,6 +1,5 @@
 /** Plans against what happens when the change is recorded. */
 import test from 'ava'
-import { makeRow } from '../../../../bench/cluster/anti-entropy/replica.js'
 import { zoneCopies } from '../../../../src/common/status/zone-copies.js'
 import type { Planned, PlanRequest } from '../../../../src/node/1-base/api/administration.js'
 import { plan, sizesOf } from '../../../../src/node/4-upkeep/rebalance/planning.js'
@@ -18,6 +17,7 @@ import {
   withChangeWithoutTransfer,
   withFacts,
 } from '../../../../src/protocol/membership/state.js'
+import { makeRow } from '../../../support/model/memory-replica.js'
 
 const Q = 64
 const ALL_THERE = { isConnected: () => true }
@@ -168,6 +168,10 @@ test('a planned split moves nothing, and an impossible plan is refused with the 
   t.regex(refusal({ kind: 'split', partitions: 100 })!, /power of two/)
   t.regex(refusal({ kind: 'copies', copies: 3 })!, /N is 3 already/)
   t.regex(refusal({ kind: 'join', member: 'n2' })!, /n2 is there already/)
+  for (const name of ['n 5', '-n5', 'n5/2', 'ü']) {
+    t.regex(refusal({ kind: 'join', member: `n6,${name}` })!, /^No node can be named/)
+    t.regex(refusal({ kind: 'replace', member: 'n2', by: name })!, /^No node can be named/)
+  }
   t.regex(refusal({ kind: 'zone', member: 'n7', zone: 'a' })!, /No present member is named n7/)
   const alone = plan({ kind: 'leave', member: 'n1' }, cluster(1), new Trees(Q, true), ALL_THERE, () => [])
   t.true(alone.status === 'error' && alone.message === 'The last member cannot leave or be removed.')
@@ -259,4 +263,22 @@ test('the plan to remove a member that died while it left names the copies that 
     new Membership(leaving, factsOf(state, idOf(1))!),
   )
   t.true(loss!.partitions > 0)
+})
+
+test('a plan warns when the last member goes that a connection string may name', (t) => {
+  /** Member k has joined at the time k. */
+  const warns = (members: number, madeMs: number, member: string, name = 'shop') => {
+    const { state, own } = cluster(members)
+    const changes = state.changes.map((change, at) => ({ ...change, atMs: at + 1 }))
+    const membership = new Membership({ ...state, changes }, own)
+    const token = { hash: '', name, madeMs, endsMs: 0, revoked: false, grants: [] }
+    const trees = new Trees(Q, true)
+    const outcome = plan({ kind: 'leave', member }, membership, trees, ALL_THERE, () => [], undefined, [
+      token,
+    ])
+    return (outcome as Planned).warnings?.some(({ problem }) => /connection strings/.test(problem)) === true
+  }
+  t.deepEqual([warns(5, 1, 'n1'), warns(5, 2, 'n1'), warns(5, 2, 'n1,n2')], [true, false, true])
+  t.false(warns(5, 1, 'n1', 'admin-n1'))
+  t.deepEqual([warns(9, 9, 'n2,n3,n4,n5'), warns(9, 9, 'n2,n3,n4,n5,n6')], [false, true])
 })

@@ -41,3 +41,21 @@ test('a leave that keeps N members, and a cluster that was never larger, get no 
   for (const one of [cluster, ScriptedCluster.formed(1), ScriptedCluster.formed(2)])
     t.deepEqual(problems(one), [])
 })
+
+test('a leave after which one member remains needs oneCopy, unless N is 1', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const both = { ...LEAVE, member: 'n2,n3' }
+  const refused = { code: 'QUORUM_UNMET', reason: 'one-copy' }
+  t.like(change(cluster, both), refused)
+  t.like(change(cluster, { ...both, force: true }), refused)
+  t.is(change(cluster, LEAVE).status, 'ok')
+  cluster.until('left', () => cluster.ended.length > 0)
+  cluster.wait(10_000)
+  t.like(change(cluster, { ...LEAVE, member: 'n2' }), refused)
+  t.regex(change(cluster, { ...LEAVE, member: 'n2', oneCopy: true }).warning!, /each key has 1 copy/)
+
+  const single = ScriptedCluster.formed(2)
+  t.is(change(single, { kind: 'copies', copies: 1 }).status, 'ok')
+  single.wait(60_000)
+  t.is(change(single, { ...LEAVE, member: 'n2' }).status, 'ok')
+})

@@ -133,6 +133,20 @@ test('a table repair keeps records and keys, and reports its loss, wherever a st
     }
 })
 
+test('the key index is repaired again if a lost tail takes back its repair and the mark of its gaps', (t) => {
+  const cluster = ScriptedCluster.formed(1)
+  const host = cluster.hosts[0]!
+  cluster.write(host, 'put', 'kept')
+  const withGaps = new Map([...host.disk.snapshot().rows].filter(([key]) => !key.startsWith('i')))
+  cluster.write(host, 'put', 'later')
+  cluster.wait(10_000)
+  cluster.kill([host])
+  host.disk.restore({ rows: withGaps, slots: host.disk.slots })
+  cluster.start([host])
+  cluster.wait(10_000)
+  t.deepEqual(new ScriptedBucket(cluster, 'b').list(host), ['kept'])
+})
+
 test('a single node that starts with a damaged table collects new tombstones', (t) => {
   const cluster = ScriptedCluster.formed(1)
   const host = cluster.hosts[0]!

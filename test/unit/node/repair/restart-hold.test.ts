@@ -17,8 +17,6 @@ type Call = readonly [
 ]
 const HELD: readonly Call[] = [
   ['get'],
-  ['write', PUT],
-  ['changeDocument', CHANGE],
   ['atomic', { operation: { kind: 'get' } }],
   ['list', LIST],
   ['bucketNames', { from: NOTHING, to: Buffer.of(255), limit: 1 }],
@@ -53,18 +51,16 @@ function restarting() {
 const all = (answer: string, calls = HELD) => calls.map(() => answer)
 
 test('requests wait for the restart after a table repair, and are served', (t) => {
-  const { cluster, first, send } = restarting()
+  const { cluster, send } = restarting()
   const answers = send(HELD)
   cluster.wait(3_000)
   t.deepEqual(answers, all('ok'))
-  t.is(cluster.has(first, 'write', 'quorum'), true)
 })
 
 test('requests that must not outlast a pause do not wait for a restart', (t) => {
-  const operation = Buffer.alloc(16, 1)
   const calls: Call[] = [
-    ['write', { ...PUT, operation }],
-    ['changeDocument', { ...CHANGE, operation }],
+    ['write', PUT],
+    ['changeDocument', CHANGE],
     ['atomic', { operation: { kind: 'increment', by: 1, ttlMs: 0 } }],
     ['list', { ...LIST, precedesWrites: true }],
   ]
@@ -81,8 +77,8 @@ test('a slow restart refuses requests before their deadlines, and later ones at 
   t.deepEqual([patient, send(HELD)], [all('NOT_READY'), all('NOT_READY')])
 })
 
-test('a request that waits for a restart is not applied after a long pause', (t) => {
-  const { cluster, first, frail, send } = restarting()
+test('a request that waits for a restart is refused after a long pause', (t) => {
+  const { cluster, frail, send } = restarting()
   const answers = send(HELD)
   const { timeline } = cluster
   timeline.runUntil(timeline.nowMs + 3_000, () => frail.node!.health().ready)
@@ -90,7 +86,7 @@ test('a request that waits for a restart is not applied after a long pause', (t)
   cluster.wait(10_000)
   frail.resume()
   cluster.settle()
-  t.deepEqual([answers, cluster.has(first, 'write')], [all('NOT_READY'), false])
+  t.deepEqual(answers, all('NOT_READY'))
 })
 
 test('a restarting node shows its last known members at every moment', (t) => {

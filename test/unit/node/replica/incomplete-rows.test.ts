@@ -74,6 +74,7 @@ test('an incomplete row keeps a page of a watch from counting only if the member
     const ring = { digest, members: [], moving: new Map(), holdersOf: () => [owner] }
     const deps = {
       clock: { monotonicMs: () => 0 },
+      bugs: { report: t.fail },
       guard: world.guard,
       replica,
       membership: { self: 'self', own, ring, gate: openGate(), state: { facts: [] } },

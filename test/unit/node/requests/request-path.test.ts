@@ -63,6 +63,7 @@ test('a bug in one message spares the others of its frame', (t) => {
   const { read } = ReplicaHandler.prototype
   for (const faulty of keys) {
     const cluster = ScriptedCluster.formed(2, { n: 2 })
+    cluster.expectsBugs = true
     const answered: string[] = []
     ReplicaHandler.prototype.read = function (from, message) {
       if (textOf(message.rowKey).endsWith(faulty)) throw new TypeError('planted')

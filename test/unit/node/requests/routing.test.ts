@@ -13,6 +13,7 @@ import { FULL_OF_EXPIRED } from '../../../../src/protocol/coordinator/write-outc
 import { checkChange } from '../../../../src/protocol/documents/change.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import type { Message } from '../../../../src/wire/messages.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
 import { objectOf, valuesOf } from '../../../support/model/objects.js'
 import {
   A,
@@ -59,8 +60,16 @@ function routing(twist = AS_IS) {
   const node = new FakeNode()
   Object.assign(node.ring, { zones: Zones.of([]) })
   twist(node)
-  const membershipService = { holdsWrites: false, versions: { inUse: { wire: 1 } } }
-  const services = { membershipService, startupMembers: { isTooSmall: false }, prunable: { at() {} } }
+  const membershipService = {
+    holdsWrites: false,
+    versions: { inUse: { wire: SPEAKS.wire.max }, wireWith: () => SPEAKS.wire.max },
+  }
+  const services = {
+    membershipService,
+    peerMonitor: {},
+    startupMembers: { isTooSmall: false },
+    prunable: { at() {} },
+  }
   const coordinator = new Coordinator(node.deps({ node: services, durability: 'fsync' }))
   const answers: (Found | Failure)[] = []
   const done = (answer: Found | Failure) => void answers.push(answer)

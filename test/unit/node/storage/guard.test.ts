@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import type { WriteOperation } from '../../../../src/node/1-base/storage/index.js'
+import type { RowRead, WriteOperation } from '../../../../src/node/1-base/storage/index.js'
 import { makeRow, nameOf, rowKeyOf, World } from './storage-world.js'
 
 function opened(options = {}): World {
@@ -167,6 +167,28 @@ test('the reads of a turn share one lookup, and cached rows need none', (t) => {
     [2, 1, 1, 0],
   )
   t.is(reads[0]!.value[1], undefined)
+})
+
+test('a full cache takes every row of a get, and the rows of one page in eight', (t) => {
+  const world = opened({ cacheBytes: 100_000 })
+  const names = Array.from({ length: 1_000 }, (_, at) => `key${at}`)
+  for (const name of names) world.put(name, name.repeat(20))
+  world.timeline.run()
+  const isCached = (name: string) => world.guard.readCached(rowKeyOf(name)) !== undefined
+  const readPage = (page: readonly string[]) => {
+    const isRight = (rows: readonly RowRead[]) => rows.every((row, at) => holds(row, page[at]!.repeat(20)))
+    world.guard.read(page.map(rowKeyOf), (rows) => t.true(isRight(rows)), undefined, 'page')
+    world.timeline.run()
+    return page.filter(isCached).length
+  }
+  const pages = Array.from({ length: 8 }, (_, at) => names.slice(3 * at, 3 * at + 3))
+  t.deepEqual(pages.map(readPage), [0, 0, 0, 0, 0, 0, 0, 3])
+  world.readNow('key0')
+  t.true(isCached('key0'))
+
+  world.close()
+  world.open()
+  t.deepEqual(pages.map(readPage), new Array(8).fill(3), 'a cache with room takes them all')
 })
 
 test('a row with a wrong byte, or another key’s row, is unreadable: never shown, never missing', (t) => {

@@ -98,6 +98,12 @@ test('the rows of one query are spread over threads', (t) => {
   t.deepEqual(reads.inFlight('orders'), [4, 4, 4, 4, 4, 1])
 })
 
+test('queries that queue for the threads take one lookup each', (t) => {
+  const reads = new HeldReads({})
+  times(64, () => reads.read('page', 'orders', 21))
+  t.deepEqual(reads.inFlight('orders'), new Array(THREADS).fill(21))
+})
+
 test('rows that may be large are read eight at a time, each by a thread of its own', (t) => {
   for (const reads of [new HeldReads({ pictures: 1_000 * KiB }), new HeldReads({}, false)]) {
     times(30, () => reads.read('page', 'pictures', 8))

@@ -1,6 +1,8 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { hashOf, RowCache, RowIndex } from '../../../../src/node/1-base/storage/row-cache.js'
+import { makeRowKey } from '../../../../src/kernel/index.js'
+import { hashOf, NOTE_BYTES, RowCache, RowIndex } from '../../../../src/node/1-base/storage/row-cache.js'
+import { Prng } from '../../../generated/sim/prng.js'
 
 const BUDGET_BYTES = 64_000
 
@@ -91,7 +93,65 @@ test('keys that are written again and again need little memory', (t) => {
   t.true(cache.bytes < 6 * keys * rowBytes, `${cache.bytes} bytes`)
   for (let i = 0; i < keys; i++) t.is(cache.get(keyOf(`key${i}`))?.length, rowBytes)
   for (let i = 0; i < keys; i++) cache.delete(keyOf(`key${i}`))
-  t.true(cache.bytes <= 2 * 1024 * 1024, 'the segments that are being filled stay')
+  t.true(cache.bytes <= 3 * 1024 * 1024, 'the segments that are being filled stay')
+})
+
+test('the gaps of overwritten rows stay small beside the rows, and closing them loses none', (t) => {
+  const cache = new RowCache(2 ** 30)
+  const [keys, rowBytes] = [3_000, 20_000]
+  const prng = new Prng('row-cache/gaps')
+  const last = new Array<number>(keys)
+  let mostBytes = 0
+  for (let i = 0; i < 6 * keys; i++) {
+    const at = i < keys ? i : prng.below(keys)
+    const key = keyOf(`key${at}`)
+    const row = cache.take(key, rowBytes)
+    row.writeUInt32LE(i, rowBytes - 4)
+    cache.set(key, row)
+    last[at] = i
+    mostBytes = Math.max(mostBytes, cache.bytes)
+  }
+  t.true(mostBytes < 1.4 * keys * rowBytes, `${mostBytes} bytes`)
+  const found = last.map((_, at) => (cache.get(keyOf(`key${at}`)) as Buffer).readUInt32LE(rowBytes - 4))
+  t.deepEqual(found, last)
+  t.false(cache.isFull)
+
+  for (let at = 0; at < keys; at += 2) cache.delete(keyOf(`key${at}`))
+  for (let i = 0; i < keys / 10; i++) cache.set(keyOf('hot'), new Uint8Array(rowBytes))
+  t.true(cache.bytes < 0.75 * keys * rowBytes, `${cache.bytes} bytes for half of the rows`)
+})
+
+test('writes of one key close the gaps that deletes have left', (t) => {
+  const cache = new RowCache(2 ** 30)
+  const keys = Array.from({ length: 6_000 }, (_, at) => keyOf(`key${at}`))
+  const row = new Uint8Array(20_000)
+  for (const key of keys) cache.set(key, row)
+  for (const [at, key] of keys.entries()) if (at % 5 < 2) cache.delete(key)
+  for (let i = 0; i < 1_000; i++) cache.set(keyOf('hot'), row)
+  t.true(cache.bytes < 1.4 * 3_600 * row.length, `${cache.bytes} bytes`)
+  t.true(keys.every((key, at) => at % 5 < 2 || cache.get(key) !== undefined))
+})
+
+test('one write closes only a few gaps, however many there are', (t) => {
+  const MiB = 2 ** 20
+  const large = new Uint8Array(MiB / 5)
+  // Large rows beside half-empty segments, and beside segments with a single row.
+  for (const keepsOneIn of [2, 50]) {
+    const cache = new RowCache(2 ** 30)
+    const keys = Array.from({ length: 6_000 }, (_, at) => keyOf(`key${at}`))
+    for (const key of keys) cache.set(key, new Uint8Array(20_000))
+    for (const [at, key] of keys.entries()) if (at % keepsOneIn !== 0) cache.delete(key)
+    const bytesAtFirst = cache.bytes
+    let mostFreed = 0
+    for (let i = 0; i < 500; i++) {
+      const before = cache.bytes
+      cache.set(keyOf('hot'), large)
+      mostFreed = Math.max(mostFreed, before - cache.bytes)
+    }
+    t.true(mostFreed <= 16 * MiB, `${mostFreed} bytes at once`)
+    t.true(cache.bytes < 0.75 * bytesAtFirst, `${cache.bytes} of ${bytesAtFirst} bytes are left`)
+    t.true(keys.every((key, at) => at % keepsOneIn !== 0 || cache.get(key) !== undefined))
+  }
 })
 
 test('rows that fit stay, however often some of them are written anew', (t) => {
@@ -128,6 +188,26 @@ test('large rows are kept as they are: the last few of them, and of each key the
   t.is(cache.get(keyOf('m'))?.length, 10)
   cache.delete(keyOf('m'))
   t.is(cache.get(keyOf('m')), undefined)
+})
+
+test('a row is found by bucket and key, with a note that lasts until the row is replaced', (t) => {
+  const cache = new RowCache(100_000)
+  const [bucket, key] = [keyOf('ab'), keyOf('c')]
+  const rowKey = makeRowKey(bucket, key)
+  const found = () => {
+    const { bytes, noteAt, rowAt, end } = cache.entryOf(bucket, key)!
+    return { note: bytes.subarray(noteAt, noteAt + NOTE_BYTES), row: bytes.toString('utf8', rowAt, end) }
+  }
+  cache.set(rowKey, keyOf('first'))
+  t.is(cache.entryOf(keyOf('a'), keyOf('bc')), undefined)
+  found().note.fill(7)
+  t.deepEqual(found(), { note: Buffer.alloc(NOTE_BYTES, 7), row: 'first' })
+  cache.fit(keyOf('k'), cache.take(keyOf('k'), 100).fill(0xdd), 0)
+  cache.set(keyOf('l'), keyOf('between'))
+  cache.set(rowKey, keyOf('second'))
+  t.deepEqual(found(), { note: Buffer.alloc(NOTE_BYTES), row: 'second' })
+  cache.setAbsent(rowKey)
+  t.is(cache.entryOf(bucket, key), undefined)
 })
 
 test('a cleared cache is empty', (t) => {
@@ -203,7 +283,7 @@ function collidingKeys(): readonly [Buffer, Buffer] {
   const seen = new Map<number, number>()
   for (let i = 0; ; i++) {
     const key = keyOf(`colliding${i}`)
-    const hash = hashOf(key, 0, key.length, 0)
+    const hash = hashOf(key, 2, key.length, 0)
     const before = seen.get(hash)
     if (before !== undefined) return [keyOf(`colliding${before}`), key]
     seen.set(hash, i)

@@ -1,4 +1,5 @@
 /** Orders of notices and reads that real nodes seldom produce. The test plays the three members and the reads. */
+
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf, makeRowKey, objectClock, visibleObject } from '../../../../src/kernel/index.js'
@@ -12,6 +13,7 @@ import { decodeProgress, encodeProgress } from '../../../../src/protocol/watch/c
 import type { ChangeNotice, Message } from '../../../../src/wire/messages.js'
 import { encodeExpiry } from '../../../../src/wire/watch.js'
 import { objectOf, type Put, valuesOf } from '../../../support/model/objects.js'
+import { FakeNode } from '../../../support/scripted/fake-node.js'
 
 const MEMBERS = ['a', 'b', 'c']
 const bucket = Buffer.from('b')
@@ -28,28 +30,36 @@ const expiryOf = (object: Uint8Array, expiryMs = EXPIRY_MS) =>
     bytes: encodeExpiry({ expiryMs, remainder: visibleObject(object, expiryMs, false) }),
   }) as const
 
+type PageDone = (page: Page) => void
+
+const ringOfAll = () => ({
+  members: MEMBERS,
+  owners: [MEMBERS],
+  table: { copies: 3, gone: [] },
+  holdersOf: () => MEMBERS,
+  placementOf: () => ({ owners: MEMBERS }),
+})
+
 function world(watchQueueKeys: number = limits.watchQueueKeys) {
   const silent = new Set<string>()
   const subscriptions = new Map<string, { id: number; number: number }>()
   const reads: ((read: KeyRead) => void)[] = []
-  const scans: ((page: Page) => void)[] = []
+  const [scans, replayed] = [[], []] as [PageDone[], PageDone[]]
   const replays: string[][] = []
-  const replayed: ((page: Page) => void)[] = []
   const timers: (() => void)[] = []
   const asked = { subscriptions: 0 }
   let [ids, nowMs] = [0, 0]
-  const ring = {
-    members: MEMBERS,
-    owners: [MEMBERS],
-    table: { copies: 3, gone: [] },
-    holdersOf: () => MEMBERS,
-    placementOf: () => ({ owners: MEMBERS }),
-  }
+  const ring = ringOfAll()
   const watches = new Watches({
+    bugs: new FakeNode().bugs,
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     scheduler: { afterTurn: () => {}, after: (_ms: number, run: () => void) => timers.push(run) },
     membership: { self: 'a', ring, buckets: new Map(), state: { facts: [] } },
-    peers: { isUp: (member: string) => !silent.has(member), health: new MemberHealth() },
+    peers: {
+      isUp: (member: string) => !silent.has(member),
+      isSilent: () => false,
+      health: new MemberHealth(),
+    },
     conversations: { nextId: () => ++ids },
     reads: {
       key: (_rowKey: unknown, _begins: unknown, done: (read: KeyRead) => void) => reads.push(done),
@@ -76,7 +86,7 @@ function world(watchQueueKeys: number = limits.watchQueueKeys) {
       ...batch,
       notices: notices.map((one) => ({ rowKey, ...one })),
     } as const
-    watches.replyHandlers.watchChanges!(member, message)
+    watches.handlers.watchChanges!(member, message)
   }
   const begin = (initial: boolean, cursor?: Uint8Array) =>
     watches.begin({ bucket, prefix: Buffer.alloc(0), exact: false, initial, cursor }, () => {}) as Watch

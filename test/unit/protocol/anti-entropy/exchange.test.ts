@@ -1,13 +1,5 @@
 /** Two replicas that differ, an exchange between them, and what is on the wire meanwhile. Real trees, real codec, no processes. */
 import test from 'ava'
-import { Conversation } from '../../../../bench/cluster/anti-entropy/conversation.js'
-import {
-  byRowKey,
-  MemoryReplica,
-  makeRow,
-  RING,
-  type StoredRow,
-} from '../../../../bench/cluster/anti-entropy/replica.js'
 import { limits } from '../../../../src/common/limits.js'
 import { mergeObjects, mergeObjectsBound, rowObject } from '../../../../src/kernel/index.js'
 import {
@@ -17,6 +9,14 @@ import {
   HAND_OVER,
 } from '../../../../src/protocol/anti-entropy/exchange.js'
 import type { Message } from '../../../../src/wire/messages.js'
+import { Conversation } from '../../../support/model/exchange-conversation.js'
+import {
+  byRowKey,
+  MemoryReplica,
+  makeRow,
+  RING,
+  type StoredRow,
+} from '../../../support/model/memory-replica.js'
 
 const PARTITIONS = 16
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)

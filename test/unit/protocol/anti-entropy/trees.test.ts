@@ -1,9 +1,9 @@
 /** After any mix of commits, scans and invalidations, the trees equal those built from the same rows. */
 import test from 'ava'
-import { makeRow, type StoredRow } from '../../../../bench/cluster/anti-entropy/replica.js'
 import { type ScannedPage, type TreePage, Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Prng } from '../../../generated/sim/prng.js'
 import { cases } from '../../../support/full-run.js'
+import { makeRow, type StoredRow } from '../../../support/model/memory-replica.js'
 
 const PARTITIONS = 8
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)

@@ -5,7 +5,13 @@ import { ABSENT, ANY, type AtomicOperation } from '../../../../src/common/values
 import { lockIn } from '../../../../src/common/values/lock-value.js'
 import { encodeAttributes } from '../../../../src/kernel/index.js'
 import { type Decision, decide, idOf, type Proposal } from '../../../../src/protocol/atomic/decide.js'
-import { NO_REGISTER, type Register } from '../../../../src/protocol/atomic/register.js'
+import { versionNamed } from '../../../../src/protocol/atomic/names.js'
+import {
+  decodeRegister,
+  encodeAccepted,
+  NO_REGISTER,
+  type Register,
+} from '../../../../src/protocol/atomic/register.js'
 import { NOTHING } from '../state-machines.js'
 
 const GET: AtomicOperation = { kind: 'get' }
@@ -217,4 +223,100 @@ test('a repeat is told the expiry of its write only while that is the last one',
   t.like(key.at(11, [named]).verdicts, [{ version: 10, expiryMs: 1_050 }])
   key.at(12, [put(ANY, 'w', { ttlMs: 70 })])
   t.like(key.at(13, [named]).verdicts, [{ version: 10, expiryMs: 0 }])
+})
+
+const REMOVE: AtomicOperation = { kind: 'delete', expects: ANY, name: undefined }
+
+/** An attempt of a create that was first sent at the wall time 10,000. */
+const attempt = (name: string, ageMs?: number) =>
+  put(ABSENT, 'mine', { name: Buffer.from(name), ...(ageMs && { retry: { ageMs, firstSentMs: 10_000 } }) })
+
+/** Rivals create and delete the key. Its state goes through the bytes of a row. */
+function cycle(key: Key, times: number): void {
+  for (let done = 0; done < times; done++) {
+    const ballot = key.register.accepted + 1
+    key.at(ballot, [attempt(`rival ${ballot}~`)])
+    key.register = decodeRegister(encodeAccepted(ballot + 1, key.at(ballot + 1, [REMOVE]).state))
+  }
+}
+
+for (const name of ['made-up~', 'chosen']) {
+  test(`the refusal of a retry voids the attempts of its create so far: ${name}`, (t) => {
+    const key = new Key()
+    key.at(1, [put(ABSENT, 'rival')])
+    t.like(key.at(2, [attempt(name)]), { verdicts: [{ result: 'refused' }], isChanged: false })
+    key.at(3, [attempt(name, 400)])
+    const refused = key.at(4, [attempt(name, 900)])
+    t.like(refused, { verdicts: [{ result: 'refused', forgotten: false }], isChanged: true })
+    t.deepEqual([refused.writers, refused.state.version], [[], 1])
+    // This is where 0.11.0 looks for a create that has counted.
+    t.is(versionNamed(refused.state.creates!, idOf(attempt(name))!), undefined)
+    key.at(5, [REMOVE])
+    cycle(key, limits.atomicNames - 1)
+    const late = key.at(100, [attempt(name), attempt(name, 400), attempt(name, 900)])
+    t.deepEqual(late.verdicts, Array(3).fill({ result: 'refused', current: undefined, forgotten: false }))
+    t.false(late.isChanged)
+    // Its client has not heard the refusal.
+    t.like(key.at(101, [attempt(name, 901), attempt(name)]).verdicts, [{ version: 101 }, { version: 101 }])
+  })
+
+  test(`the retry of a create is certain until the key has had 32 creates since its first attempt: ${name}`, (t) => {
+    const retried = (isApplied: boolean, rivals: number) => {
+      const key = new Key()
+      cycle(key, 2 * limits.atomicNames)
+      key.wallMs = 10_000
+      if (isApplied) key.at(200, [attempt(name)])
+      key.at(201, [REMOVE])
+      cycle(key, rivals)
+      for (let at = 300; at < 300 + limits.atomicNames; at++)
+        key.at(at, [put(ANY, 'x', { name: Buffer.from(`set ${at}`) })])
+      key.at(400, [REMOVE])
+      return key.at(500, [attempt(name, 400)]).verdicts[0]
+    }
+    t.like(retried(true, limits.atomicNames - 1), { result: 'written', version: 200 })
+    t.like(retried(false, limits.atomicNames - 1), { result: 'written', version: 500 })
+    for (const isApplied of [true, false])
+      t.like(retried(isApplied, limits.atomicNames), { result: 'refused', forgotten: true })
+  })
+}
+
+test('the retry of a create is forgotten once the row of its key may have been removed', (t) => {
+  t.like(new Key().at(1, [attempt('a~', limits.maxTimeoutMs)]).verdicts[0], { result: 'written' })
+  t.like(new Key().at(1, [attempt('a~', limits.atomicRestMs)]), {
+    verdicts: [{ result: 'refused', forgotten: true }],
+    isChanged: false,
+  })
+})
+
+test('the creates in a row of 0.11.0 count as no older than its last write', (t) => {
+  for (const [wallMs, result] of [
+    [9_000, 'written'],
+    [10_000, 'refused'],
+  ] as const) {
+    const key = Object.assign(new Key(), { wallMs })
+    cycle(key, limits.atomicNames)
+    key.register = { ...key.register, state: { ...key.register.state!, createTimes: undefined } }
+    t.deepEqual(results(key.at(100, [attempt('a~', 400)])), [result])
+  }
+})
+
+const HOLDER = { transaction: Buffer.alloc(16), attempt: 1 }
+const HOLD = { kind: 'hold', ...HOLDER, expects: ANY, writes: true, reads: false, waits: true } as const
+
+test('the release of a hold comes first in its decision, and the next hold takes the place of a write', (t) => {
+  const key = new Key()
+  t.deepEqual(results(key.at(2, [put(ANY, '1'), HOLD])), ['written', 'later'])
+  t.deepEqual(results(key.at(4, [HOLD, GET, add(1), HOLD])), ['held', 'read', 'blocked', 'held'])
+  const write = { value: Buffer.from('7'), attributes: NOTHING, expiryMs: 0 }
+  const { verdicts, state } = key.at(9, [GET, add(1), { kind: 'release', ...HOLDER, stamp: 4, write }])
+  t.like(verdicts, [{ current: { version: 4 } }, { count: 8, version: 9 }, { result: 'released' }])
+  t.is(state.hold, undefined)
+})
+
+test('the refusal of a void create waits for a hold, since it shows the value', (t) => {
+  const key = new Key()
+  key.at(1, [put(ABSENT, 'rival')])
+  key.at(2, [attempt('late~', 400)])
+  key.at(3, [HOLD])
+  t.deepEqual(results(key.at(4, [attempt('late~')])), ['blocked'])
 })

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { XorShift } from '../../../../bench/support/load/xorshift.js'
 import type { Pace } from '../../../../src/common/status/cluster-json.js'
 import { type BackgroundTask, Governor, TASKS } from '../../../../src/protocol/background/governor.js'
+import { Prng } from '../../../generated/sim/prng.js'
 import { cases } from '../../../support/full-run.js'
 
 const TICK_MS = 25
@@ -10,7 +10,7 @@ const OPTIONS = { least: 100, most: 20_000, windowMs: 500, longestMs: 5_000 }
 /** A node in virtual time whose clients take longer the more background work is done beside them. */
 class World {
   readonly governor = new Governor(0, OPTIONS)
-  readonly random = new XorShift(7)
+  readonly random = new Prng('latencies')
   nowMs = 0
   units = 0
   /** Latencies of the ticks of the last run. */
@@ -148,7 +148,7 @@ test('work goes on if clients leave during a probe', (t) => {
 })
 
 test('whatever clients do, work gets two thirds of the least in any half minute', (t) => {
-  const random = new XorShift(11)
+  const random = new Prng('histories')
   const oneOf = <T>(values: readonly T[]): T => values[random.below(values.length)]!
   for (let history = 0; history < cases(12); history++) {
     const world = new World()

@@ -14,6 +14,7 @@ import type { BucketProperties } from '../../../../src/protocol/buckets/register
 import { storedRegisters } from '../../../../src/protocol/buckets/reserved-entries.js'
 import { layoutOf, withMark, withNextStage } from '../../../../src/protocol/groups/layout.js'
 import { type ClusterState, withBucket } from '../../../../src/protocol/membership/state.js'
+import { usesTransactions, withTransactions } from '../../../../src/protocol/transactions/first-use.js'
 import { bytes, golden, hex } from '../../../support/model/golden.js'
 
 type Step = (state: ClusterState) => ClusterState
@@ -58,6 +59,7 @@ const SITES = [
 
 const HISTORIES: Record<string, readonly Step[]> = {
   'floor raised, then offered a lower one': [floor(2), floor(2 ** 52), floor(7)],
+  'transactions in use': [withTransactions, withTransactions],
   'groups closed': [withNextStage],
   'groups in use without marks': [withNextStage, withNextStage],
   'groups sealed with marks': [...MARKS, withNextStage, withNextStage, mark('@late')],
@@ -83,6 +85,7 @@ function meaningOf(state: ClusterState): unknown {
   const meaning = {
     floor: floorOf(state),
     layout: { ...layout, ungrouped: [...layout.ungrouped].map((name) => hex(Buffer.from(name, 'latin1'))) },
+    transactions: usesTransactions(state) || undefined,
     lastBackup: lastBackupOf(state),
     knowsFirstBackup: knowsBackupOf(state, backup(EMPTY)),
     properties: Object.fromEntries(bucketProperties(state.buckets)),

@@ -47,6 +47,24 @@ test('forward: a write goes to a second owner only if the first certainly did no
   t.deepEqual(sent(step(unsent, { kind: 'unsent', to: 'b' })), ['c:forwardWrite'])
 })
 
+test('forward: after a pause of this node, a write goes to no owner that does not have it', (t) => {
+  const no = { status: 'error', begun: false, code: 'NOT_READY', message: '', numbers: [] } as const
+  const answers = [
+    [false, { type: 'forwardAccept', id: 1 }],
+    [true, { type: 'forwardWriteDone', id: 1, outcome: no }],
+  ] as const
+  for (const [fresh, message] of answers) {
+    const mark = { hasWaited: false }
+    const targets = ['b', 'c'].map((id) => ({ id, fresh, lateAfterMs: 50 }))
+    const machine = new ForwardMachine(1, FORWARD, targets, 3, 100, mark)
+    begin(machine)
+    mark.hasWaited = true
+    const out = step(machine, { kind: 'answer', from: 'b', message })
+    t.deepEqual(sent(out), [])
+    t.like(outcome(out), { code: 'NOT_READY', begun: false })
+  }
+})
+
 test('forward: a read is asked of the next owner when the first is lost', (t) => {
   const targets = [
     { id: 'b', fresh: true, lateAfterMs: 50 },

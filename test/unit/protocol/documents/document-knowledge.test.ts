@@ -44,7 +44,7 @@ function knower(object: Uint8Array, ...changes: Change[]): number {
   const write = new DocumentWrite(() => orders, RULES)
   write.isInformed = true
   write.derive(object, new ActorSource('1'.repeat(16), 0).next)
-  if (write.bug !== undefined || write.refusals.size > 0) throw new Error('a change has failed')
+  if (write.refusals.size > 0) throw new Error('a change has failed')
   return orders.indexOf(write.fullyKnownTo!)
 }
 

@@ -53,6 +53,8 @@ function meaning({ root, terms, writers, cuts, ...rest }: Document): unknown {
   const names = rest.names.map((block) => ({ ...block, names: [...block.names] }))
   return {
     ...rest,
+    // It belongs to a stored version, and is no part of a join.
+    expiry: undefined,
     names,
     root: tree(root),
     terms: sorted(terms),

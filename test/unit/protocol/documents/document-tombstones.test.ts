@@ -37,12 +37,14 @@ test('a tombstone holds no names or values of fields', (t) => {
   t.notRegex(Buffer.from(a.row).toString('latin1'), /television|coupon|used/)
 })
 
-test('the tombstone of a plain value carries nothing, and a touch of one writes nothing', (t) => {
+test('the tombstone of a plain value carries nothing, and its touches write one small record', (t) => {
   const replica = new DocumentReplica('a')
   replica.put('{"user":1}', { expiryMs: START_MS + MINUTE_MS })
   const { length } = replica.row
-  replica.touch(START_MS + 2 * MINUTE_MS)
-  t.is(replica.row.length, length)
+  for (const minutes of [2, 3]) {
+    replica.touch(START_MS + minutes * MINUTE_MS)
+    t.is(replica.row.length, length + 27)
+  }
   replica.put('text')
   replica.delete()
   t.is(tombstoneOf(replica).attributes.length, 0)

@@ -49,6 +49,25 @@ test('nobody is suspected of whom nothing was asked, nor who answers in time', (
   }
 })
 
+test('a peer is silent once its probe is late, but not for its distance or for late checks', (t) => {
+  const silentAfterMs = (roundTripMs: number, lateMs: number) => {
+    const detector = new FailureDetector(0)
+    const start = train(detector, () => roundTripMs, 30)
+    detector.check(start)
+    detector.probed(start, 1000, 1)
+    let now = start
+    while (!detector.isSilent) {
+      now += LOOK_MS + lateMs
+      detector.check(now, lateMs)
+    }
+    detector.answered(now)
+    t.false(detector.isSilent)
+    return now - start
+  }
+  const [near, far, paused] = [silentAfterMs(1, 0), silentAfterMs(300, 0), silentAfterMs(1, 200)]
+  t.true(near >= 150 && near <= 200 && far > 600 && paused > 1_000, `${[near, far, paused]}`)
+})
+
 test('the first answer ends the suspicion, and says so once', (t) => {
   const detector = new FailureDetector(0)
   detector.check(0)

@@ -44,8 +44,7 @@ export class ColumnNotes {
   }
 
   #see(sign: Sign, { line }: Row, at: number): void {
-    if (!this.#signs.has(sign)) this.#signs.set(sign, [])
-    this.#signs.get(sign)![at] ??= line
+    this.#signs.getOrInsert(sign, [])[at] ??= line
   }
 
   /** A writer of CSV quotes all texts, or those with spaces, or only those that it must. Quotes that follow no such rule are text. */

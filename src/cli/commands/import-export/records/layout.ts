@@ -216,9 +216,9 @@ function checkNoHeader(readings: readonly Row[], { columns = [], name, notes }: 
     notes.say(`each line of ${name} is read as one cell; if it has more, give --columns the names of all`)
 }
 
-function foundHeader(readers: readonly RowReader[], { keyField, name, headerLine }: RecordOptions) {
-  const all = candidates(readers, headerLine).filter(({ row }) => row.line === (headerLine ?? row.line))
-  type Candidate = (typeof all)[number]
+type Candidate = ReturnType<typeof candidates>[number]
+
+function headerAmong(all: readonly Candidate[], keyField: readonly string[]): Candidate | undefined {
   // A header such as `id, name` has a space after each delimiter, and so have its rows. Another reader drops them.
   const isSpaced = ({ reader, row }: Candidate) =>
     reader.delimiter !== '\t' &&
@@ -240,10 +240,19 @@ function foundHeader(readers: readonly RowReader[], { keyField, name, headerLine
       !all.some((one) => one.reader === reader && one.row.line < row.line && one.width >= width),
   )
   // A title may be the very name of the key. It has one cell.
-  const [header] = [...exact, ...inOtherCase].sort(
+  return [...exact, ...inOtherCase].sort(
     (a, b) => Math.min(b.width, 2) - Math.min(a.width, 2) || a.row.line - b.row.line || b.width - a.width,
-  )
+  )[0]
+}
+
+function foundHeader(readers: readonly RowReader[], { keyField, name, headerLine }: RecordOptions) {
+  const all = candidates(readers, headerLine).filter(({ row }) => row.line === (headerLine ?? row.line))
+  const header = headerAmong(all, keyField)
   if (header) return header
+  const later = headerAmong(candidates(readers, Number.MAX_SAFE_INTEGER), keyField)?.row.line
+  const elsewhere = later
+    ? `If line ${later} is the header, give --header-line ${later}`
+    : 'A header must lie in the first 256 KiB, and below row 50 it needs --header-line'
   const reach = ({ row }: Candidate) => row.cells.findLastIndex((cell) => !isBlank(cell))
   // A title is short, and a broken row may be longer than the header.
   const most = Math.max(...all.map(reach))
@@ -254,6 +263,6 @@ function foundHeader(readers: readonly RowReader[], { keyField, name, headerLine
       ? `no row begins in line ${headerLine}`
       : 'line 1 has a double quote that is never closed'
   throw new Fault(
-    `${name} has no header with the --key-field ${namesText(keyField)}; ${seen}. If it has no header at all, name its columns with --columns NAME,…`,
+    `${name} has no header with the --key-field ${namesText(keyField)}; ${seen}. ${elsewhere}. If it has no header at all, name its columns with --columns NAME,…`,
   )
 }

@@ -2,7 +2,7 @@
 import { isJson } from '../../../../common/encoding/json-scan.js'
 import { FIELD_TYPES, type FieldType } from '../../../../config/parsers.js'
 import { arrayIn, textsIn } from './arrays.js'
-import { isRounded, NOT_FINITE, PLAIN_NUMBER } from './numbers.js'
+import { type DecimalMark, isRounded, markOf, NOT_FINITE, numberIn, PLAIN_NUMBER } from './numbers.js'
 
 /** A set of types has a bit for each. */
 const bit = (type: FieldType): number => 1 << FIELD_TYPES.indexOf(type)
@@ -19,22 +19,27 @@ const isExactNumber = (text: string): boolean => PLAIN_NUMBER.test(text) && !isR
 
 /** As a number, 3.10 reads as 3.1, and the code 12E3 as 12000. */
 const RESPELLED = /\.\d+0$|^\d+e\d+$/i
-const WITH_DECIMAL_COMMA = /^-?(0|[1-9]\d*),\d+$/
-const MAY_BE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/
+const BEGINS_AS_CODE = /^(\+|-?0\d)/
+
+/** A cell, and the JSON number that it would become. */
+interface Reading {
+  readonly cell: string
+  readonly number: string
+}
 
 export class LikelyType {
   /** A database writes no mark between thousands. */
   readonly #isOfDatabase: boolean
   /** The first cell that would read otherwise as a number. */
-  respelled: string | undefined
+  respelled: Reading | undefined
   /** The numbers of decimal places. */
   readonly #places = new Set<number>()
   /** Many programs write a whole float as 5.0, but then none as 5. */
-  #wholeFloat: string | undefined
+  #wholeFloat: Reading | undefined
   #hasInteger = false
   /** The first decimal mark. A column with both is left alone. */
-  #mark: string | undefined
-  /** Undefined until a cell has a point. */
+  #mark: DecimalMark | undefined
+  /** Undefined until a cell has a point or a comma. */
   #mayBeThousands: boolean | undefined
   #fitting: number
   #wouldChange = false
@@ -64,25 +69,29 @@ export class LikelyType {
     return !this.#isOfDatabase && (!!this.#mayBeThousands || (this.respelled !== undefined && isUneven))
   }
 
-  #numberTypesOf(cell: string): number {
-    const number = cell.replace(',', '.')
+  #numberTypesOf(cell: string, number: string, mark: DecimalMark): number {
     const point = number.indexOf('.')
-    this.#places.add(point < 0 ? 0 : cell.length - point - 1)
-    if (point >= 0) {
-      this.#mark ??= cell[point]
-      if (this.#mark !== cell[point]) return 0
-      this.#mayBeThousands = this.#mayBeThousands !== false && MAY_BE_THOUSANDS.test(number)
+    this.#places.add(point < 0 ? 0 : number.length - point - 1)
+    if (point >= 0 || number !== cell) {
+      this.#mark ??= mark
+      if (this.#mark !== mark) return 0
+      this.#mayBeThousands = this.#mayBeThousands !== false && markOf(cell) === undefined
     }
-    if (RESPELLED.test(number)) this.respelled ??= cell
-    if (number.endsWith('.0')) this.#wholeFloat ??= cell
-    if (/^-?\d+$/.test(cell)) this.#hasInteger = true
+    if (RESPELLED.test(number)) this.respelled ??= { cell, number }
+    if (number.endsWith('.0')) this.#wholeFloat ??= { cell, number }
+    if (/^-?\d+$/.test(number)) this.#hasInteger = true
     if (this.#hasInteger) this.respelled ??= this.#wholeFloat
     return isRounded(number) ? 0 : NUMBER | (number === cell ? JSON_VALUE : 0)
   }
 
   #typesOf(cell: string): number {
-    if (PLAIN_NUMBER.test(cell) || (!this.#isOfDatabase && WITH_DECIMAL_COMMA.test(cell)))
-      return this.#numberTypesOf(cell)
+    if (PLAIN_NUMBER.test(cell)) return this.#numberTypesOf(cell, cell, 'point')
+    // Digits that are grouped without a comma may be an address or a phone number.
+    if (!this.#isOfDatabase && cell.includes(',') && !BEGINS_AS_CODE.test(cell)) {
+      const mark = markOf(cell) ?? 'comma'
+      const number = numberIn(cell, mark)
+      if (number !== undefined) return this.#numberTypesOf(cell, number, mark)
+    }
     if (TIME_TEXT.test(cell)) return TIME
     const asJson = this.#fitting & (JSON_VALUE | bit('json[]')) && isJson(cell) ? JSON_VALUE : 0
     // MySQL writes a BIT(1) as a byte.

@@ -94,7 +94,7 @@ export class Notes {
       if (respelled === undefined) types.push(`${name}:${type}`)
       else
         doubts.push(
-          `${quoted(name)} stays text, since ${respelled} would read as ${Number(respelled.replace(',', '.'))}; only if it holds amounts, and no versions or codes, give ${typesFlag(name, type)}`,
+          `${quoted(name)} stays text, since ${respelled.cell} would read as ${Number(respelled.number)}; only if it holds amounts, and no versions or codes, give ${typesFlag(name, type)}`,
         )
     }
     const flags = new Map<string, string>()

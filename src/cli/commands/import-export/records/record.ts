@@ -9,7 +9,12 @@ export interface Place {
 
 export type SourceRecord = Place &
   (
-    | { readonly key: string; readonly json: string; readonly reason?: undefined }
+    | {
+        readonly key: string
+        readonly json: string
+        readonly expiresAt?: string | null | undefined
+        readonly reason?: undefined
+      }
     | { readonly reason: string; readonly advice?: string | undefined }
   )
 

@@ -9,6 +9,7 @@ import type { RecordOptions } from './options.js'
 import { KEY_ADVICE, placeText, quoted, type SourceRecord } from './record.js'
 import { SeenKeys } from './seen-keys.js'
 import { tableRecords } from './table.js'
+import { refuseIdleZone } from './types.js'
 
 /** The format, the header and the decimal mark are looked for in this much of the file. */
 const SAMPLE_BYTES = 256 * 1024
@@ -94,6 +95,7 @@ async function parsed(
       ),
     }
   }
+  refuseIdleZone(options)
   return jsonRecords(blocks, sample, options)
 }
 

@@ -2,12 +2,13 @@
 import { membersOf } from '../../../../common/encoding/json-scan.js'
 import { Fault, UsageError } from '../../../../config/errors.js'
 import type { FieldType } from '../../../../config/parsers.js'
-import { InvalidEntry } from '../entry.js'
-import { fieldIn, unguarded } from '../exported-table.js'
+import { expiryIn, InvalidEntry } from '../entry.js'
+import { fieldIn, isExpiryColumn, NEVER, unguarded } from '../exported-table.js'
 import { ColumnNotes } from './column-notes.js'
 import { isTabRows, writtenCells } from './csv-rows.js'
 import { keyJoiner } from './keys.js'
 import { columnName, folded, isBlank, type Layout, layoutOf, nameIn, type Sample } from './layout.js'
+import { NO_DATE } from './likely-types.js'
 import { nested } from './nest.js'
 import { typesFlag } from './notes.js'
 import { markOf } from './numbers.js'
@@ -22,7 +23,7 @@ import {
   type SourceRecord,
   UNQUOTED_ADVICE,
 } from './record.js'
-import { type Converter, converterOf } from './types.js'
+import { type Converter, converterOf, refuseIdleZone } from './types.js'
 
 const EXPORT_ADVICE =
   'if "rotunda export" wrote this table, give --dialect rotunda, and otherwise --dialect plain'
@@ -57,6 +58,15 @@ interface Column {
   ofNull: 'null' | undefined
 }
 
+/** Throws InvalidEntry. An empty cell names no expiry. */
+function expiryOf({ at, type, convert }: Column, cells: readonly string[]) {
+  const text = cells[at]!.trim()
+  if (text === '') return undefined
+  if (text === NEVER) return { expiresAt: null }
+  const inZone = type === 'time' && !NO_DATE.test(text) ? convert!(text) : undefined
+  return expiryIn({ expiresAt: inZone === undefined ? text : JSON.parse(inZone) })
+}
+
 class Table {
   readonly #layout: Layout
   readonly #options: RecordOptions
@@ -64,6 +74,7 @@ class Table {
   readonly #columns: readonly Column[]
   readonly #keyColumns: readonly Column[]
   readonly #fields: readonly Column[]
+  readonly #expiry: Column | undefined
   readonly #joinKey: (parts: string[]) => string
   readonly #isExport: boolean
   readonly columnNotes: ColumnNotes | undefined
@@ -92,7 +103,10 @@ class Table {
     // The export has added the column of keys. It stays a field only if the records get other keys.
     const hasOwnKeys =
       this.#isExport && this.#keyColumns.some(({ at, name }) => at === 0 && /^_*key$/.test(name))
-    this.#fields = this.#columns.slice(hasOwnKeys ? 1 : 0)
+    this.#expiry = this.#columns.find(({ name }) => isExpiryColumn(name))
+    if (!this.#expiry) refuseIdleZone(options)
+    else if (options.timeZone) this.#expiry.type = 'time'
+    this.#fields = this.#columns.slice(hasOwnKeys ? 1 : 0).filter((column) => column !== this.#expiry)
     if (exported && !hasOwnKeys)
       options.notes.say(
         `the exported keys become the field ${quoted(names[0]!)}; to get keys and fields back as they were, give --key-field ${names[0]}`,
@@ -178,7 +192,8 @@ class Table {
         const value = this.#value(column, cells[at]!, written[at]!)
         if (value !== undefined) fields += `${fields && ','}${column.label}${value}`
       }
-      return { line, key, json: this.#options.nest ? nested(membersOf(`{${fields}}`)) : `{${fields}}` }
+      const json = this.#options.nest ? nested(membersOf(`{${fields}}`)) : `{${fields}}`
+      return { line, key, json, ...(this.#expiry && expiryOf(this.#expiry, cells)) }
     } catch (error) {
       if (!(error instanceof InvalidEntry)) throw error
       return { line, reason: error.message, advice: error.advice }

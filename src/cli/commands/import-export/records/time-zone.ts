@@ -30,6 +30,11 @@ export class TimeZone {
     )
   }
 
+  /** The first moment of a day whose midnight the clocks skip. */
+  afterSkipped(midnightMs: number): number {
+    return midnightMs - this.#offsetOn(midnightMs / DAY_MS - 1)
+  }
+
   #offsetOn(day: number): number {
     if (this.#offsets.size >= MAX_CACHED_DAYS) this.#offsets.clear()
     if (!this.#offsets.has(day)) this.#offsets.set(day, offsetIn(this.#format.format(day * DAY_MS)))

@@ -1,7 +1,7 @@
 /** `--types`: converts the text of a cell or a field to JSON. */
 import { LAST_TIME_MS, parseTime } from '../../../../common/encoding/iso-time.js'
 import { isJson, STRING_OR_NUMBER, withoutSpaces } from '../../../../common/encoding/json-scan.js'
-import { Fault } from '../../../../config/errors.js'
+import { Fault, UsageError } from '../../../../config/errors.js'
 import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'
 import { arrayIn, type Elements } from './arrays.js'
@@ -40,6 +40,12 @@ type ElementType = Exclude<FieldType, `${string}[]`>
 const MISSING = /^(|null|\\N)$/i
 
 export const elementTypeOf = (type: FieldType): ElementType => type.replace('[]', '') as ElementType
+
+/** For a file without a column of expiry times, which would use the zone too. */
+export function refuseIdleZone({ timeZone, types = [] }: RecordOptions): void {
+  if (timeZone && !types.some(([, type]) => type.startsWith('time')))
+    throw new UsageError('--time-zone needs --types NAME:time')
+}
 
 export function converterOf(type: FieldType, field: Field, options: RecordOptions): Converter {
   if (type === 'text') return (text) => JSON.stringify(text)
@@ -147,6 +153,7 @@ function noteCut(notes: Notes, name: string, text: string): void {
 
 /** PostgreSQL writes these for times before a place had a standard zone. */
 const OFFSET_WITH_SECONDS = /[-+]\d\d:\d\d:\d\d$/
+const DAY_ALONE = /^\d{4}-\d\d-\d\d$/
 const BEYOND_MILLISECONDS = /[.,]\d{3}0*[1-9]/
 
 /** The text of `toISOString`, which sorts by time, and which the client stores for a Date. */
@@ -178,9 +185,16 @@ function toTime(
     return first ?? refuse(text, `is skipped by the clocks of ${timeZone}: check --time-zone`)
   }
 
+  /** A day begins at its midnight in the zone. */
+  function fromDayOrMoment(text: string): number | undefined {
+    const ms = parseTime(text)
+    if (ms === undefined || zone === undefined || !DAY_ALONE.test(text)) return ms
+    return zone.momentsOf(ms).at(repeatedHour === 'later' ? -1 : 0) ?? zone.afterSkipped(ms)
+  }
+
   return (text) => {
     if (NO_DATE.test(text)) return notes.keptAsText(name, text, 'time')
-    const ms = Math.min(parseTime(text) ?? fromClock(text), LAST_TIME_MS)
+    const ms = Math.min(fromDayOrMoment(text) ?? fromClock(text), LAST_TIME_MS)
     if (BEYOND_MILLISECONDS.test(text)) noteCut(notes, name, text)
     else if (ms === LAST_TIME_MS && !/\.999(Z|\+00(:00)?)?$/.test(text))
       notes.about(

@@ -114,19 +114,19 @@ export class TableBlocks {
 
   /** No key of this block is greater, and no key of the next is smaller. */
   separator(at: number): Buffer {
-    const { key } = this.#entry(at)
-    return key.subarray(0, key.length - this.#trailerBytes)
+    const { value: bytes, next: from } = this.#keyOf(at)
+    return this.#index.subarray(from, from + bytes - this.#trailerBytes)
   }
 
   /** The first block that may hold this key or a greater one, or else the last block. */
   find(key: Uint8Array): number {
-    return this.#first((at) => Buffer.compare(this.separator(at), key) >= 0)
+    return this.#first((at) => this.#compare(at, key) >= 0)
   }
 
   /** The block that lies `bytes` after this one, or before it if they are negative. It stops at the table's ends. */
   away(from: number, bytes: number): number {
-    const offset = this.#entry(from).block.offset + bytes
-    return this.#first((at) => this.#entry(at).block.offset >= offset)
+    const offset = this.#block(from).offset + bytes
+    return this.#first((at) => this.#block(at).offset >= offset)
   }
 
   /**
@@ -139,10 +139,10 @@ export class TableBlocks {
       this.#sinceMs = performance.now()
     }
     const first = Math.max(0, this.find(low) - 1)
-    const beyond = (at: number) => high !== undefined && Buffer.compare(this.separator(at), high) > 0
+    const beyond = (at: number) => high !== undefined && this.#compare(at, high) > 0
     const last = Math.min(this.count - 1, this.#first(beyond) + 1)
     const blocks: Block[] = []
-    for (let at = first; at <= last; at++) if (this.#verified[at] === 0) blocks.push(this.#entry(at).block)
+    for (let at = first; at <= last; at++) if (this.#verified[at] === 0) blocks.push(this.#block(at))
     if (blocks.length === 0) return
     await this.file.use(async (file) => {
       for (const run of runsOf(blocks)) await new Table(file).verifyRun(run)
@@ -155,7 +155,7 @@ export class TableBlocks {
     return withTable(this.#path, async (table) => {
       const keys: Buffer[] = []
       for (let at = Math.max(0, first); at <= Math.min(last, this.count - 1); at++)
-        for (const { key, value } of rowsOf(await table.block(this.#entry(at).block)))
+        for (const { key, value } of rowsOf(await table.block(this.#block(at))))
           if (value !== undefined) keys.push(key)
       return keys
     })
@@ -172,14 +172,28 @@ export class TableBlocks {
     return low
   }
 
-  /** Every entry of an index is a restart point, so it shares nothing with the one before. */
-  #entry(at: number): { readonly key: Buffer; readonly block: Block } {
+  /** Compares a block's separator with a key in place, because each scan compares hundreds. */
+  #compare(at: number, key: Uint8Array): number {
     const index = this.#index
-    const shared = number(index, index.readUInt32LE(endOfEntries(index) + 4 * at))
+    const { value, next: from } = this.#keyOf(at)
+    const bytes = value - this.#trailerBytes
+    const both = Math.min(bytes, key.length)
+    for (let i = 0; i < both; i++) if (index[from + i] !== key[i]) return index[from + i]! - key[i]!
+    return bytes - key.length
+  }
+
+  #block(at: number): Block {
+    const { value: bytes, next: from } = this.#keyOf(at)
+    return blockAt(this.#index, from + bytes).block
+  }
+
+  /** The length of an entry's key, and where it begins. Every entry is a restart point, so it shares nothing with the one before. */
+  #keyOf(at: number): { value: number; next: number } {
+    const index = this.#index
+    const shared = number(index, index.readUInt32LE(index.length - 4 * (this.count + 1 - at)))
     const length = number(index, shared.next)
-    if (shared.value !== 0) throw new Damage('index')
-    const end = length.next + length.value
-    return { key: index.subarray(length.next, end), block: blockAt(index, end).block }
+    if (shared.value !== 0 || length.next + length.value >= index.length) throw new Damage('index')
+    return length
   }
 }
 

@@ -18,6 +18,10 @@ import org.openapitools.client.model.BucketProperties;
 import org.openapitools.client.model.BucketPropertiesR;
 import org.openapitools.client.model.Change;
 import org.openapitools.client.model.Error;
+import org.openapitools.client.model.Transaction;
+import org.openapitools.client.model.TransactionCheck;
+import org.openapitools.client.model.TransactionKey;
+import org.openapitools.client.model.TransactionWrite;
 import org.openapitools.client.model.Versions;
 
 /** Uses the client that generated-client.ts has generated, through its own methods and models only. */
@@ -30,6 +34,7 @@ public class Uses {
 
       @Override
       public RequestBody serialize(Object body, String type) throws ApiException {
+        if (body instanceof Transaction) return super.serialize(withNulls.toJson(body).getBytes(StandardCharsets.UTF_8), type);
         if (!(body instanceof Change)) return super.serialize(body, type);
         var operators = withNulls.toJsonTree(body).getAsJsonObject();
         operators.entrySet().removeIf(operator -> operator.getValue().isJsonNull());
@@ -46,6 +51,7 @@ public class Uses {
     documents(db);
     changes(db);
     locks(db);
+    transactions(db);
     // Longer than the default timeout, and shorter than the lease of `grant`.
     db.renewLock("jobs", "report", grant.getLease()).execute();
     equal(Error.fromJson(refusal(409, db.acquireLock("jobs", "report").waitMs(11_000)::execute)).getError().getCode(), "LOCK_HELD");
@@ -94,6 +100,19 @@ public class Uses {
     equal(db.renewLock("jobs", "k", grant.getLease()).execute().getVersion(), grant.getVersion());
     db.releaseLock("jobs", "k", grant.getLease()).execute();
     equal(db.incrementAtomic("hits", "k", 1L << 40).execute(), 1L << 40);
+  }
+
+  static void transactions(DefaultApi db) throws Exception {
+    var create = new Transaction()
+      .addChecksItem(new TransactionCheck().bucket("users").key("ann").version(null))
+      .addWritesItem(new TransactionWrite().bucket("users").key("ann").value("Ann".getBytes()))
+      .addWritesItem(new TransactionWrite().bucket("users").key("bob").delete(true));
+    var written = db.runTransaction(create).execute().getWritten();
+    equal(Error.fromJson(refusal(412, db.runTransaction(create)::execute)).getError().getFailed().get(0).getKey(), "ann");
+    var reads = new Transaction().addReadsItem(new TransactionKey().bucket("users").key("ann"));
+    var read = db.runTransaction(reads).execute().getValues().get(0);
+    equal(read.getVersion(), written.get(0).getVersion());
+    equal(new String(read.getValue()), "Ann");
   }
 
   static String refusal(int status, Callable<?> call) throws Exception {

@@ -37,6 +37,7 @@ func main() {
 	documents(ctx, db)
 	changes(ctx, db)
 	locks(ctx, db)
+	transactions(ctx, db)
 	equal(len(must(db.GetClusterWithResponse(ctx, nil)).JSON200.Members), 1)
 }
 
@@ -101,4 +102,19 @@ func locks(ctx context.Context, db *ClientWithResponses) {
 	equal(must(db.RenewLockWithResponse(ctx, "jobs", "k", &RenewLockParams{Lease: grant.Lease})).JSON200.Version, grant.Version)
 	equal(must(db.ReleaseLockWithResponse(ctx, "jobs", "k", &ReleaseLockParams{Lease: grant.Lease})).StatusCode(), 204)
 	equal(*must(db.IncrementAtomicWithResponse(ctx, "hits", "k", &IncrementAtomicParams{Increment: 1 << 40})).JSON200, 1<<40)
+}
+
+func transactions(ctx context.Context, db *ClientWithResponses) {
+	bucket, key := new("users"), new("ann")
+	create := Transaction{
+		Checks: &[]TransactionCheck{{Bucket: bucket, Key: key, Version: nil}},
+		Writes: &[]TransactionWrite{{Bucket: bucket, Key: key, Value: new([]byte{0, 255})}},
+	}
+	written := *must(db.RunTransactionWithResponse(ctx, nil, create)).JSON200.Written
+	failed := *must(db.RunTransactionWithResponse(ctx, nil, create)).JSON412.Error.Failed
+	equal(*failed[0].Key, "ann")
+	reads := Transaction{Reads: &[]TransactionKey{{Bucket: bucket, Key: key}}}
+	read := (*must(db.RunTransactionWithResponse(ctx, nil, reads)).JSON200.Values)[0]
+	equal(*read.Version, written[0].Version)
+	equal(string(*read.Value), "\x00\xff")
 }

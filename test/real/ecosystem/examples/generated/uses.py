@@ -26,8 +26,9 @@ from rotunda_client.api.default import (
     put_value,
     release_lock,
     renew_lock,
+    run_transaction,
 )
-from rotunda_client.models import Change, Error
+from rotunda_client.models import Change, Error, Transaction, TransactionCheck, TransactionKey, TransactionWrite
 from rotunda_client.types import File
 
 URL = os.environ["ROTUNDA_URL"]
@@ -135,6 +136,14 @@ class GeneratedClient(unittest.TestCase):
         ]:
             with self.subTest(operation.__name__):
                 self.assertEqual(operation.sync_detailed(*path, client=client).status_code, 200)
+
+    def test_transactions(self):
+        name = {"bucket": "users", "key": "ann"}
+        create = Transaction(checks=[TransactionCheck(version=None, **name)], writes=[TransactionWrite(value="AP8=", **name)])
+        [written] = run_transaction.sync(client=client, body=create).written
+        self.assertEqual(run_transaction.sync(client=client, body=create).error.failed[0].key, "ann")
+        [read] = run_transaction.sync(client=client, body=Transaction(reads=[TransactionKey(**name)])).values
+        self.assertEqual((read.version, read.value), (written.version, "AP8="))
 
 
 if __name__ == "__main__":

@@ -12,15 +12,21 @@ const has16 = Number.parseInt(JSON.parse(readFileSync('node_modules/next/package
 const STATIC = ['data', ...(has16 ? ['cached'] : [])]
 const DYNAMIC = ['api/data', ...(has16 ? ['live'] : [])]
 
-execSync('npx next build', { stdio: 'inherit' })
-// Away from the node_modules of the build, as in an image.
-const image = mkdtempSync(join(tmpdir(), 'rotunda-next-'))
-cpSync('.next/standalone', image, { recursive: true })
+const images = mkdtempSync(join(tmpdir(), 'rotunda-next-'))
+
+/** Returns a folder away from the node_modules of the build, as in an image. */
+function built(release) {
+  execSync('npx next build', { stdio: 'inherit', env: { ...process.env, RELEASE: release } })
+  cpSync('.next/standalone', join(images, release), { recursive: true })
+  return join(images, release)
+}
+
+const [image, nextImage] = [built('monday'), built('tuesday')]
 // As old as in an image with fixed file times.
 utimesSync(join(image, '.next/server/pages/fixed.html'), 1, 1)
 const cluster = await startTestCluster()
 const [a, b] = await startReplicas(after, join(image, 'server.js'), cluster, ['a', 'b'])
-after(() => cluster.stop().then(() => rmSync(image, { recursive: true })))
+after(() => cluster.stop().then(() => rmSync(images, { recursive: true })))
 
 async function shown(url, page, pattern = /made:.*?;/) {
   const answer = await fetch(`${url}/${page}`)
@@ -96,6 +102,14 @@ for (const page of has16 ? [...STATIC, ...DYNAMIC] : [])
     await renewed(a, page, old)
     assert.notEqual(await agreed(page), old)
   })
+
+test('the next deployment does not serve the pages of this one', async (t) => {
+  const [c] = await startReplicas((stop) => t.after(stop), join(nextImage, 'server.js'), cluster, ['c'])
+  for (const page of ['data', 'old']) {
+    assert.equal(await shown(a, page, /dpl=[a-z]+/), 'dpl=monday')
+    assert.equal(await shown(c, page, /dpl=[a-z]+/), 'dpl=tuesday')
+  }
+})
 
 test('a page above the limit of a value is rendered once', async () => {
   const old = await shown(a, 'big')

@@ -5,6 +5,7 @@ module.exports = {
   output: 'standalone',
   outputFileTracingRoot: __dirname,
   cacheHandler: handler,
+  deploymentId: process.env.RELEASE,
   experimental: { cpus: 1 },
   ...(has16 && {
     cacheHandlers: { default: handler, remote: handler },

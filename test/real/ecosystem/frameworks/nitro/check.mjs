@@ -1,16 +1,25 @@
 /** Two replicas of a Nitro server, whose configuration names the driver. It is built without a cluster. */
 import assert from 'node:assert/strict'
 import { execSync } from 'node:child_process'
+import { once } from 'node:events'
+import { get } from 'node:http'
+import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { startTestCluster } from 'rotunda/testing'
 import { startReplicas, until } from './replicas.mjs'
 
-execSync('npx nitropack build', { stdio: ['ignore', 'ignore', 'inherit'] })
+execSync('npx --no nitro build', { stdio: ['ignore', 'ignore', 'inherit'] })
 const cluster = await startTestCluster()
 const [a, b] = await startReplicas(after, '.output/server/index.mjs', cluster, ['a', 'b'])
 after(() => cluster.stop())
 
-const price = async (url) => (await fetch(`${url}/price`)).text()
+/** Asks as a balancer does, with one host for all replicas: Nitro 3 caches by host. */
+async function shown(url) {
+  const [response] = await once(get(url, { headers: { host: 'shop.example' } }), 'response')
+  return await text(response)
+}
+
+const price = (url) => shown(`${url}/price`)
 
 test('a cached handler runs at one replica, and its entry expires', async () => {
   const first = await price(a)
@@ -22,11 +31,10 @@ test('a cached handler runs at one replica, and its entry expires', async () => 
 })
 
 test('an entry above the limit of a value is cached', async () => {
-  const large = async (url) => (await (await fetch(`${url}/large`)).text()).slice(0, 2)
+  const large = async (url) => (await shown(`${url}/large`)).slice(0, 2)
   assert.equal(await large(a), 'a ')
-  const key = async () =>
-    (await cluster.bucket('unstorage').keys({ prefix: 'cache:nitro:handlers:large' }).next()).value
-  await until('the entry is written', key)
+  const keys = () => Array.fromAsync(cluster.bucket('unstorage').keys({ prefix: 'cache:' }))
+  await until('the entry is written', async () => (await keys()).some((key) => key.includes(':large')))
   assert.equal(await large(b), 'a ')
 })
 

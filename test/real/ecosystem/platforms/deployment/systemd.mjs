@@ -6,6 +6,7 @@ import { ROOT, say } from '../../../../../native/prepare/run.mjs'
 import { debianPackages, output, WORK } from '../tools.mjs'
 import { CA_BUNDLE, debian } from './debian.mjs'
 import { copySystem, Host, ROOT_SHELL } from './host.mjs'
+import { checkInitAndJoin } from './init-and-join.mjs'
 import { eventually, inLab, shell } from './lab.mjs'
 
 const FOLDER = path.join(WORK, 'systemd')
@@ -84,6 +85,8 @@ async function check(lab, base, tarball) {
   assert.equal(await second.run('rotunda get carts alice'), 'milk')
   assert.equal(await second.run('rotunda get carts bob'), 'eggs')
   assert.match(await eventually(() => second.run('rotunda doctor')), /^All is well/)
+
+  await checkInitAndJoin(hosts, MANUAL)
 }
 
 /** A system with the package. It is installed once, and outside the lab, because npm needs its registry. */

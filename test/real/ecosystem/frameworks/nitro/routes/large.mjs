@@ -1,6 +1,6 @@
-import { defineCachedEventHandler } from 'nitropack/runtime'
+import { defineCachedHandler } from '#helpers'
 
-export default defineCachedEventHandler(() => `${process.env.REPLICA} ${'x'.repeat(2_000_000)}`, {
+export default defineCachedHandler(() => `${process.env.REPLICA} ${'x'.repeat(2_000_000)}`, {
   name: 'large',
   maxAge: 3_600,
 })

@@ -1,8 +1,7 @@
-import { defineEventHandler, readRawBody } from 'h3'
-import { useStorage } from 'nitropack/runtime'
+import { bodyOf, defineHandler, useKV } from '#helpers'
 
-export default defineEventHandler(async (event) => {
-  const storage = useStorage('data')
-  if (event.method === 'PUT') await storage.setItemRaw('note', await readRawBody(event, false))
+export default defineHandler(async (event) => {
+  const storage = useKV('data')
+  if (event.method === 'PUT') await storage.setItemRaw('note', await bodyOf(event))
   return await storage.getItemRaw('note')
 })

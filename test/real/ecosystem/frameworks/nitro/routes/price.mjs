@@ -1,6 +1,6 @@
-import { defineCachedEventHandler } from 'nitropack/runtime'
+import { defineCachedHandler } from '#helpers'
 
-export default defineCachedEventHandler(() => `${process.env.REPLICA} ${Math.random()}`, {
+export default defineCachedHandler(() => `${process.env.REPLICA} ${Math.random()}`, {
   maxAge: 3_600,
   swr: false,
 })
