@@ -95,9 +95,11 @@ inChromium(
     await confirmOutdatedPlan(t, page, n1)
     await replaceQuietly(t, page, n2!, n5!)
 
-    await press(page, 'Activity')
+    // All is well while data still moves. A death would then cost some partitions their majority too.
+    for (const node of [n5!, n1, n3!, n4!]) await node.untilSettled(120_000)
     await n3!.kill()
-    await untilText(page, 'main > .notice', /^n3 has been unreachable/)
+    await untilText(page, '#verdict', /n3 has been unreachable/)
+    await press(page, 'Activity')
     const stranger = createServer((_, answer) => answer.end('no node'))
     await once(stranger.listen(Number(new URL(n3!.url).port), '127.0.0.1'), 'listening')
     t.teardown(() => stranger.close().closeAllConnections())
