@@ -567,6 +567,7 @@ const TABLE: readonly Command[] = [
     ],
     notes: [
       'Nodes listen at --port and the ports after it, and talk to each other on loopback 100 ports above.',
+      'They do not encrypt what they send to each other, unless you give --peer-links encrypted.',
       'Ctrl-C stops all of them. A node that dies on its own (or that you kill) is started again after a moment.',
     ],
     examples: ['rotunda dev', 'rotunda dev --nodes 5 --data ./data'],

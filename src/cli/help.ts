@@ -52,12 +52,14 @@ export function commandHelp(command: Command): string {
   return `${command.summary}\n\nUsage: ${usage}\n\nExamples:\n${examples}\n${flagLines(command.settings)}\n${notes === '' ? '' : `\n${notes}`}`
 }
 
-/** The flags that have no variable, or one of another name. */
+/** The flags that have no variable and key in the file, or ones of another name. */
 function variableNotes({ settings, flagsOnly = [] }: Command): string[] {
   const flagOf = (key: SettingKey) => `--${setting(key).flag}`
   const renamed = settings.filter((key) => setting(key).longName !== undefined && !flagsOnly.includes(key))
   return [
-    ...renamed.map((key) => `The variable for ${flagOf(key)} is ${environmentVariable(setting(key))}.`),
+    ...renamed.map(
+      (key) => `The variable for ${flagOf(key)} is ${environmentVariable(setting(key))}, and its key ${key}.`,
+    ),
     ...(flagsOnly.length === 0
       ? []
       : [

@@ -1,6 +1,6 @@
 /**
- * The one table of settings. A setting's flag, its environment variable, its key in the configuration file, its line in
- * --help and its row in docs/reference/config.md all come from here. Values are parsed once, before anything else happens, and frozen.
+ * The one table of settings. A setting's flag, environment variable, key in the configuration file and line
+ * in --help all come from here. Values are parsed once, before anything else happens, and frozen.
  *
  * Precedence: flag, environment, configuration file, default.
  */

@@ -1,10 +1,9 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { COMMANDS } from '../../../src/cli/command-table.js'
-import { commandHelp, flagText, overview } from '../../../src/cli/help.js'
+import { commandHelp, defaultText, flagText, overview } from '../../../src/cli/help.js'
 import { NARROWED_BY } from '../../../src/cli/ignored-settings.js'
 import { resolve } from '../../../src/cli/resolve.js'
 import { clustersPath } from '../../../src/cli/saved-clusters.js'
@@ -27,7 +26,6 @@ import { environmentVariable, setting, settingKeys } from '../../../src/config/s
 import { newAuthority, newKey } from '../../../src/io/x509.js'
 import { cases } from '../../support/full-run.js'
 import { scratchFolder } from '../../support/scratch.js'
-import { commandsPage, settingsPage } from './settings-pages.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
 
@@ -895,16 +893,22 @@ test('the URL of a MySQL server: what it takes, and that no refusal shows it', (
   })
 })
 
-for (const [file, page] of Object.entries({ 'config.md': settingsPage, 'commands.md': commandsPage }))
-  test(`docs/reference/${file} is what the tables say`, (t) => {
-    const path = fileURLToPath(new URL(`../../../../docs/reference/${file}`, import.meta.url))
-    if (process.env.UPDATE_DOCS) writeFileSync(path, page())
-    t.is(
-      readFileSync(path, 'utf8'),
-      page(),
-      'run: UPDATE_DOCS=1 npx ava dist/test/unit/config/config.test.js',
-    )
-  })
+test('help explains each setting: its meaning, its default, and a variable and key of another name', (t) => {
+  for (const each of COMMANDS) {
+    const help = commandHelp(each).replaceAll(/\s+/g, ' ')
+    const flagsOnly = /Only as flags, [^:]+: ([^.]+)\./.exec(help)?.[1]?.split(', ') ?? []
+    const expected = (each.flagsOnly ?? []).map((key) => `--${setting(key).flag}`)
+    t.deepEqual(flagsOnly, expected, each.name)
+    for (const key of each.settings) {
+      const { help: meaning, shape, longName } = setting(key)
+      const assumed = shape === undefined ? undefined : defaultText(key)
+      const line = `${flagText(key)} ${meaning}${assumed === undefined ? '' : ` Default: ${assumed}.`}`
+      t.true(help.includes(line), `${each.name}: ${line}`)
+      if (longName !== undefined && !each.flagsOnly?.includes(key))
+        t.true(help.includes(`${environmentVariable(setting(key))}, and its key ${key}.`), key)
+    }
+  }
+})
 
 test('the overview lists each command once, under a task, and those for a start first', (t) => {
   const listed = [...overview().matchAll(/^ {2}(\S.*?) {2}/gm)].map(([, name]) => name)
