@@ -117,7 +117,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: target/releases
-          key: releases-${{ hashFiles('docs/releases/README.md') }}
+          key: releases-${{ hashFiles('test/real/releases/table.ts') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
       - run: bash .ci/as-root bash .ci/run

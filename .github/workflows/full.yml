@@ -58,7 +58,7 @@ jobs:
         if: ${{ contains(matrix.parts, 'slow-operations') }}
         with:
           path: target/releases
-          key: all-releases-${{ hashFiles('docs/releases/README.md') }}
+          key: all-releases-${{ hashFiles('test/real/releases/table.ts') }}
       - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
         if: ${{ contains(matrix.parts, 'supply') }}

@@ -9,11 +9,11 @@ import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../rea
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
 
-test('the last release in docs/releases/README.md is this package, with its wire and storage version', (t) => {
+test('the last release in the table is this package, with its wire and storage version', (t) => {
   t.deepEqual(
     RELEASES.at(-1),
     { version: VERSION, ref: `v${VERSION}`, wire: SPEAKS.wire.max, storage: SPEAKS.storage.max },
-    'a new wire or storage version needs a higher version in package.json, and a new row in docs/releases/README.md',
+    'a new wire or storage version needs a higher version in package.json, and a new row in test/real/releases/table.ts',
   )
 })
 

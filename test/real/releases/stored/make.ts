@@ -217,7 +217,7 @@ if (hostname() !== 'localhost') {
 const present = RELEASES.at(-1)!
 for (const ref of process.argv.length > 2 ? process.argv.slice(2) : [present.ref]) {
   const release = RELEASES.find((one) => one.ref === ref)
-  if (release === undefined) throw new Error(`docs/releases/README.md has no release ${ref}`)
+  if (release === undefined) throw new Error(`test/real/releases/table.ts has no release ${ref}`)
   const archive = archiveOf(release)
   if (fs.existsSync(archive)) throw new Error(`${archive} exists already`)
   if (release !== present) await buildRelease(release)
