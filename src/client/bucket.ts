@@ -78,7 +78,7 @@ import type { Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input>, RerunOptions {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
-  /** For the reads through this object that name none. It goes before the client's. */
+  /** The default quorum of this object's reads, in place of the client's `r`. */
   readonly r?: Quorum | undefined
   /** Like `r`, for writes. */
   readonly w?: Quorum | undefined
@@ -218,6 +218,7 @@ export class PlainBucket<Value, Input = never, Writer extends KeyWriter = KeyWri
     this.#reruns = rerun ?? ofClient.rerun !== false
   }
 
+  /** Reads a key. Siblings are merged by `merge`. Without one, the call rejects with a SiblingsError. */
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
     checkOptions(TAKES.bucket.get, options)
     const deadline = this.#caller.deadline(options)

@@ -47,15 +47,17 @@ export interface ClientOptions {
   readonly direct?: boolean | undefined
   /** Calls go to the nodes of this zone while one of them answers. Default: the nearest zone. */
   readonly zone?: string | undefined
-  /** For calls that name none, in place of their bucket's. Atomic keys take neither. */
+  /** The default quorum of reads, in place of the one that is set for a bucket. Not for atomic keys. */
   readonly r?: Quorum | undefined
+  /** Like `r`, for writes. */
   readonly w?: Quorum | undefined
-  /** `false` is the default of `rerun` for this client's plain keys and documents. */
+  /** With `false`, updates of plain keys and documents merge, unless the bucket or call says otherwise. */
   readonly rerun?: boolean | undefined
   /** `http`: one `fetch` a call, and nothing kept between calls. Default `websocket`. */
   readonly transport?: 'websocket' | 'http' | undefined
   /** Calls at a time, waiting or under way; more are refused with OVERLOADED. Default: as many as fit into 256 MiB. */
   readonly maxPending?: number | undefined
+  /** Called for connections, changes of the cluster, retries and failed listeners. */
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
@@ -144,7 +146,7 @@ export class Client implements Caller {
     this.#timeoutMs = checkedTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS)
   }
 
-  /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
+  /** A bucket of plain keys. Give it the same `codec` and `merge` wherever you use it. */
   bucket<Value = unknown, Input = unknown>(
     name: string | Uint8Array,
     options: BucketOptions<Value, Input> = {},

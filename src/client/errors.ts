@@ -26,10 +26,8 @@ export interface ErrorFacts {
   readonly message: string
   readonly reason?: ErrorReason | undefined
   readonly isRetryable: boolean
-  /** A write that may or may not have happened. */
   readonly isIndeterminate: boolean
   readonly attempts: readonly Attempt[]
-  /** `needed`, `got`, `n`, `limitBytes` … as the server gave them. */
   readonly numbers: Readonly<Record<string, number>>
   readonly operation?: string | undefined
   /** What the `token` function has thrown. */
@@ -45,11 +43,15 @@ export class RotundaError extends Error {
   declare readonly code: ClientErrorCode
   /** Tells some cases of one code apart (docs/reference/errors.md). */
   declare readonly reason?: ErrorReason
+  /** True if the same call may succeed later. */
   declare readonly isRetryable: boolean
+  /** True if a write, or a part of it, may have happened. */
   declare readonly isIndeterminate: boolean
   /** `maybe` if it is indeterminate. */
   declare readonly written: WrittenState
+  /** The nodes that were asked, and why each attempt failed. */
   declare readonly attempts: readonly Attempt[]
+  /** Numbers that the node sent with the error, such as `needed`, `got` and `limitBytes`. */
   declare readonly numbers: Readonly<Record<string, number>>
   /** Of a `set`, `put`, `delete`, `change` or `update` that may have happened: repeat the call with this option, and it counts once. */
   declare readonly operation?: string
@@ -120,6 +122,7 @@ export function repeatableAs(operation: string | undefined, error: unknown): unk
 export interface Version<Value> {
   readonly value: Value
   readonly contentType: string
+  /** The `Rotunda-Meta-*` headers that were stored with it. */
   readonly meta: Readonly<Record<string, string>>
   /** By the clock of the node that took the write. It is for display, and does not order writes. */
   readonly writtenAt: Date

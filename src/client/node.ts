@@ -10,10 +10,7 @@ export * from './exports.js'
 export type { ClientTls }
 
 export interface NodeClientOptions extends ClientOptions {
-  /**
-   * The client certificate and the trusted CAs. A function is called for each connection, so it can supply renewed
-   * certificates.
-   */
+  /** The client certificate and the trusted CAs. To renew them, give a function: each connection calls it. */
   readonly tls?: ClientTls | (() => ClientTls) | undefined
 }
 

@@ -181,7 +181,7 @@ export class AtomicKeys<Value, Input = never> {
     )
   }
 
-  /** A `get` of each key, within one timeout. Results are in the order of the keys. They are no snapshot of one moment. */
+  /** A `get` of each key, within one timeout but not at one moment. Results are in the order of the keys. */
   async getMany(
     keys: readonly Key[],
     options: GetManyOptions = {},

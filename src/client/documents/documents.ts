@@ -39,15 +39,16 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
   readonly create?: boolean | undefined
 }
 
-/** The result of a change. It is also `void`, as which earlier programs pass it on. */
+/** The result of a change. It is also `void`, for programs that declare it as that. */
 // biome-ignore lint/suspicious/noConfusingVoidType: see above
 export type Changed = Marked & void
 
 type Key = string | Uint8Array
 
 /**
- * `set` and `update` are written as changes here, so they make no siblings with concurrent ones. Only `put` makes siblings. A `delete` whose context
- * has missed a change, and an `update` with `rerun: false` whose document was deleted since its read, reject with DOCUMENT_CHANGED.
+ * `set` and `update` are written as changes, which make no siblings. Beyond the limits of a change they are
+ * puts, which can. A `delete` whose context has missed a change rejects with DOCUMENT_CHANGED. So does an
+ * `update` with `rerun: false` whose document was deleted since its read.
  */
 export interface Documents<Document extends object, Input = never>
   extends Pick<DocumentBucket<Document, Input>, keyof DocumentBucket<object>> {}

@@ -34,7 +34,7 @@ export interface ListOptions extends RangeOptions {
   readonly limit?: number | undefined
   /**
    * Called for an entry that cannot be read, which is then left out: a CodecError, a SiblingsError, or what `merge` has
-   * thrown. The key is bytes if it is no text. Without this, the call rejects with a ListError.
+   * thrown. The key is bytes if it is not text. Without this, the call rejects with a ListError.
    */
   readonly onError?: ((key: string | Uint8Array, error: Error) => unknown) | undefined
 }
@@ -42,7 +42,7 @@ export interface ListOptions extends RangeOptions {
 /** The error of an entry that cannot be read. */
 export interface ListError<Value = unknown> extends Error {
   readonly key: string | Uint8Array
-  /** For `page` or `entries`, to go on behind that key. */
+  /** For `page` or `entries`, to continue after that key. */
   readonly cursor: string
   /** Of a `page`: its entries before that key. */
   readonly entries?: Page<Value>['entries']

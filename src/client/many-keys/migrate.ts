@@ -21,7 +21,7 @@ export interface MigrateOptions extends CallOptions {
   readonly onProgress?: ((migrated: Migrated) => void) | undefined
 }
 
-/** Each key counts once. One that was deleted meanwhile counts as unchanged. A key is bytes if it is no text. */
+/** Each key counts once, and as unchanged if it was deleted meanwhile. A key that is not text is bytes. */
 export interface Migrated {
   readonly written: number
   readonly unchanged: number

@@ -1,7 +1,9 @@
 // The options of calls, and of the reads and writes of one key.
 
 export interface CallOptions {
+  /** The time limit of this call. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined
+  /** Aborts the call. A write that was already sent may still happen. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -24,17 +26,14 @@ export interface SetOptions extends WriteOptions {
 
 export interface RepeatOptions {
   /**
-   * An idempotency key of 1 to 64 visible ASCII characters, such as the id of a webhook's event, or the `operation` of an
-   * error. Calls of one key with the same name count once.
+   * Writes of one key with the same `operation` count once. It has 1 to 64 visible ASCII characters, such as
+   * the id of a webhook's event, or the `operation` of an error.
    */
   readonly operation?: string | undefined
 }
 
 export interface RerunOptions {
-  /**
-   * With `false` the function of an `update` runs once, and concurrent results merge, so it needs no majority of owners.
-   * Default: `true`.
-   */
+  /** With `false` an `update` runs its function once, needs no majority, and merges with other writes. */
   readonly rerun?: boolean | undefined
 }
 

@@ -121,6 +121,7 @@ export function markedAs<Result extends object>(source: Marked | undefined, resu
 }
 
 export interface Written extends Marked {
+  /** Pass this to the next write of the key to replace this one. */
   readonly context: string
 }
 

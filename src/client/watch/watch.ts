@@ -57,7 +57,7 @@ export type WatchChange<Value, Key = string> = Read<Value> & {
 /** A key has changed to a state that `get` would reject. The watch goes on. */
 export interface WatchError {
   readonly type: 'error'
-  /** Bytes if the key is no text. */
+  /** Bytes if the key is not text. */
   readonly key: string | Uint8Array
   /** A SiblingsError, a CodecError, or what `merge` has thrown. */
   readonly error: Error

@@ -236,7 +236,7 @@ test('each call makes the requests of the table, with and without a schema', asy
 
 test('the table has each method of the reference', (t) => {
   const reference = readFileSync(join(ROOT, 'docs/reference/client.md'), 'utf8')
-  const methods = Array.from(reference.matchAll(/^### `(\w+\.\w+)`/gm), ([, name]) => name!)
+  const methods = Array.from(reference.matchAll(/^\| `(\w+\.\w+)\(/gm), ([, name]) => name!)
   const listed = COSTS.flatMap(([kinds, call]) => [
     call,
     ...kinds.split(' ').map((kind) => `${kind}.${call.split(/\W/)[0]}`),

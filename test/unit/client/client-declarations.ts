@@ -3,24 +3,16 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Node } from 'typescript/ast'
-import { API, type Checker, type Symbol as Declared, type InterfaceType, SymbolFlags } from 'typescript/sync'
+import { API, type Checker, type Symbol as Declared, SymbolFlags } from 'typescript/sync'
 import { ROOT } from '../../house/repository.js'
 
 export interface Declaration {
   readonly name: string
   readonly kind: 'function' | 'object' | 'alias' | 'field'
-  /** Its source without modifiers and without the comment above it. A function has one for each overload. */
-  readonly texts: readonly string[]
   /** Its doc comment on one line, or empty. */
   readonly comment: string
-  /** The public members of an interface or a class: its own, then the inherited ones. */
-  readonly members: readonly Member[]
-}
-
-export interface Member extends Declaration {
-  /** The interface or class that declares it. */
-  readonly owner: string
-  readonly isOptional: boolean
+  /** The public members of an interface or a class, including the inherited ones. */
+  readonly members: readonly Declaration[]
 }
 
 export interface ClientDeclarations {
@@ -69,7 +61,6 @@ function declarationOf(checker: Checker, symbol: Declared): Declaration {
   return {
     name: nameOf(nodes[0]!)!.getText(),
     kind,
-    texts: nodes.map((node) => node.getText().replace(/^(export |declare |readonly )+|;$/g, '')),
     comment: comment
       .replace(/^\/\*\*|\*\/$|^\s*\*(?!\/)/gm, '')
       .replace(/\s+/g, ' ')
@@ -84,32 +75,13 @@ function kindOf({ flags }: Declared): Declaration['kind'] {
   return flags & (SymbolFlags.TypeAlias | SymbolFlags.Variable) ? 'alias' : 'field'
 }
 
-function membersOf(checker: Checker, symbol: Declared): Member[] {
-  const members = checker.getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol)).flatMap((property) => {
+function membersOf(checker: Checker, symbol: Declared): Declaration[] {
+  return checker.getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol)).flatMap((property) => {
     const [handle] = property.declarations
     if (handle === undefined || !isOfClient(handle.path)) return []
     const node = handle.resolve()!
     if (/^(protected |private |#)/.test(node.getText())) return []
     // `Pick` turns a method into a property, so ask the declaration what it is.
-    const declared = checker.getSymbolAtLocation(nameOf(node)!) ?? property
-    return {
-      ...declarationOf(checker, declared),
-      owner: nameOf(node.parent)?.getText() ?? '',
-      isOptional: (property.flags & SymbolFlags.Optional) !== 0,
-      pos: node.pos,
-    }
+    return declarationOf(checker, checker.getSymbolAtLocation(nameOf(node)!) ?? property)
   })
-  // The checker's own order depends on the files that the types are in.
-  const owners = [...lineageOf(checker, symbol), ...members.map(({ owner }) => owner)]
-  return members.sort((a, b) => owners.indexOf(a.owner) - owners.indexOf(b.owner) || a.pos - b.pos)
-}
-
-/** The names of a type and of those that it extends, depth first. */
-function lineageOf(checker: Checker, symbol: Declared): string[] {
-  if (kindOf(symbol) !== 'object') return []
-  const bases = checker.getBaseTypes(checker.getDeclaredTypeOfSymbol(symbol) as InterfaceType)
-  return [
-    symbol.name,
-    ...bases.flatMap((base) => base.getSymbol() ?? []).flatMap((base) => lineageOf(checker, base)),
-  ]
 }

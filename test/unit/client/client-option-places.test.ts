@@ -1,15 +1,13 @@
 /** Every option of the client at every place that takes options: it has an effect, or is refused. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { inspect } from 'node:util'
 import test from 'ava'
 import * as browser from '../../../src/client/browser.js'
 import { Client } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import { openOn } from '../../../src/client/open.js'
+import { OPTION_TABLE } from '../../../src/client/options/option-table.js'
 import type { Fields, Reply } from '../../../src/client/transport/target.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
-import { ROOT } from '../../house/repository.js'
 import { playedPlatform } from './played-sockets.js'
 
 /** What the client has done in one run: its requests, timers and calls of the program's functions. */
@@ -151,7 +149,7 @@ const METHODS: Record<string, [unknown[], object?]> = {
 
 function methodsOf(object: object | null): string[] {
   if (object === null || object === Object.prototype) return []
-  const isPublic = (name: string) => readFileSync(REFERENCE, 'utf8').includes(`.${name}\`\n`)
+  const isPublic = (name: string) => Object.values(OPTION_TABLE).some((rows) => Object.hasOwn(rows, name))
   return [
     ...new Set([
       ...Object.getOwnPropertyNames(object).filter(isPublic),
@@ -160,7 +158,6 @@ function methodsOf(object: object | null): string[] {
   ]
 }
 
-const REFERENCE = join(ROOT, 'docs/reference/client.md')
 const PLACES: Record<string, Place> = {
   connect: (_, options) => useBucket(newClient(options).documents('b')),
   'db.buckets': (db, options) => db.buckets(options),
@@ -208,13 +205,9 @@ async function run(place: string, options: object) {
   return { done, isRefused: /Error: .*(option|must be|takes)/.test(done) }
 }
 
-test('the table has every option of the client reference', (t) => {
-  const sections = readFileSync(REFERENCE, 'utf8').matchAll(/^### `(?:\w+Options|Condition)`\n(.*?)^(?=#)/gms)
-  const names = [...sections].flatMap(([, text]) =>
-    Array.from(text!.matchAll(/^\| `(\w+)/gm), ([, name]) => name),
-  )
-  // Only the signatures of two methods have `version`.
-  t.deepEqual([...new Set([...names, 'version'])].sort(), Object.keys(OPTIONS).sort())
+test('the table has every option of the client', (t) => {
+  const rows = Object.values(OPTION_TABLE).flatMap((methods) => Object.values<string>(methods))
+  t.deepEqual([...new Set(rows.join(' ').split(' '))].sort(), Object.keys(OPTIONS).sort())
   t.true(Object.keys(PLACES).length > 60)
 })
 

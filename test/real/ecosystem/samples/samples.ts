@@ -80,9 +80,6 @@ export async function checkLimit(request: () => Promise<number>) {
 }
 `
 
-/** Generated from the client's types: its code blocks are signatures. */
-const REFERENCE = 'docs/reference/client.md'
-
 /** The pages in a folder and below it. */
 export function pagesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
@@ -92,7 +89,7 @@ export function pagesIn(folder: string): string[] {
 }
 
 export function pagesOfManual(): string[] {
-  const pages = pagesIn('docs').filter((page) => !page.startsWith('docs/internals/') && page !== REFERENCE)
+  const pages = pagesIn('docs').filter((page) => !page.startsWith('docs/internals/'))
   return ['README.md', ...pages, 'native/packaging/README.md', 'native/packaging/client-readme.md']
 }
 
