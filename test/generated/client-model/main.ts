@@ -1,6 +1,10 @@
 /**
- * `node dist/test/generated/client-model/main.js FIRST COUNT [STEP] [RELEASE…]` plays seeds of the client's model, and prints
- * the shortest differences. With versions, such as 0.11.0, it also prints what their clients did better.
+ * Compares random calls of the client with a model of the manual, and prints the shortest differences.
+ *
+ *   npm run part -- client-model FIRST COUNT [STEP] [RELEASE…]
+ *   npm run part -- client-model -1 3000 -1          negative seeds have generated schemas (rule-play.ts)
+ *   npm run part -- client-model 0.5 300 1           fractions have ordinary schemas (ordinary-play.ts)
+ *   npm run part -- client-model 0.5 300 1 0.11.0    also prints what that release's client did better
  */
 import { RELEASES } from '../../real/releases/table.js'
 import { clientOf, regressions } from './releases.js'

@@ -1,4 +1,11 @@
-/** Holds played states to the promise for sick members (docs/reference/guarantees.md). */
+/**
+ * Holds played states to the promise for sick members (docs/reference/guarantees.md).
+ *
+ * After the onset of the faults, no call may fail and nearly all must be quick, except those that the
+ * promise lets wait. During the onset, calls of single keys may be slow, but may not fail. No exact or atomic
+ * increment may be lost. Without a sick member, no result may be marked, and only a hedged read may leave
+ * its site.
+ */
 import { type Call, ONSET_MS, type Played } from './play.js'
 
 const SLOW_MS = 300

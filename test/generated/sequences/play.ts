@@ -1,4 +1,10 @@
-/** Plays sequences of valid requests against healthy nodes, through the real servers and in virtual time. */
+/**
+ * Plays sequences of valid requests against healthy nodes, through the real servers and in virtual time.
+ * Each request may be handled well alone, and two of them still meet a case that the code lacks.
+ *
+ * A seed fails if a node ends or counts a bug, or if a request gets no answer or one that healthy nodes have
+ * no reason for. After each sequence, every key must take a write and an update.
+ */
 import { limits } from '../../../src/common/limits.js'
 import type { Said } from '../../support/model/socket-client.js'
 import { ScriptedCluster } from '../../support/scripted/scripted-cluster.js'
