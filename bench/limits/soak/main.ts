@@ -1,6 +1,6 @@
 /**
  * Three real nodes under mixed load for a long time, of which two are restarted in turn, cleanly and by SIGKILL. No call may fail, no acknowledged
- * value may be missing, and the node that runs all the time may not grow. docs/internals/benchmarks.md has what came of it.
+ * value may be missing, and the node that runs all the time may not grow.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'

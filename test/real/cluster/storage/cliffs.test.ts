@@ -1,7 +1,10 @@
 /**
  * Long calls and background jobs on a slow disk, with data beyond memory. Each must keep the disk busy, and none may
- * make a user's get, page or short count wait for more than three times as many reads as without it. The tests log
- * the table of docs/internals/benchmarks.md.
+ * make a user's get, page or short count wait for more than three times as many reads as without it.
+ *
+ * A preloaded library holds each read of a table. When all threads sleep, the test releases the held reads
+ * together: their number is the *reads in flight*, and a call *waits* for one read with each such step. The
+ * tests log these counts, and docs/internals/benchmarks.md sums them up.
  */
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
