@@ -1,4 +1,7 @@
-/** Maps each guarantee of docs/reference/guarantees.md to its simulator checks and test titles. */
+/**
+ * Maps each guarantee of docs/start/promises.md and docs/reference/guarantees.md to its simulator checks and
+ * test titles.
+ */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { CANARIES_OF_ROWS } from '../generated/sim/canaries/guarantees.js'
@@ -6,12 +9,16 @@ import { EXCUSES } from '../generated/sim/check/excuses.js'
 import { INVARIANTS, type Invariant } from '../generated/sim/check/violation.js'
 
 interface Guarantee {
-  /** The wording on the page. */
+  /** The wording on its page. */
   readonly words: string
+  /** Default: docs/reference/guarantees.md. */
+  readonly page?: string
   readonly simulated: readonly Invariant[]
   /** By file below test/. */
   readonly tests: Readonly<Record<string, readonly string[]>>
 }
+
+const PROMISES = 'docs/start/promises.md'
 
 const GUARANTEES: readonly Guarantee[] = [
   {
@@ -100,7 +107,8 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'Adding and removing nodes',
+    words: 'Adding, removing and replacing nodes loses nothing',
+    page: PROMISES,
     simulated: ['A1'],
     tests: {
       'generated/property/moves.test.ts': [
@@ -116,7 +124,8 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'set [`sloppy: false`]',
+    words: 'Set [`sloppy: false`]',
+    page: PROMISES,
     simulated: ['A1'],
     tests: {
       'real/cluster/data/buckets.test.ts': [
@@ -135,7 +144,8 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'Replicas catch up without being read',
+    words: 'it catches up by itself',
+    page: PROMISES,
     simulated: ['A4', 'A14'],
     tests: {
       'real/cluster/replication/anti-entropy.test.ts': [
@@ -173,7 +183,8 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'Deleted values do not come back',
+    words: 'A deleted value does not come back',
+    page: PROMISES,
     simulated: ['A3'],
     tests: {
       'real/cluster/replication/tombstone-gc.test.ts': [
@@ -185,7 +196,7 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'A key that is written again after it was deleted',
+    words: 'A context from before a delete does not replace a value that was written after it',
     simulated: ['A7'],
     tests: {
       'unit/protocol/replica/key-queues.test.ts': [
@@ -321,10 +332,9 @@ const GUARANTEES: readonly Guarantee[] = [
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
-test('the guarantees stand in the page, and what tests them is there', (t) => {
-  const page = read('docs/reference/guarantees.md')
-  for (const { words, simulated, tests } of GUARANTEES) {
-    t.true(page.includes(words), `docs/reference/guarantees.md does not say "${words}"`)
+test('the guarantees stand in their pages, and what tests them is there', (t) => {
+  for (const { words, page = 'docs/reference/guarantees.md', simulated, tests } of GUARANTEES) {
+    t.true(read(page).includes(words), `${page} does not say "${words}"`)
     for (const name of simulated) t.true(name in INVARIANTS, name)
     for (const [file, titles] of Object.entries(tests)) {
       const source = read(`test/${file}`)
