@@ -25,7 +25,7 @@ Two columns of the table say what you can do after an error:
 const REASONS_HEAD = `
 ## Reasons
 
-Some errors have a field \`reason\`, which tells cases of one code apart. Later versions may add reasons. The client's type \`ErrorReason\` also has eight names that end in \`-upgrade\`, which no node sends.
+Some errors have a field \`reason\`, which tells cases of one code apart. Later versions may add reasons.
 
 | reason | meaning |
 | --- | --- |
