@@ -481,8 +481,8 @@ test('a restart with another zone or weight changes nothing, and says so until t
   )
 })
 
-test('docs/reference/sites.md says which calls work while a site is away', (t) => {
-  const page = readFileSync(new URL('../../../../docs/reference/sites.md', import.meta.url), 'utf8')
+test('docs/operate/sites.md says which calls work while a site is away', (t) => {
+  const page = readFileSync(new URL('../../../../docs/operate/sites.md', import.meta.url), 'utf8')
   const rows = [...page.matchAll(/^\| (.+?) \| (yes|no) \| (yes|no) \| (yes|no) \|$/gm)]
   const two = ScriptedCluster.inSites('aaabbb', 1, { n: 4 })
   const three = ScriptedCluster.inSites('aaabbbccc', 1, { n: 6 })
