@@ -7,7 +7,7 @@
  *   every member can read it. Written data stays, so this one never falls.
  *
  * A build that changes a format raises the highest version here, keeps the old behaviour for lower ones, and checks
- * which is in use (docs/internals/protocol.md). It also needs a new release number, with a row in docs/releases/README.md.
+ * which is in use (docs/internals/protocol.md). It also needs a new release (docs/internals/releasing.md).
  * Each release links with the one before it. The lowest wire version rises, and the code for lower ones is deleted, when
  * OLDEST_LINKED does.
  */

@@ -5,7 +5,7 @@
  *   unsynced  batches written after the last good sync, in order; a kill keeps them all, a power cut keeps some prefix
  *   visible   what the process that has the database open reads: durable + unsynced
  *
- * The hostile parts copy what npm rocksdb 5.2.1 was measured to do (see docs/operate/engines.md): after a failed write every later
+ * The hostile parts copy what npm rocksdb 5.2.1 was measured to do (see docs/internals/engines.md): after a failed write every later
  * batch sits behind a hole in the log, is acknowledged, and is gone at the next open; after a failed sync the pages count as
  * clean, so the next sync succeeds and a power cut still takes them; a damaged log opens without complaint and without its
  * tail; a damaged table returns wrong bytes from a scan.

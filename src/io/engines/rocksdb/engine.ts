@@ -1,7 +1,7 @@
 /**
  * The RocksDB engine: version 6.17 through npm `rocksdb`. The package is discontinued, so only this file calls it.
  *
- * The guard deals with the ways in which it loses data (docs/operate/engines.md lists them): it skips rows of a damaged log,
+ * The guard deals with the ways in which it loses data (docs/internals/engines.md lists them): it skips rows of a damaged log,
  * and after a failed write it acknowledges writes that it will lose. This file keeps it from crashing the process: no
  * call reaches it while it is closed (gate.ts), and no iterator reads a damaged block (scan.ts).
  */

@@ -1,6 +1,6 @@
 /**
  * The conditions of a node, and what each of them affects. The log, the probes and the reports all read this table, and
- * list what holds in its order. docs/operate/monitoring.md describes those that are logged.
+ * list what holds in its order. docs/reference/alerts.md describes those that are logged.
  *
  * `ok-to-stop` also waits for what health/settling.ts learns from peers and the membership: a refill, a join, a takeover,
  * hints, and the confirmation of the data directory.
