@@ -35,7 +35,7 @@ const ROWS = Object.values(TAKES).flatMap((rows) => Object.values<OptionRow>(row
 
 /** What other libraries call our options, as stems. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
-  ttlMs: /^([ep]x(at)?|maxage|lifetime|expir.*|.*ttl)$/,
+  ttlMs: /^([ep]x(at)?|maxage|lifetime|expir.*|(?!keep).*ttl)$/,
   timeoutMs: /timeout$/,
   version: /^(ifmatch|etag|revision|.*version)$/,
   operation: /^(idempoten|operation)/,

@@ -87,6 +87,7 @@ test('a refused option is named with its way out, and nothing is sent', async (t
     [(how) => plain.set('k', 1, how), { NX: true }, /use create/],
     [(how) => plain.set('k', 1, how), { XX: true }, /SKIP/],
     [(how) => plain.set('k', 1, how), { merge: true }, /use update$/],
+    [(how) => plain.set('k', 1, how), { KEEPTTL: true }, /use update$/],
     [(how) => plain.get('k', how), { ConsistentRead: true }, /db\.atomic/],
     [(how) => db.atomic('b', how), { keyPrefix: 'a/' }, /name of the bucket/],
     [(how) => atomic.increment('k', 1, how), { max: 10 }, /use update/],
