@@ -68,9 +68,11 @@ async function chosenSince(commit: string): Promise<Canary[]> {
 
 async function playTest(canary: TestCanary, passesWithout: boolean): Promise<Outcome> {
   const { name, test } = canary
-  if (!(passesWithout && (await failsItsTest(canary, console.log)))) {
+  let report = ''
+  if (!(passesWithout && (await failsItsTest(canary, (text) => (report = text))))) {
     const why = passesWithout ? 'does not fail with it' : 'does not pass without it'
-    console.log(`Error: canary ${name} got away: "${test.title}" ${why}`)
+    // CI's summary shows the lines after an error.
+    console.log(`Error: canary ${name} got away: "${test.title}" ${why}\n${report}`)
     return { verdict: 'got away', isUnsound: false }
   }
   console.log(`${name}: ${test.file}`)
