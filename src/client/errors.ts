@@ -135,7 +135,9 @@ const SIBLINGS_ADVICE = 'give the bucket a merge, or put the merged value with t
 /** A read found siblings. To resolve them, write the merged value with `context`. */
 export class SiblingsError<Value = unknown> extends RotundaError {
   override readonly name = 'SiblingsError'
+  /** The siblings. */
   declare readonly versions: readonly Version<Value>[]
+  /** A `put` with it replaces all of them. */
   declare readonly context: string
   constructor(key: string, versions: readonly Version<Value>[], context: string, advice = SIBLINGS_ADVICE) {
     super({

@@ -253,7 +253,7 @@ export const SETTINGS = {
   weight: {
     flag: 'weight',
     shape: 'NUMBER',
-    help: "This node's share of the data, relative to the others.",
+    help: "This node's share of the data, relative to the others. It counts only when the node first joins.",
     parse: positive(1000),
     fallback: `${DEFAULT_PLACE.weight}`,
   },

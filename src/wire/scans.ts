@@ -70,7 +70,8 @@ export interface ListKeys extends Timed {
   readonly omitsEnded?: boolean | undefined
   /**
    * The digest of the asker's own page (protocol/coordinator/page-digest.ts). The asker owns all keys of the range, so
-   * nobody else sends values. Empty when it asks itself. It needs `leftMs` and `WIRE_NEEDED.pageDigests`.
+   * the answer has no values. It is empty in a node's question to itself.
+   * It needs `leftMs` and `WIRE_NEEDED.pageDigests`.
    */
   readonly digest?: Uint8Array | undefined
 }

@@ -1,5 +1,5 @@
 /**
- * Why a slow request undoes nothing that it has not changed itself.
+ * Merges sessions field by field, so that a slow request does not undo the changes of other requests.
  *
  * A save applies only the fields that its request has set or deleted, and stamps them with its revision. A save that has
  * not seen another one becomes its sibling, and a load takes each field from the sibling with the highest stamp:
@@ -91,7 +91,7 @@ export interface Edit {
   stored(): void
 }
 
-/** What the holder of a session object has changed in it. Sessions are given as plain JSON, which nobody changes afterwards. */
+/** Tracks which fields of a loaded session have changed. It keeps the given objects, so callers must not change them. */
 export class Edits {
   #last: object
   /** By field, the save that has last changed it. */

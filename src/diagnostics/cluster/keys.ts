@@ -21,6 +21,11 @@ export function hostsWithout({ members }: Survey, test: (keys: KeysJson) => bool
   return [...new Set(failing.map(({ name }) => hostName(name)))]
 }
 
+/** The names of the members of which some process has not reported its keys. */
+export function silentHosts(survey: Survey): string[] {
+  return hostsWithout(survey, () => true)
+}
+
 /** `ca`: the id of the new CA. A host's command drops the old one from its file last. */
 export function hasNewKeys({ cas }: KeysJson, ca: string): boolean {
   return cas.length === 1 && cas[0] === ca
@@ -87,7 +92,7 @@ export function keysLines(survey: Survey): string[] {
   const groups = groupsOf(survey, (one) => [secretsText(one), casText(one)].filter(Boolean).join(', '))
   const isPlain = survey.members.map(keysOf).every((one) => !one || one.secrets.length + one.cas.length === 1)
   if (isPlain && groups.length <= 1) return []
-  const isOfAll = groups.length === 1 && hostsWithout(survey, () => true).length === 0
+  const isOfAll = groups.length === 1 && silentHosts(survey).length === 0
   const texts = groups.map(([text, names]) => `${text} on ${isOfAll ? 'all members' : joinNames(names)}`)
   return [`Keys: ${texts.join('; ')}`, ...unfinishedRotation(survey).map(({ problem }) => problem)]
 }

@@ -17,7 +17,14 @@ import type { KeysJson } from '../../../common/status/cluster-json.js'
 import { joinNames } from '../../../common/status/wording.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
-import { hasNewKeys, hostsWithout, keys, keysOf, rotationIn } from '../../../diagnostics/cluster/keys.js'
+import {
+  hasNewKeys,
+  hostsWithout,
+  keys,
+  keysOf,
+  rotationIn,
+  silentHosts,
+} from '../../../diagnostics/cluster/keys.js'
 import { urlOf } from '../../../diagnostics/members.js'
 import type { Survey } from '../../../diagnostics/survey.js'
 import { invitationText, ROTATION_PREFIX } from '../../../formats/invitation.js'
@@ -120,7 +127,7 @@ export async function finishRotation(invocation: Invocation): Promise<number> {
     throw new UsageError(
       `this host lacks the new keys: "rotunda rotate" on ${rotating![0]} prints its command`,
     )
-  if (rotatesTo === undefined && hostsWithout(first, () => true).length === 0) {
+  if (rotatesTo === undefined && silentHosts(first).length === 0) {
     await printLine('No rotation is under way.')
     return 0
   }
@@ -187,7 +194,7 @@ async function untilAll(
     const survey = await surveyOf(settings)
     const lacking = hostsWithout(survey, test)
     if (lacking.length === 0) return survey
-    const silent = hostsWithout(survey, () => true)
+    const silent = silentHosts(survey)
     const names = lacking.map((name) => (silent.includes(name) ? `${name} (unreachable)` : name))
     const line = `Waiting for ${joinNames(names)} to ${what}.`
     if (line !== told) await printLine(line)
