@@ -239,7 +239,9 @@ test.serial(
     )
     const late = await watch(t, { bucket: 'b', cursor })
     await late.until('ready')
-    t.deepEqual([late.story[0], late.story.length], ['restart', 304])
+    // Notices of the last writes may come before the owners have refused the cursor.
+    const anew = late.news.slice(late.news.indexOf('restart'))
+    t.deepEqual([anew[0], anew.length], ['restart', 304])
   },
 )
 
