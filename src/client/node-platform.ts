@@ -193,7 +193,8 @@ const { AsyncLocalStorage, AsyncResource } = process.getBuiltinModule('node:asyn
 export const nodePlatform: Platform = {
   openSocket: (url, protocol) => openSocket(url, protocol),
   later(ms, work, inBackground = false) {
-    const timer = setTimeout(work, ms)
+    // A deadline may have passed already, and Node.js prints a warning for a negative delay.
+    const timer = setTimeout(work, Math.max(0, ms))
     if (inBackground) timer.unref()
     return { cancel: () => clearTimeout(timer) }
   },

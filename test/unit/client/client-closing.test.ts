@@ -26,3 +26,12 @@ for (const scheme of ['ws', 'wss'])
     socket.terminate()
     await t.throwsAsync(once(accepted, 'close'), { code: 'ECONNRESET' })
   })
+
+test.serial('a timer for a deadline that has passed makes Node.js print no warning', async (t) => {
+  const warnings: string[] = []
+  const note = ({ name }: Error) => void warnings.push(name)
+  process.on('warning', note)
+  await new Promise<void>((resolve) => nodePlatform.later(-0.5, resolve))
+  process.off('warning', note)
+  t.deepEqual(warnings, [])
+})
