@@ -30,7 +30,7 @@ export class TransactionCall {
   readonly #ownBytes: number
   #turn: Turn | undefined
   #runs = 0
-  #wasRefused = false
+  #lastRefusal: ErrorReply | undefined
   /** When the last run began, or its turn if that was later. */
   #sinceMs = 0
 
@@ -109,20 +109,20 @@ export class TransactionCall {
   }
 
   /** A run that would end too late is not begun, so the call fails while it has certainly written nothing. */
-  async #pause({ after }: ErrorReply, commitMs: number): Promise<void> {
+  async #pause(refusal: ErrorReply, commitMs: number): Promise<void> {
     const spareMs = this.#deadline.leftMs - (this.#nowMs() - this.#sinceMs) - commitMs
-    this.#wasRefused = true
-    if (spareMs <= 0) {
-      const { code = 'TIMEOUT', message = 'no time is left for another run' } = after ?? {}
-      throw new RotundaError({ code, message: sayingWritten(message, 'no'), isRetryable: true })
-    }
+    this.#lastRefusal = refusal
+    if (spareMs <= 0) throw unwritten({ code: 'TIMEOUT', message: 'no time is left for another run' })
     const longestMs = Math.min(PAUSE_COMMITS * commitMs, PAUSE_SHARE * spareMs)
     await this.#deadline.pause(longestMs * this.#caller.platform.random())
   }
 
   #explained(error: unknown): unknown {
-    if (!this.#wasRefused || !hasCode(error, 'TIMEOUT') || error === this.#deadline.signal?.reason)
+    if (!this.#lastRefusal || !hasCode(error, 'TIMEOUT') || error === this.#deadline.signal?.reason)
       return error
+    // A repeat is told of a conflict, although another failure has ended the first attempt.
+    const { after } = this.#lastRefusal
+    if (after) return error.isIndeterminate ? error : unwritten(after)
     const cause = 'other writes come too often, or the function writes a key that it reads without tx'
     const message = `keys kept changing while this transaction ran (runs: ${this.#runs}): ${cause}; ${error.message}`
     return amended(error, { message })
@@ -131,6 +131,10 @@ export class TransactionCall {
   #nowMs(): number {
     return this.#caller.platform.monotonicMs()
   }
+}
+
+function unwritten({ code, message }: Pick<ErrorReply, 'code' | 'message'>): RotundaError {
+  return new RotundaError({ code, message: sayingWritten(message, 'no'), isRetryable: true })
 }
 
 async function versionsIn(readings: readonly Reading[]): Promise<string> {

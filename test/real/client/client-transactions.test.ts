@@ -12,7 +12,7 @@ import type { Fields } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { TestServer } from '../../support/model/test-server.js'
-import { connected, opened, openedOn, rejection, urlOf } from './client-world.js'
+import { connected, manualClock, opened, openedOn, rejection, urlOf } from './client-world.js'
 
 type Answer = Fields & { readonly status: string }
 /** Answers a request of the op `transaction`. `pass` hands it to the server. */
@@ -435,23 +435,30 @@ test.serial(
 test.serial(
   'a key without a majority gives QUORUM_UNMET, although each repeat is told of a conflict',
   async (t) => {
-    const { db, sent, numbers } = await watched(t, () =>
-      failure(sent.length % 2 ? 'QUORUM_UNMET' : 'TRANSACTION_CONFLICT'),
-    )
-    const error = await rejection(db.transaction((tx) => tx.set(numbers, 'a', 1), { timeoutMs: 300 }))
-    t.like(error, { code: 'QUORUM_UNMET', isIndeterminate: false, isRetryable: true })
+    const clock = manualClock()
+    const meddle = () => failure(sent.length % 2 ? 'QUORUM_UNMET' : 'TRANSACTION_CONFLICT')
+    const { db, sent, numbers } = await watched(t, meddle, { ...nodePlatform, ...clock })
+    const set = (tx: Transaction) => tx.set(numbers, 'a', 1)
+    let runs = 0
+    const hangingInSecondRun = (tx: Transaction) => (runs++ === 0 ? set(tx) : new Promise<void>(() => {}))
+    for (const work of [hangingInSecondRun, set]) {
+      const error = await rejection(clock.passDuring(db.transaction(work, { timeoutMs: 1_000 })))
+      t.like(error, { code: 'QUORUM_UNMET', isIndeterminate: false, isRetryable: true })
+    }
+    t.is(runs, 2)
   },
 )
 
 test.serial('a transaction that always loses times out with nothing written, and says why', async (t) => {
-  const { db, numbers, theirs } = await watched(t)
+  const clock = manualClock()
+  const { db, numbers, theirs } = await watched(t, undefined, { ...nodePlatform, ...clock })
   const losing = async (tx: Transaction) => {
     await tx.get(numbers, 'a')
     await theirs.increment('a')
-    await sleep(100)
+    clock.pass(5_000)
     tx.set(numbers, 'b', 1)
   }
-  const error = await rejection(db.transaction(losing, { timeoutMs: 1_000 }))
+  const error = await rejection(clock.passDuring(db.transaction(losing)))
   t.is(error.code, 'TIMEOUT')
   t.regex(error.message, /keys kept changing .*runs: \d+/)
   t.false((await numbers.get('b')).found)
@@ -556,15 +563,18 @@ test.serial('a key that is only read gets a turn too, if the client keeps writin
 })
 
 test.serial('a run within its turn may await a write of its own key', async (t) => {
-  const { db, sent, numbers, theirs } = await watched(t, (_, pass) =>
-    sent.length === 2 ? sleep(150).then(pass) : pass(),
-  )
+  const clock = manualClock()
+  const meddle: Meddler = (_, pass) => {
+    if (sent.length === 2) clock.pass(3_000)
+    return pass()
+  }
+  const { db, sent, numbers, theirs } = await watched(t, meddle, { ...nodePlatform, ...clock })
   const rivals = [theirs, numbers]
   const work = async (tx: Transaction) => {
     await add(tx, db, 'a')
     await rivals.shift()?.set('a', 10 * rivals.length)
   }
-  await db.transaction(work, { timeoutMs: 3_000 })
+  await clock.passDuring(db.transaction(work))
   t.is((await numbers.get('a')).value, 1)
 })
 

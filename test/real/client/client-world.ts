@@ -104,5 +104,11 @@ export function manualClock() {
     }
     return nowMs - startMs
   }
-  return { later, monotonicMs: () => nowMs, pass, passUntil }
+  /** In small steps until `call` has ended. */
+  const passDuring = async <Result>(call: Promise<Result>): Promise<Result> => {
+    let hasEnded = false
+    const [result] = await Promise.all([call.finally(() => (hasEnded = true)), passUntil(() => hasEnded)])
+    return result
+  }
+  return { later, monotonicMs: () => nowMs, pass, passUntil, passDuring }
 }
