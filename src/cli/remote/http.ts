@@ -1,9 +1,7 @@
-/**
- * Sends one HTTP request to a node, without retries, and turns connection errors and error responses into one-line
- * messages.
- */
+/** Sends one HTTP request to a node, and turns connection errors and error responses into one-line messages. */
 
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ERRORS, type ErrorCode, type ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { coreIn, coreProtocol } from '../../common/network/core-address.js'
@@ -12,6 +10,7 @@ import { VERSION } from '../../common/version.js'
 import type { WrittenState } from '../../common/written.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
+import { BACKLOG_MS, WAS_PAUSED } from '../../protocol/liveness/pause-mark.js'
 import { printError } from '../terminal.js'
 import { credentials, hasCaOfString, hasToken, tlsOptions } from './credentials.js'
 import { whyUnmatched } from './ipv6.js'
@@ -43,6 +42,7 @@ export interface HttpResponse {
 
 /** Covers the round trip, and a node that notices its deadline late. */
 const NETWORK_MARGIN_MS = 5_000
+const PAUSED_ATTEMPTS = 5
 /** The largest row, in a page of a backup or in base64. */
 const LONGEST_ANSWER_BYTES = 1.5 * limits.restoredBytes
 
@@ -53,7 +53,16 @@ export function httpModuleOf({ protocol }: URL) {
     : process.getBuiltinModule('node:http')
 }
 
+/** A node that was paused refuses the writes that have waited, since their senders may have given up. This one has not. */
 export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
+  for (let attempt = 1; ; attempt++, await sleep(BACKLOG_MS)) {
+    const answer = await askOnce(url, httpRequest)
+    const wasPaused = answer.status === 503 && errorBody(answer)?.message === WAS_PAUSED.message
+    if (!wasPaused || attempt === PAUSED_ATTEMPTS) return answer
+  }
+}
+
+async function askOnce(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
   const { request } = httpModuleOf(url)
   const allowedMs =
     httpRequest.withinMs ?? (httpRequest.timeoutMs ?? limits.defaultTimeoutMs) + NETWORK_MARGIN_MS
@@ -89,7 +98,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
     if (isLookingUp && signal.aborted) {
       // Nothing was sent yet.
       if (httpRequest.withinMs === undefined && (await wasSlowLookup([url.hostname])))
-        return ask(url, httpRequest)
+        return askOnce(url, httpRequest)
       throw new Fault(`no name server has answered for ${url.hostname}: check them, or use an IP address`)
     }
     const { code } = error as NodeJS.ErrnoException
