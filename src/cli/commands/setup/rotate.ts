@@ -40,6 +40,7 @@ import { RotationFiles } from './rotation-files.js'
 type NewKeys = Pick<Rotation, 'secret' | 'ca'>
 
 const POLL_MS = 500
+const SUSPECTED_MS = 10_000
 /** A node that runs has read its files many times by then. */
 const OWN_NODE_MS = 24 * limits.certificateReloadMs
 
@@ -178,11 +179,14 @@ async function post<T extends object>(
   return json<T>(answer, url, fields)
 }
 
-/** Throws Fault unless the node is a member. */
+/** Throws Fault unless the node is a member. Waits for a suspected member, whose keys would else be overlooked. */
 async function surveyOf({ url }: Settings): Promise<Survey> {
-  const survey = await surveyCluster(url, undefined)
-  if (typeof survey === 'string') throw new Fault(`this node is not a member yet: ${survey}`)
-  return survey
+  for (const untilMs = performance.now() + SUSPECTED_MS; ; await sleep(POLL_MS)) {
+    const survey = await surveyCluster(url, undefined)
+    if (typeof survey === 'string') throw new Fault(`this node is not a member yet: ${survey}`)
+    const isClear = survey.members.every(({ liveness }) => liveness !== 'suspected')
+    if (isClear || performance.now() > untilMs) return survey
+  }
 }
 
 async function untilAll(
