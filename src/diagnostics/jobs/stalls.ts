@@ -13,7 +13,7 @@ const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
   unreachable: 'Start the member, or repair the network between the peer ports',
   disk: 'Look at the disk, and in the log for storage-fenced',
   refilling: 'Wait for that refill; "rotunda pace urgent --for 2h" hurries it',
-  unreadable: 'After a crash, wait for the trees. Otherwise look at the disk (docs/operate/engines.md)',
+  unreadable: 'After a crash, wait for the trees. Otherwise look at the disk (docs/reference/disk-faults.md)',
   silent: 'Look at the load, the disk and the network of the member, and at its --transfer-rate',
 }
 

@@ -74,7 +74,7 @@ const CONDITIONS: Readonly<Record<string, Condition>> = {
     damage: (parts) => hasCopies(parts) && 'a table of its database is damaged, and not repaired yet',
     warning: (parts) =>
       hasCopies(parts)
-        ? 'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, rebuild the node'
+        ? 'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, refill the node'
         : 'a table of the database is damaged, and no other node has its keys: some reads, all listings and backups fail until "rotunda repair"; restore a backup after that',
   },
   'disk-full': {
