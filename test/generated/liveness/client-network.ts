@@ -23,6 +23,9 @@ const STEP_MS = 10
 const PIECE_BYTES = 4_096
 const nothing = () => {}
 
+// Event streams ping by real time. On a slow host, a ping would draw from the seed's random numbers.
+Object.assign(limits, { eventStreamPingMs: 2 ** 31 - 1 })
+
 export const pathOf = (bucket: string, key: string) =>
   [bucket, key].map((name) => `/${Buffer.from(name).toString('base64url')}`).join('')
 
