@@ -24,6 +24,8 @@ export class MemberRoutes {
   readonly #own = new Map<string, Promise<URL | undefined>>()
   /** Addresses whose last request failed. */
   readonly #failed = new Set<string>()
+  /** A request to --url has got no answer at all. */
+  #hasLostUrl = false
 
   /** `agentOf` supplies a keep-alive agent for the URL. */
   constructor(url: URL, agentOf?: (url: URL) => Agent) {
@@ -33,7 +35,9 @@ export class MemberRoutes {
 
   /** The URLs at which to ask the member, best first. */
   async to(member: Member): Promise<readonly [URL, ...URL[]]> {
-    const own = await this.#ownOf(member)
+    // The first probe may only have been late, and without --url there is no other way to the member.
+    let own = await this.#ownOf(member, 1)
+    if (this.#hasLostUrl) own ??= await this.#ownOf(member, 2)
     if (own === undefined) return [this.#url]
     return this.#failed.has(own.href) ? [this.#url, own] : [own, this.#url]
   }
@@ -47,6 +51,7 @@ export class MemberRoutes {
     const query = { ...httpRequest.query, ...(member !== undefined && { member }) }
     const agent = this.#agentOf === undefined ? {} : { agent: this.#agentOf(url) }
     const answer = await ask(url, { ...httpRequest, ...agent, query }).catch(ignoreFault)
+    if (answer === undefined && url === this.#url) this.#hasLostUrl = true
     const isLost =
       answer === undefined ||
       (member !== undefined && !isFromMember(answer, member)) ||
@@ -57,8 +62,8 @@ export class MemberRoutes {
     return isLost ? undefined : answer
   }
 
-  #ownOf(member: Member): Promise<URL | undefined> {
-    const name = `${member.id} ${member.address}`
+  #ownOf(member: Member, probe: 1 | 2): Promise<URL | undefined> {
+    const name = `${member.id} ${member.address} ${probe}`
     return this.#own.getOrInsertComputed(name, () => this.#probe(member))
   }
 
