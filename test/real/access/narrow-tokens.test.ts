@@ -18,6 +18,7 @@ import { OPS } from '../../../src/server/websocket/operations.js'
 import { MemoryDatabase } from '../../support/model/memory-database.js'
 import { SocketClient } from '../../support/model/socket-client.js'
 import { TestServer } from '../../support/model/test-server.js'
+import { fetchWrite } from '../../support/processes/http.js'
 
 const tokenOf = (name: string) => `rotunda_${name.padEnd(43, '0')}`
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
@@ -441,7 +442,7 @@ async function realNode(t: ExecutionContext, scopes = ['read=carts', 'write=cart
   })
   const proof = proofOf(Buffer.from(secret), 'POST', '/v1/tokens', Buffer.from(body)).toString('base64url')
   const headers = { authorization: `Rotunda-Secret ${proof}` }
-  t.is((await fetch(`${node.url}/v1/tokens`, { method: 'POST', headers, body })).status, 200)
+  t.is((await fetchWrite(`${node.url}/v1/tokens`, { method: 'POST', headers, body })).status, 200)
   return node.url
 }
 
@@ -458,13 +459,15 @@ for (const transport of ['websocket', 'http'] as const)
       code: 'FORBIDDEN',
     })
     let ends = 0
+    const seen: string[] = []
     const user = await connect(url, {
       transport,
       timeoutMs: 30_000,
       // A token that has ended on its way is not tried twice, so a busy machine must not use up its time.
       token: async () => (await shop.narrowToken({ subject: 'alice', ttlMs: 1_500, allow })).token,
       onEvent(event) {
-        if (event.type === 'retried' && event.op === 'watch' && ++ends <= 2)
+        // On a busy machine a token can end before the watch is ready.
+        if (event.type === 'retried' && event.op === 'watch' && seen.includes('ready') && ++ends <= 2)
           void shop.bucket('carts').setMany([
             [`bob/${ends}`, 1],
             [`alice/${ends}`, 1],
@@ -476,7 +479,6 @@ for (const transport of ['websocket', 'http'] as const)
     await t.throwsAsync(carts.get('bob/1'), { code: 'FORBIDDEN' })
     const held = await shop.atomic('carts').lock('alice/lock')
     const waiting = user.atomic('carts').lock('alice/lock', { timeoutMs: 60_000 })
-    const seen: string[] = []
     for await (const event of carts.watch({ prefix: 'alice/' })) {
       if (event.type !== 'change') seen.push(event.type)
       else if (!seen.includes(event.key)) seen.push(event.key)

@@ -45,6 +45,10 @@ async function inTheClear({ port }: TestServer, bytes: string | Uint8Array): Pro
   return connection.untilClosed()
 }
 
+function metric({ api }: TestServer, name: string) {
+  return api.metrics().find((one) => one.name === `rotunda_${name}`)?.values[0]?.value
+}
+
 /** The first bytes that a client of TLS sends. */
 async function clientHello(): Promise<Buffer> {
   const upstream = createServer().listen(0, '127.0.0.1')
@@ -116,10 +120,8 @@ test('one that never ends is closed in time, and so is silence', async (t) => {
   ])
   t.true(performance.now() - startMs >= 290)
   // No request can show that their places are free: on a busy machine its own handshake would take over 300 ms.
-  const metric = (name: string) =>
-    server.api.metrics().find((one) => one.name === `rotunda_${name}`)?.values[0]?.value
-  await until('their places are free', () => metric('http_connections') === 0)
-  t.is(metric('tls_handshakes_failed_total'), 3)
+  await until('their places are free', () => metric(server, 'http_connections') === 0)
+  t.is(metric(server, 'tls_handshakes_failed_total'), 3)
 })
 
 test('handshakes that do not end give way to clients when all places are taken', async (t) => {
@@ -127,6 +129,7 @@ test('handshakes that do not end give way to clients when all places are taken',
   const hello = await clientHello()
   const stuck = await Promise.all(Array.from({ length: 4 }, () => RawConnection.open(server.port)))
   for (const one of stuck) one.write(hello.subarray(0, 100))
+  await until('all are accepted', () => metric(server, 'http_connections') === stuck.length)
   await sleep(100)
   for (const _ of stuck) {
     const client = await secured(server)

@@ -7,6 +7,7 @@ import { bucketScan } from '../../../src/node/1-base/storage/scan-queue.js'
 import { parseScope, TokenSet } from '../../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../../src/server/access.js'
 import { startTestCluster } from '../../../src/testing/index.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import { rotunda } from '../../support/processes/run.js'
 import { all, connected, opened, urlOf } from './client-world.js'
 
@@ -81,7 +82,7 @@ test('three nodes list buckets and conflicts, and clear, as long as a quorum is 
   const db = await connected(t, url)
   const command = async (...words: string[]) => (await rotunda([...words, '--url', url])).stdout.toString()
   const put = (path: string, body: string) =>
-    fetch(`${url}/v1/${path}?timeout=60000`, { method: 'PUT', body })
+    fetchWrite(`${url}/v1/${path}?timeout=60000`, { method: 'PUT', body })
   const many = Array.from({ length: limits.listPageBuckets + 1 }, (_, index) => `tenant ${index}`).sort()
   await Promise.all(many.map((name) => db.bucket(name).set('k', 1)))
   for (const [key, values] of Object.entries({ a: '1', both: '12', repeated: '11', three: '123' }))
@@ -100,5 +101,5 @@ test('three nodes list buckets and conflicts, and clear, as long as a quorum is 
 
   await cluster.stop('n2')
   t.is((await fetch(`${url}/v1/buckets?prefix=none&timeout=60000`)).status, 503)
-  t.is((await fetch(`${url}/v1/buckets/carts/clear?timeout=60000`, { method: 'POST' })).status, 503)
+  t.is((await fetchWrite(`${url}/v1/buckets/carts/clear?timeout=60000`, { method: 'POST' })).status, 503)
 })

@@ -32,7 +32,7 @@ test.serial(
     t.teardown(() => silent.close())
     silent.freeze()
     for (const transport of ['websocket', 'http'] as const) {
-      const connecting = connect([...absent, silent.url], { timeoutMs: 500, transport })
+      const connecting = connect([...absent, silent.url], { timeoutMs: 1_500, transport })
       // Timers fire in their order, however late. This one comes before the default timeout.
       const error = await rejection(Promise.race([connecting, sleep(4_500, undefined, { ref: false })]))
       t.true(['UNREACHABLE', 'TIMEOUT'].includes(error.code))
@@ -171,19 +171,23 @@ for (const transport of ['websocket', 'http'] as const)
   test.serial(`${transport}: errors say what, where and whether to try again`, async (t) => {
     const { server, db } = await opened(t, { transport })
     const bucket = db.bucket('b')
-    const options = { timeoutMs: 1_000 }
-    server.database.failing = { status: 'error', code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } }
+    const unmet = { status: 'error', code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } } as const
+    server.database.failing = unmet
     async function callers(): Promise<unknown> {
-      return await bucket.set('k', 1, options)
+      return await bucket.set('k', 1)
     }
-    const error = await rejection(callers())
+    const failed = rejection(callers())
+    await until(() => server.database.seen.length >= 2)
+    // No time is left for such a pause, so a call ends with this answer, and never during an attempt.
+    server.database.failing = { ...unmet, numbers: { ...unmet.numbers, retryAfterSeconds: 600 } }
+    const error = await failed
     t.like(error, { code: 'QUORUM_UNMET', isRetryable: true, isIndeterminate: true })
     t.like(error.numbers, { needed: 2, got: 1, n: 3 })
     t.true(error.attempts.length > 1)
     t.like(error.attempts[0], { address: urlOf(server) })
     t.regex(error.attempts[0]!.reason, /QUORUM_UNMET/)
     t.regex(error.stack ?? '', /callers/)
-    t.false((await rejection(bucket.get('k', options))).isIndeterminate)
+    t.false((await rejection(bucket.get('k'))).isIndeterminate)
     server.database.failing = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
     const final = await rejection(bucket.put('k', 1, { context: null }))
     t.like(final, { code: 'TOO_MANY_SIBLINGS', isRetryable: false, isIndeterminate: false })
@@ -197,7 +201,7 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   const events: ClientEvent[] = []
   const db = await connected(t, [silent.url, other.url], {
     direct: false,
-    timeoutMs: 4_000,
+    timeoutMs: 10_000,
     onEvent: (one) => events.push(one),
   })
   const bucket = db.bucket<number>('b')

@@ -6,6 +6,7 @@ import type { Database } from '../../../src/client/node.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import { rejection } from './client-world.js'
 import { db, newBucket, node, overHttp } from './expiry-world.js'
 
@@ -64,7 +65,7 @@ test('HTTP and WebSocket refuse a clear with an empty prefix', async (t) => {
   const bucket = overHttp.bucket(name)
   await bucket.set('k', 1)
   for (const query of ['prefix=', 'prefix', 'prefix=&cursor=']) {
-    const answer = await fetch(`${node.url}/v1/buckets/${name}/clear?${query}`, { method: 'POST' })
+    const answer = await fetchWrite(`${node.url}/v1/buckets/${name}/clear?${query}`, { method: 'POST' })
     t.regex(`${answer.status} ${await answer.text()}`, /^400 .*leave it out/)
   }
   const sent = db.call({ op: 'clear', bucket: name, prefix: '' }, true, db.deadline({}))
@@ -104,7 +105,7 @@ test('HTTP and WebSocket refuse what a write would ignore', async (t) => {
   for (const [method, path, header, value] of requests) {
     const body = /PUT|PATCH/.test(method) ? JSON.stringify(ADD_TEN) : null
     const headers = { [header]: value, 'Content-Type': 'application/json' }
-    const answer = await fetch(`${node.url}/v1/${path}`, { method, headers, body })
+    const answer = await fetchWrite(`${node.url}/v1/${path}`, { method, headers, body })
     t.regex(`${answer.status} ${await answer.text()}`, new RegExp(`^400 .*The header ${header} `))
   }
   for (const fields of [

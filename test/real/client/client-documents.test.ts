@@ -9,6 +9,7 @@ import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Fields } from '../../../src/client/transport/target.js'
 import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import { all, openedOn, rejection, until } from './client-world.js'
 import { db, HOUR_MS, hoursLeft, newBucket, node } from './expiry-world.js'
 
@@ -560,7 +561,7 @@ test.serial('a condition is refused where it would have no effect', async (t) =>
     ['PATCH', 'kv/b/k?ttl=5', 'true'],
     ['PUT', 'atomic/b/k?unconditional=true', 'true'],
   ] as const) {
-    const answer = await fetch(`${node.url}/v1/${path}`, {
+    const answer = await fetchWrite(`${node.url}/v1/${path}`, {
       method,
       headers: { 'Rotunda-If-Unchanged': value },
     })

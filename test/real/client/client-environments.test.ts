@@ -227,14 +227,19 @@ for (const [status, body] of [
 
 test('http: nodes mark their answers, and a write whose answer lacks the mark fails', async (t) => {
   const server = await TestServer.during(t)
+  const clock = manualClock()
+  const options = { transport: 'http', timeoutMs: 60_000 } as const
   const unmarked: Platform['fetch'] = async (url, request) => {
     const { body, status, headers } = await fetch(url, request)
     t.is(headers.get('Rotunda-Api'), '1')
+    // The time runs out only once the answer is here.
+    clock.pass(options.timeoutMs)
     return new Response(body, { status, headers: [...headers].filter(([name]) => name !== 'rotunda-api') })
   }
-  const options = { transport: 'http', timeoutMs: 1_000 } as const
   const error = await rejection(
-    openedOn(t, { fetch: unmarked }, urlOf(server), options).bucket('b').set('k', 1),
+    openedOn(t, { ...clock, fetch: unmarked }, urlOf(server), options)
+      .bucket('b')
+      .set('k', 1),
   )
   t.true(error.isIndeterminate)
   t.regex(error.attempts[0]!.reason, /HTTP 204 from a server that is not a Rotunda node/)

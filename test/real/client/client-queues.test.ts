@@ -10,7 +10,7 @@ import { limits } from '../../../src/common/limits.js'
 import { LocalTargets } from '../../../src/embedded/local-targets.js'
 import { startNode } from '../../../src/index.js'
 import { TestServer } from '../../support/model/test-server.js'
-import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
+import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 const times = <T>(length: number, make: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => make(index))
@@ -309,7 +309,7 @@ test.serial('a call that fails in a shared write fails alone, and leaves no trac
   )
 })
 
-/** A client whose third write is stored, while its answer waits for `answer`. */
+/** A client whose third write is stored, while its answer waits for `answer`. Its time follows `clock`. */
 async function losingAnswer(t: ExecutionContext) {
   const server = await TestServer.during(t)
   const held: { writes: number; answer?: () => void } = { writes: 0 }
@@ -319,24 +319,26 @@ async function losingAnswer(t: ExecutionContext) {
       held.answer = () => answer(reply)
     })
   })
-  return { held, db: new Client(nodePlatform, targets, { timeoutMs: 60_000 }) }
+  const clock = manualClock()
+  return { held, clock, db: new Client({ ...nodePlatform, ...clock }, targets, { timeoutMs: 60_000 }) }
 }
 
 for (const kind of ['bucket', 'documents'] as const)
   for (const last of ['set', 'delete'] as const) {
     const play = async (t: ExecutionContext, options: { timeoutMs?: number; signal?: AbortSignal }) => {
-      const { held, db } = await losingAnswer(t)
+      const { held, clock, db } = await losingAnswer(t)
       const bucket = kind === 'bucket' ? db.bucket<{ n: number }>('b') : db.documents<{ n: number }>('b')
       await bucket.set('k', { n: 0 })
       const [, replaced] = [bucket.set('k', { n: 1 }), bucket.set('k', { n: 2 })]
       const sent = last === 'set' ? bucket.set('k', { n: 3 }, options) : bucket.delete('k', options)
       const checkKey = async () => t.is((await bucket.get('k')).value?.n, last === 'set' ? 3 : undefined)
-      return { held, replaced, sent, checkKey }
+      return { held, clock, replaced, sent, checkKey }
     }
 
     test(`${kind}: after an indeterminate ${last}, the set that it stood for is not sent`, async (t) => {
-      const { held, replaced, sent, checkKey } = await play(t, { timeoutMs: 1_000 })
-      const errors = await Promise.all([rejection(sent), rejection(replaced)])
+      const { held, clock, replaced, sent, checkKey } = await play(t, { timeoutMs: 1_000 })
+      await until(() => held.answer !== undefined)
+      const errors = await clock.passDuring(Promise.all([rejection(sent), rejection(replaced)]))
       t.like(errors, [
         { code: 'TIMEOUT', isIndeterminate: true },
         { code: 'TIMEOUT', isIndeterminate: false, isRetryable: false },

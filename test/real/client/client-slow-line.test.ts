@@ -6,6 +6,7 @@ import type { ClientOptions } from '../../../src/client/client.js'
 import { nodePlatform } from '../../../src/client/node-platform.js'
 import type { Platform } from '../../../src/client/platform.js'
 import { startNode } from '../../../src/index.js'
+import { WAS_PAUSED } from '../../../src/protocol/liveness/pause-mark.js'
 import { TcpProxy } from '../../support/model/tcp-proxy.js'
 import { openedOn } from './client-world.js'
 
@@ -27,7 +28,11 @@ async function onSlowLine(t: ExecutionContext, platform: Partial<Platform>, opti
   const retries: unknown[] = []
   const db = openedOn(t, platform, line.url, {
     direct: false,
-    onEvent: (event) => event.type === 'retried' && retries.push(event),
+    onEvent(event) {
+      if (event.type !== 'retried') return
+      // After a stall of this process the node refuses writes, whatever the line is like.
+      retries.push(...event.attempts.filter(({ reason }) => !reason.includes(WAS_PAUSED.message)))
+    },
     ...options,
   })
   t.teardown(() => line.close())

@@ -2,6 +2,7 @@
 import test from 'ava'
 import { connect } from '../../../src/client/node.js'
 import { startNode } from '../../../src/index.js'
+import { fetchWrite } from '../../support/processes/http.js'
 
 export const HOUR_MS = 3_600_000
 const PATIENT = { timeoutMs: 60_000 }
@@ -27,7 +28,7 @@ export async function newBucket(properties?: object): Promise<string> {
   const name = `bucket${buckets++}`
   if (properties === undefined) return name
   const headers = { 'Content-Type': 'application/json' }
-  const answer = await fetch(`${node.url}/v1/buckets/${name}`, {
+  const answer = await fetchWrite(`${node.url}/v1/buckets/${name}`, {
     method: 'PUT',
     headers,
     body: JSON.stringify(properties),

@@ -3,6 +3,7 @@ import { cachedDataVersionTag } from 'node:v8'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../src/client/node.js'
 import { type NodeSettings, startNode } from '../../../src/index.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import { scratchFolder } from '../../support/scratch.js'
 
 const ANYWHERE = { listen: '127.0.0.1:0', peerListen: '127.0.0.1:0' } as const
@@ -49,7 +50,7 @@ test("a node leaves V8's flags alone, and loads no schema compiler", async (t) =
 test('who has just joined finds what was there before', async (t) => {
   const a = await started(t, { name: 'a', ...IN_MEMORY })
   // After a stall of the process, b may take the only owner for down. A sloppy read would then find nothing.
-  t.true((await fetch(`${a.url}/v1/buckets/b`, { method: 'PUT', body: '{"sloppy":false}' })).ok)
+  t.true((await fetchWrite(`${a.url}/v1/buckets/b`, { method: 'PUT', body: '{"sloppy":false}' })).ok)
   await a.bucket<number>('b').set('k', 1)
   const b = await started(t, { name: 'b', ...IN_MEMORY, join: a.peerAddress })
   t.is((await b.bucket<number>('b').get('k')).value, 1)

@@ -5,6 +5,7 @@ import type { Client } from '../../../src/client/client.js'
 import { CODECS, type CodecName } from '../../../src/client/codecs.js'
 import { newest } from '../../../src/client/merges.js'
 import type { Prng } from '../../generated/sim/prng.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import type { Untyped } from './untyped.js'
 
 export interface World {
@@ -61,7 +62,7 @@ export function randomProperties(random: Prng): Record<string, unknown> {
 export async function setProperties({ url }: World, bucket: string, properties: object): Promise<void> {
   const unset = { r: null, w: null, sloppy: null, resolve: null, ttlSeconds: null }
   const request = { method: 'PUT', body: JSON.stringify({ ...unset, ...properties }) }
-  const answer = await fetch(`${url}/v1/buckets/${encodeURIComponent(bucket)}`, request)
+  const answer = await fetchWrite(`${url}/v1/buckets/${encodeURIComponent(bucket)}`, request)
   if (!answer.ok) throw new Error(await answer.text())
 }
 

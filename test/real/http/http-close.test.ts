@@ -15,7 +15,8 @@ async function untilRead(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-test('what is in flight finishes, and what was on its way; new connections are refused', async (t) => {
+// Serial, because the other tests can hold up the event loop for longer than `closeDrainMs`.
+test.serial('what is in flight finishes, and what was on its way; new connections are refused', async (t) => {
   const server = await TestServer.start()
   const busy = await server.connect()
   const half = await server.connect()

@@ -1,7 +1,7 @@
 /** HTTP connections that are kept alive: slow readers, bodies in pieces, and requests behind long answers. */
 import test from 'ava'
 import { type RawConnection, TestServer } from '../../support/model/test-server.js'
-import { turns } from '../../support/processes/until.js'
+import { NEVER_MS, turns } from '../../support/processes/until.js'
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\n'
 const get = (path: string): string => `GET ${path} ${HEAD}\r\n`
@@ -95,11 +95,12 @@ test('requests that come while a slow reader has an answer to take are answered 
   t.deepEqual(statusesIn(connection.received), [...Array<string>(12).fill('200'), '404', '200'])
 })
 
-test('an idle connection stays as long as its answers say, and a slow reader’s longer', async (t) => {
-  const server = await TestServer.during(t, { bounds: { idleSocketMs: 200, keepAliveMs: 1_500 } })
+// Serial, because the other tests can hold up the event loop for longer than its idle timeout.
+test.serial('an idle connection stays as long as its answers say, and a slow reader’s longer', async (t) => {
+  const server = await TestServer.during(t, { bounds: { idleSocketMs: 1_000, keepAliveMs: NEVER_MS } })
   const idle = await server.connect()
   await ask(idle, put('k', 'v'))
-  await sleep(1_000)
+  await sleep(2_000)
   t.regex(await ask(idle, get('/v1/kv/b/k')), /\r\n\r\nv$/)
 
   const other = await TestServer.during(t, { bounds: { idleSocketMs: 10_000, keepAliveMs: 100 } })
@@ -203,15 +204,17 @@ test.serial('a head whose body never comes is refused, or forgotten with its con
   const server = await TestServer.during(t, {
     bounds: { requestTimeoutMs: 300, headTimeoutMs: 300, requestTimeoutCheckMs: 50 },
   })
+  // Here no timeout can come before the client closes its half.
+  const patient = await TestServer.during(t)
   const head = put('k', 'value').slice(0, -5)
-  const [silent, half, gone] = await Promise.all([server.connect(), server.connect(), server.connect()])
+  const [silent, half, gone] = await Promise.all([server.connect(), patient.connect(), server.connect()])
   for (const connection of [silent, half, gone]) connection.write(head)
   await sleep(20)
   half.socket.end()
   gone.destroy()
   t.deepEqual(statusesIn(await half.untilClosed()), ['400'])
   t.deepEqual(statusesIn(await silent.untilClosed()), ['408'])
-  t.is(server.database.seen.length, 0)
+  for (const { database } of [server, patient]) t.is(database.seen.length, 0)
 })
 
 test('a body whose turn has not come stays with its client', async (t) => {

@@ -1,7 +1,7 @@
 /** Overload: which requests are refused, when, with which error, and that refusals leak nothing. */
 import test from 'ava'
 import { codeOf, type RawConnection, statusOf, TestServer } from '../../support/model/test-server.js'
-import { turns } from '../../support/processes/until.js'
+import { NEVER_MS, turns } from '../../support/processes/until.js'
 
 const HELD = 'rotunda_http_connections_waiting'
 
@@ -133,12 +133,11 @@ test.serial(
     stays.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
     gone.destroy()
     await sleep(50)
-    const closed = server.close(5_000)
-    await sleep(100)
+    const closed = server.close(NEVER_MS)
+    // It is read while the only slot is still taken.
+    t.is(codeOf(await stays.untilClosed()), 'OVERLOADED')
     database.resume()
     t.is((await busy).status, 404)
-    // It was read while the only slot was still taken.
-    t.is(codeOf(await stays.untilClosed()), 'OVERLOADED')
     await closed
   },
 )

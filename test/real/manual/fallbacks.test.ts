@@ -10,6 +10,8 @@ import { RotundaStore as FastifySessions } from '../../../src/adapters/sessions/
 import { connect, maximum } from '../../../src/client/node.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { ROOT } from '../../house/repository.js'
+import { until } from '../../support/processes/until.js'
+import { rejection } from '../client/client-world.js'
 
 /** For each of 200 keys of the bucket `b`, which of its owners are among the nodes that are left: '-++' for the last two. */
 async function ownersLeft(url: string): Promise<[key: string, pattern: string][]> {
@@ -145,10 +147,11 @@ test.serial('without a majority, an update beside a merge needs rerun: false', a
   const db = await connect(url, { direct: false, timeoutMs: 60_000 })
   t.teardown(() => db.close())
   const bucket = db.bucket<number>('b', { merge: maximum })
-  await t.throwsAsync(
-    bucket.update(unowned, () => 1, { timeoutMs: 500 }),
-    { message: /needs a majority/ },
-  )
+  // If its time ends during an attempt, the error is TIMEOUT.
+  await until('the update names the majority', async () => {
+    const { message } = await rejection(bucket.update(unowned, () => 1, { timeoutMs: 500 }))
+    return /needs a majority/.test(message)
+  })
   t.like(await bucket.update(unowned, () => 1, { rerun: false }), { value: 1, sloppy: true })
 })
 

@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib'
 import test from 'ava'
 import { z } from 'zod'
 import { type Bucket, connect, type Index, type ListError, open } from '../../../src/client/node.js'
+import { fetchWrite } from '../../support/processes/http.js'
 import { cluster, cut, db, heal, n1, sides, times } from './cluster.js'
 
 interface Order {
@@ -30,7 +31,7 @@ async function indexed(name: string, values: Record<string, unknown>) {
   return bucket.index('v')
 }
 
-const http = (path: string, init?: RequestInit) => fetch(`${cluster.urls[0]}/v1/${path}`, init)
+const http = (path: string, init: RequestInit = {}) => fetchWrite(`${cluster.urls[0]}/v1/${path}`, init)
 
 const timeOn = (day: number) => new Date(`2030-03-0${day}T10:00:00Z`)
 const DAY_2 = { from: new Date('2030-03-02'), below: new Date('2030-03-03') }

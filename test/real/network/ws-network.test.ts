@@ -4,7 +4,8 @@ import { networkSuite } from './network-suite.js'
 import { QUICK, WsWorld } from './ws-world.js'
 
 // A full socket takes more only when a megabyte has left it. On a busy host, the relay needs many quick ticks for that.
-const timing = { ...QUICK, stalledTicks: 100 }
+// A link that is frozen for a few calls of `settle` must not count as silent.
+const timing = { ...QUICK, stalledTicks: 100, silentTicks: 15 }
 
 networkSuite(test, 'ws', async () => new WsWorld({ timing }))
 networkSuite(test, 'ws in the clear', async () => new WsWorld({ timing, links: 'clear' }))

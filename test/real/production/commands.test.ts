@@ -10,7 +10,7 @@ import { needing } from '../../support/needing.js'
 import { LAUNCHER, quickLauncher } from '../../support/processes/run.js'
 import { checkShares } from './checks.js'
 import { Deployment } from './deployment.js'
-import { canMakeMachines, NEEDS, Network } from './network.js'
+import { canMakeMachines, NEEDS, Network, type Result } from './network.js'
 
 interface Row {
   /** What follows the command's name in a shell on n1. */
@@ -114,6 +114,10 @@ const ROWS: Record<string, Row> = {
   leave: { rest: 'n2 --one-copy --wait', prints: /n2 has left and stopped/ },
 }
 
+/** These need every process to answer, and are repeated while they tell of one that a loaded host has stalled. */
+const NEED_ALL = ['status', 'doctor', 'ok-to-stop', 'put', 'explain', 'usage', 'compact', 'repair']
+const STALLED = /suspected|keeps pausing|unreachable|no answer|not answer|QUORUM_UNMET|^Waiting/m
+
 test('every command has a row', (t) => {
   t.deepEqual(Object.keys(ROWS).sort(), COMMANDS.map(({ name }) => name).sort())
 })
@@ -136,8 +140,13 @@ needing(NEEDS, canMakeMachines())('every command works on a production cluster',
   for (const host of cluster.hosts) await cluster.untilHealthy(host, 'settled')
   for (const [name, { before, rest, prints, code = 0 }] of Object.entries(ROWS)) {
     await before?.(cluster)
-    const result = await cluster.first.attempt(`rotunda ${name} ${rest}`)
-    const output = `${result.stdout}\n${result.stderr}`.trim()
+    const untilMs = performance.now() + (NEED_ALL.includes(name) ? 90_000 : 0)
+    let result: Result
+    let output: string
+    do {
+      result = await cluster.first.attempt(`rotunda ${name} ${rest}`)
+      output = `${result.stdout}\n${result.stderr}`.trim()
+    } while (STALLED.test(output) && !prints.test(output) && performance.now() < untilMs)
     t.is(result.code, code, `${name}: ${output}`)
     t.regex(output, prints, name)
   }

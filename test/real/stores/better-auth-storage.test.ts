@@ -3,10 +3,17 @@ import test from 'ava'
 import { rotundaStorage } from '../../../src/adapters/sessions/better-auth.js'
 import { db, hoursLeft, newBucket, node } from '../client/expiry-world.js'
 
+/** The client inside the node, with the long timeout of `db`. Its own five seconds are too few for a busy machine. */
+const embedded = {
+  atomic: node.atomic.bind(node),
+  bucket: node.bucket.bind(node),
+  deadline: db.deadline.bind(db),
+}
+
 /** Two processes. */
 async function storages() {
   const bucket = await newBucket()
-  return { bucket, a: rotundaStorage(db, { bucket }), b: rotundaStorage(node, { bucket }) }
+  return { bucket, a: rotundaStorage(db, { bucket }), b: rotundaStorage(embedded, { bucket }) }
 }
 
 for (const [size, value] of Object.entries({ small: 'true', large: '"'.repeat(100_000) })) {

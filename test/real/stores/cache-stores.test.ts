@@ -94,6 +94,14 @@ function unreliable() {
   return { state, goOn, client: new Client(nodePlatform, targets, { timeoutMs: 60_000 }) }
 }
 
+/** A probe gives up after a second, and on a busy machine a held answer may take longer. */
+function withPatientProbes() {
+  const world = unreliable()
+  const deadline = world.client.deadline.bind(world.client)
+  world.client.deadline = (options) => deadline({ ...options, timeoutMs: 60_000 })
+  return world
+}
+
 for (const name of ['Keyv', 'unstorage'] as const) {
   test(`${name}: after one failure calls do not wait for a silent cluster, and their writes still arrive`, async (t) => {
     const { client, state, goOn } = unreliable()
@@ -110,7 +118,7 @@ for (const name of ['Keyv', 'unstorage'] as const) {
   })
 
   test(`${name}: a slow call of a healthy key does not fail because another key keeps failing`, async (t) => {
-    const { client, state, goOn } = unreliable()
+    const { client, state, goOn } = withPatientProbes()
     const store: Store = STORES[name](client, await newBucket())
     for (let round = 0; round < 3; round++) {
       state.mode = 'silent'
@@ -121,7 +129,7 @@ for (const name of ['Keyv', 'unstorage'] as const) {
   })
 
   test(`${name}: an outage ends while the store is idle, and then calls wait again`, async (t) => {
-    const { client, state, goOn } = unreliable()
+    const { client, state, goOn } = withPatientProbes()
     const store: Store = STORES[name](client, await newBucket())
     state.mode = 'away'
     await t.throwsAsync(store.get('k'))

@@ -781,11 +781,13 @@ test('of two regenerates in one process the first wins, and in two processes wit
   t.is(await b.get('s'), null)
 })
 
-/** Gives a claim all the time that a busy machine needs. */
+/** Gives a claim and its release all the time that a busy machine needs. */
 const atomic: Client['atomic'] = (name, options) => {
   const bucket = db.atomic(name, options)
   const create = bucket.create.bind(bucket)
   bucket.create = (key, value, how) => create(key, value, { ...how, timeoutMs: 60_000 })
+  const remove = bucket.delete.bind(bucket)
+  bucket.delete = (key, how) => remove(key, { ...how, timeoutMs: 60_000 })
   return bucket
 }
 

@@ -20,12 +20,23 @@ export interface Ask {
   readonly ca?: string | undefined
 }
 
+/** A loaded host pauses nodes, and they refuse the writes that arrived meanwhile. Those are sent again. */
+const WAS_PAUSED = 'The node was paused'
+
 /** Plain HTTP or TLS, as the URL says. Rejects where no whole answer came: refused, reset, timed out. */
 export async function http(method: string, url: string, ask: Ask = {}): Promise<Reply> {
   const signal = AbortSignal.timeout(ask.timeoutMs ?? 10_000)
   for (; ; await sleep(100)) {
     const reply = await attempt(method, url, ask, signal)
-    if (reply.status !== 503 || !reply.body.includes('The node was paused')) return reply
+    if (reply.status !== 503 || !reply.body.includes(WAS_PAUSED)) return reply
+  }
+}
+
+/** `fetch` for a write to a real node. */
+export async function fetchWrite(url: string, init: RequestInit): Promise<Response> {
+  for (; ; await sleep(100)) {
+    const response = await fetch(url, init)
+    if (response.status !== 503 || !(await response.clone().text()).includes(WAS_PAUSED)) return response
   }
 }
 

@@ -1,7 +1,7 @@
 /** Helpers for storage tests: write keys, read them back, and find files on a node's disk. */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { http, kv } from './http.js'
+import { type Ask, http, kv, type Reply } from './http.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
 
@@ -27,6 +27,16 @@ export async function wrong(node: TestNode, keys: readonly string[], query = '')
     if (status !== 200 || body.toString() !== `${key} ${VALUE}`) found.push(`${key}: ${status}`)
   }
   return found
+}
+
+/** For r=all and w=all. Repeats a refusal, because a node that stalls for a second is suspected. */
+export async function httpToAll(method: string, url: string, ask: Ask = {}): Promise<Reply> {
+  let reply!: Reply
+  await until(`all owners answer ${method} ${url}`, async () => {
+    reply = await http(method, url, ask)
+    return reply.status !== 503 || !reply.body.includes('QUORUM_UNMET')
+  })
+  return reply
 }
 
 /** The largest file of its database with such a name. */

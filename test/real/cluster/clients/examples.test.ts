@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { KEY_COMMANDS } from '../../../../src/cli/command-table.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { cleanEnvironment, LAUNCHER } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -37,7 +38,7 @@ onPosix('all of them end with exit code 0', async (t) => {
     watching.stdout.on('data', (chunk) => (shown += chunk))
     await until(`${example} shows a key`, async () => {
       for (const key of ['alice', 'guest-1'])
-        await fetch(`${nodes[0]!.url}/v1/kv/carts/${key}?replace=true`, { method: 'PUT', body: 'tea' })
+        await fetchWrite(`${nodes[0]!.url}/v1/kv/carts/${key}?replace=true`, { method: 'PUT', body: 'tea' })
       return /alice|guest-1/.test(shown)
     })
     watching.kill('SIGINT')

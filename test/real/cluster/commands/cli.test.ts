@@ -427,7 +427,11 @@ variant(test.serial)('keys that are hard on shells and URLs arrive as they are',
 test.serial('status and ring tell of the whole cluster, also of a node that is down', async (t) => {
   const cluster = await ProcessCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, , n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-  const table = (await rotunda(['status', '--url', n1.url])).stdout.toString()
+  let table = ''
+  await until('no member is suspected', async () => {
+    table = (await rotunda(['status', '--url', n1.url])).stdout.toString()
+    return !table.includes('suspected')
+  })
   t.regex(table, /^3 members as n1 sees them; N 3, R 2, W 2, 256 partitions, wire 21, storage 1\n\nNAME/)
   for (const { setup } of cluster.nodes) {
     t.regex(table, new RegExp(`${setup.name} +127\\.0\\.0\\.1:${setup.port} .* member +up +256\n`))
@@ -458,8 +462,11 @@ test.serial('explain shows who holds what of a key, and who does not answer', as
     const { stdout } = await rotunda(['explain', 'b', 'k', '--url', first.url])
     return stdout.toString()
   }
-  await until('all hold both', async () => (await explain()).includes('All hold the same.'))
-  const alike = await explain()
+  let alike = ''
+  await until('all hold both', async () => {
+    alike = await explain()
+    return alike.includes('All hold the same.')
+  })
   t.regex(alike, /^b\/k is in partition \d+\. Its owners are n\d, n\d, n\d\n/)
   t.is(alike.match(/^n\d +owner +[\d.]+ ms +A B$/gm)?.length, 3)
   t.regex(alike, /^A +4 B, .*\nB +5 B, /m)

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
-import { until } from '../../../support/processes/until.js'
 import { application } from '../../ecosystem/hosts/application.js'
 
 const ONE = '{"increment":{"n":1}}'
@@ -61,14 +61,7 @@ test.serial(
     await using cluster = await startTestCluster()
     const named = async ({ urls }: TestCluster) => {
       const headers = { 'Content-Type': 'application/json', 'Rotunda-Operation': 'first' }
-      let status = 0
-      // A loaded host pauses nodes, and they refuse what arrived meanwhile.
-      await until('the node takes the change', async () => {
-        const response = await fetch(`${urls[0]}/v1/kv/b/k`, { method: 'PATCH', headers, body: ONE })
-        status = response.status
-        return !(await response.text()).includes('The node was paused')
-      })
-      return status
+      return (await fetchWrite(`${urls[0]}/v1/kv/b/k`, { method: 'PATCH', headers, body: ONE })).status
     }
     t.is(await named(cluster), 204)
     cluster.cut('n3')

@@ -69,24 +69,28 @@ onLinux('the command runs where an event loop looks like a pipe, as on macOS', a
 })
 
 const JOB = `sh -c 'touch began; ${untilFile('go')}; echo finished'`
-const HANG_UP = `${untilFile('began')}; kill -HUP $!; sleep 0.5; touch go; wait $!; echo $? >> out`
+const hangUp = (pause = 'sleep 0.5') =>
+  `${untilFile('began')}; kill -HUP $!; ${pause}; touch go; wait $!; echo $? >> out`
+/** Waits up to a minute for the job to end. On a busy host the signal is passed on late. */
+const UNTIL_ENDED = 'for _ in {1..600}; do kill -0 $! 2>/dev/null || break; sleep 0.1; done'
 
 onLinux('a hangup does not end a job under nohup', async (t) => {
-  const { read } = await shell(t, `setsid nohup $LOCK ${JOB} > out & ${HANG_UP}`)
+  const { read } = await shell(t, `setsid nohup $LOCK ${JOB} > out & ${hangUp()}`)
   t.is(read('out'), 'finished\n0\n')
 })
 
 withTerminal('in a terminal a hangup ends the job, unless it runs under nohup', async (t) => {
-  const inTerminal = async (start: string) => {
-    const job = `${start} bash -c 'trap : EXIT; touch began; ${untilFile('go')}' & ${HANG_UP}`
+  const inTerminal = async (start: string, pause?: string) => {
+    const job = `${start} bash -c 'trap : EXIT; touch began; ${untilFile('go')}' & ${hangUp(pause)}`
     return (await shell(t, `cat > job <<'END'\n${job}\nEND\nscript -qc 'bash job' /dev/null`)).read('out')
   }
-  t.deepEqual(await Promise.all(['nohup $LOCK', '$LOCK'].map(inTerminal)), ['0\n', '129\n'])
+  const codes = await Promise.all([inTerminal('nohup $LOCK'), inTerminal('$LOCK', UNTIL_ENDED)])
+  t.deepEqual(codes, ['0\n', '129\n'])
 })
 
 onLinux('without a terminal, a command that handles SIGHUP gets it', async (t) => {
   const job = `sh -c 'trap "echo reloaded; exit" HUP; touch began; while :; do sleep 0.05; done'`
-  const { read } = await shell(t, `setsid $LOCK ${job} > out & ${HANG_UP}`)
+  const { read } = await shell(t, `setsid $LOCK ${job} > out & ${hangUp()}`)
   t.regex(read('out'), /^reloaded\n/)
 })
 

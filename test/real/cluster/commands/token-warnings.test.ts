@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
 import type { ClusterJson } from '../../../../src/common/status/cluster-json.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -25,7 +26,10 @@ async function setUp(t: ExecutionContext) {
   const ask = async (path: string, body?: object) => {
     const headers = { authorization: `Bearer ${root}`, 'content-type': 'application/json' }
     return (
-      await fetch(`${url}${path}`, { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) })
+      await fetchWrite(`${url}${path}`, {
+        headers,
+        ...(body && { method: 'POST', body: JSON.stringify(body) }),
+      })
     ).text()
   }
   const run = async (...words: string[]) =>

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { ABSENT, type AtomicOperation } from '../../../../src/common/values/atomic-operation.js'
 import { type StartedNode, startNode } from '../../../../src/embedded/start-node.js'
@@ -10,6 +11,7 @@ import type { WatchEvent } from '../../../../src/node/1-base/api/requests.js'
 import { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { atomicValueOf } from '../../../../src/protocol/atomic/register.js'
+import { WAS_PAUSED } from '../../../../src/protocol/liveness/pause-mark.js'
 import type { Said } from '../../../support/model/socket-client.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -47,14 +49,19 @@ async function start(index: number): Promise<void> {
   )
 }
 
-function ask(node: number, key: string, operation: AtomicOperation): Promise<Said> {
+/** A loaded host pauses the nodes, and they refuse writes for a moment. Those are sent again. */
+async function ask(node: number, key: string, operation: AtomicOperation): Promise<Said> {
   const request = {
     bucket: BUCKET,
     key: Buffer.from(key),
     operation,
     deadlineMs: systemClock.monotonicMs() + 20_000,
   }
-  return new Promise((resolve) => nodes[node % nodes.length]!.atomic(request, resolve))
+  for (; ; await sleep(100)) {
+    const outcome = await new Promise<Said>((resolve) => nodes[node % nodes.length]!.atomic(request, resolve))
+    if (outcome.message !== WAS_PAUSED.message || systemClock.monotonicMs() > request.deadlineMs)
+      return outcome
+  }
 }
 
 const put = (expects: number, value: string, more = {}): AtomicOperation => {

@@ -4,6 +4,7 @@ import test from 'ava'
 import { connect, newest } from '../../../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
 import { variant } from '../../../support/full-run.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 import { application } from '../../ecosystem/hosts/application.js'
@@ -93,7 +94,7 @@ test.serial('a document that a partition has grown past the limit is exported an
     body: '{"resolve":"newest"}',
     headers: { 'content-type': 'application/json' },
   }
-  t.true((await fetch(`${cluster.urls[0]}/v1/buckets/newest`, properties)).ok)
+  t.true((await fetchWrite(`${cluster.urls[0]}/v1/buckets/newest`, properties)).ok)
   const { value } = await cluster.documents<{ entries: string[] }>('lists').get('big')
   t.is(value!.entries.length, 140)
   for (const bucket of ['lists', 'newest']) {

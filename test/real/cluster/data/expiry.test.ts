@@ -10,6 +10,7 @@ import { type StartedNode, startNode } from '../../../../src/embedded/start-node
 import { systemClock } from '../../../../src/io/clock.js'
 import type { NodeOptions } from '../../../../src/node/1-base/options.js'
 import { RotundaNode } from '../../../../src/node/7-assembly/node.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -39,7 +40,7 @@ function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial
 }
 
 async function ask(method: string, path: string, body: string | null = null, node = nodes[0]!) {
-  const answer = await fetch(`${node.url}/v1/${path}`, { method, body })
+  const answer = await fetchWrite(`${node.url}/v1/${path}`, { method, body })
   const { status, headers } = answer
   const leftMs = Date.parse(headers.get('rotunda-expires') ?? '') - Date.now() - aheadMs
   return { status, headers, text: await answer.text(), hoursLeft: Math.round(leftMs / HOUR_MS) }

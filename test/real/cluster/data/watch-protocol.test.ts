@@ -11,6 +11,7 @@ import { systemClock } from '../../../../src/io/clock.js'
 import type { NodeOptions } from '../../../../src/node/1-base/options.js'
 import { RotundaNode } from '../../../../src/node/7-assembly/node.js'
 import { type Said, SocketClient } from '../../../support/model/socket-client.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
 import { turns, until } from '../../../support/processes/until.js'
 
@@ -160,7 +161,7 @@ test.before(async () => {
   await untilFormed()
   // A replica that commits after the watch has begun would show the key again.
   for (const name of 'abcdefghip')
-    await fetch(`${nodes[0]!.url}/v1/buckets/${name}`, { method: 'PUT', body: '{"w":"all"}' })
+    await fetchWrite(`${nodes[0]!.url}/v1/buckets/${name}`, { method: 'PUT', body: '{"w":"all"}' })
 })
 
 test.after.always(async () => {
@@ -304,7 +305,7 @@ test.serial('a member that joins and leaves neither restarts a watch nor shows i
   await untilFormed()
   await bucket('n').set('joined', '1', { w: 'all' })
   await told.until('joined=1')
-  await fetch(`${nodes[0]!.url}/v1/cluster/leave`, { method: 'POST', body: '{"member":"n4"}' })
+  await fetchWrite(`${nodes[0]!.url}/v1/cluster/leave`, { method: 'POST', body: '{"member":"n4"}' })
   await nodes.pop()!.ended
   await untilFormed()
   await bucket('n').set('left', '1')
@@ -431,7 +432,7 @@ test.serial('a brief watch gets less of a key with one version, and takes nothin
 test.serial('events keep any key and value apart from their own syntax', async (t) => {
   const key = 'a\n\nevent: ready\ndata: {}\r'
   await bucket('h').set(key, 'grün\n\ndata: x')
-  await fetch(`${nodes[0]!.url}/v1/kv64/aA/_w`, { method: 'PUT', body: Uint8Array.of(0, 1) })
+  await fetchWrite(`${nodes[0]!.url}/v1/kv64/aA/_w`, { method: 'PUT', body: Uint8Array.of(0, 1) })
   const told = await events(t, 'kv/h', { origin: 'http://localhost:3000' })
   await told.until('ready')
   const [, text, bytes] = told.all as [Said, Said, Said]

@@ -9,6 +9,7 @@ import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -99,7 +100,7 @@ test.serial(
     const cluster = await ProcessCluster.start(t, { byList: true })
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const before = await view(n2)
-    t.is(await put(n1, 'k', 'v'), 204)
+    t.is((await httpToAll('PUT', kv(n1.url, 'birth', 'k', '?w=all'), { body: 'v' })).status, 204)
     // Two of three lose their disks, so one copy is left.
     for (const node of [n1, n2]) {
       await node.kill()

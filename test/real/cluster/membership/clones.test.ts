@@ -7,6 +7,7 @@ import { onPosix } from '../../../support/on-posix.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -44,7 +45,8 @@ const addressOf = ({ setup }: TestNode) => `127.0.0.1:${setup.peerPort}`
 onPosix('snapshots that are started beside their originals end, stay ended, and can be read', async (t) => {
   const cluster = await ProcessCluster.start(t)
   const [n1] = cluster.nodes as Three
-  t.is(await put(n1, 'before'), 204)
+  // A quorum need not include n1, whose snapshot is read below.
+  t.is((await httpToAll('PUT', `${n1.url}/v1/kv/b/before?w=all`, { body: 'before' })).status, 204)
   const copies: TestNode[] = []
   for (const node of cluster.nodes) {
     copies.push(await copyOf(t, node))

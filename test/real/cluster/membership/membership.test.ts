@@ -4,6 +4,7 @@ import test from 'ava'
 import { variant } from '../../../support/full-run.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -61,7 +62,7 @@ test.serial('a directory restored from an old copy is set aside, and the node fi
   )
   await putMany(n2, 120, 140)
   for (let i = 0; i < 140; i++) {
-    const answer = await http('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)
+    const answer = await httpToAll('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)
     t.is(answer.status, 200, `k${i}: one version, the newest`)
     t.is(answer.body.toString(), `v${i}`)
   }

@@ -6,6 +6,7 @@ import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
 import { KEYS, Load, putMany, readsBack, untilRebalanced } from '../../../support/processes/load.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -111,7 +112,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   t.regex(said, /All partitions are where they belong/)
   await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])
   for (let i = 1; i < KEYS; i++)
-    t.is((await http('GET', `${kv(n4.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
+    t.is((await httpToAll('GET', `${kv(n4.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
 })
 
 variant(test.serial)(

@@ -258,10 +258,12 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   const token = string.trim().split('token=')[1]!
   const headers = { Authorization: `Bearer ${token}` }
   const paths = Array.from({ length: 30 }, (_, index) => `/v1/kv/b/k${index}`)
-  for (const path of paths)
-    t.like(await set.pods[0]!.request('PUT', `${path}?w=all`, { headers, body: randomBytes(60_000) }), {
-      status: 204,
-    })
+  // `all` is refused while a stalled pod is suspected.
+  for (const path of paths) {
+    const wanted = { headers, body: randomBytes(60_000) }
+    const put = () => set.pods[0]!.request('PUT', `${path}?w=all&replace=true`, wanted)
+    await until(`all pods have ${path}`, async () => (await put()).status === 204)
+  }
   const hasAllKeys = async (after: string) => {
     await set.untilAllReady()
     for (const path of paths) t.is((await set.pods[0]!.request('HEAD', path, { headers })).status, 200, after)

@@ -48,20 +48,23 @@ test('a member that gets probes but no values is urgent, and so are the writes t
     node.launch()
     await node.untilReady()
   }
+  const findings = [
+    /^now +n2 answers probes, but not requests: \d+ of the last \d+ from n1 got no answer/m,
+    /^now +\d+ of \d+ writes at n1 failed in the last minute: \d+ timed out \(TIMEOUT\)/m,
+  ]
   let writes = 0
-  await until(
-    'n1 finds n2 unresponsive',
-    async () => {
-      await http('PUT', kv(n1.url, 'b', `k${writes++}`, '?timeout=500'), { body: 'x'.repeat(30_000) })
-      return (await n1.metric('member_unresponsive{member="n2"}').catch(() => 0)) === 1
-    },
-    60_000,
-  )
-  t.true(await n2.isReady())
-  const { code, said } = await run(n2, 'doctor')
-  t.regex(said, /^now +n2 answers probes, but not requests: \d+ of the last \d+ from n1 got no answer/m)
-  t.regex(said, /^now +\d+ of \d+ writes at n1 failed in the last minute: \d+ timed out \(TIMEOUT\)/m)
-  t.is(code, 1)
+  let doctor = { code: 0 as number | null, said: '' }
+  // n1 counts anew whenever it suspects n2, so the writes go on until the doctor has seen it.
+  const isFound = async () => {
+    await http('PUT', kv(n1.url, 'b', `k${writes++}`, '?timeout=500'), { body: 'x'.repeat(30_000) })
+    const isUnresponsive = (await n1.metric('member_unresponsive{member="n2"}').catch(() => 0)) === 1
+    if (!isUnresponsive || !(await n2.isReady())) return false
+    doctor = await run(n2, 'doctor')
+    return findings.every((finding) => finding.test(doctor.said))
+  }
+  await until('n2 is ready, and is found unresponsive', isFound, 120_000).catch((error) => t.log(error))
+  for (const finding of findings) t.regex(doctor.said, finding)
+  t.is(doctor.code, 1)
 })
 
 test('a removal that loses partitions says so, and every member repeats it until it is acknowledged', async (t) => {

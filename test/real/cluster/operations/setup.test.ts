@@ -17,7 +17,7 @@ import { onPosix } from '../../../support/on-posix.js'
 import { freePorts } from '../../../support/processes/free-ports.js'
 import { http } from '../../../support/processes/http.js'
 import { type Ended, rotunda } from '../../../support/processes/run.js'
-import { until } from '../../../support/processes/until.js'
+import { NEVER_MS, until } from '../../../support/processes/until.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'rotunda-setup-'))
 const hosts: Host[] = []
@@ -54,7 +54,7 @@ class Host {
   start(...flags: string[]): void {
     const stop = new AbortController()
     const args = ['start', '--config', this.path('config.json'), ...flags]
-    this.#running = { stop, ended: rotunda(args, { signal: stop.signal, timeoutMs: 600_000 }) }
+    this.#running = { stop, ended: rotunda(args, { signal: stop.signal, timeoutMs: NEVER_MS }) }
   }
 
   async firstStart(...flags: string[]): Promise<void> {
@@ -129,7 +129,8 @@ onPosix('init goes on after a failure, overwrites nothing, and its tokens work',
 onPosix('the curl command that an export prints works as it is', async (t) => {
   await first.ask('PUT', '/v1/buckets/strict', undefined, { sloppy: false })
   const [command] = /curl .*/.exec((await first.run('export', 'strict', '-')).stderr)!
-  await promisify(execFile)('sh', ['-c', command], { env: { PATH: process.env.PATH } })
+  const curl = () => promisify(execFile)('sh', ['-c', command], { env: { PATH: process.env.PATH } })
+  await until('the node takes it', async () => !(await curl()).stdout.includes('The node was paused'))
   t.like(JSON.parse((await first.ask('GET', '/v1/buckets/NEW')).text), { sloppy: false })
 })
 

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../../../src/client/node.js'
@@ -11,7 +12,7 @@ import { SPEAKS } from '../../../../src/wire/versions.js'
 import { thinkTime } from '../../../support/full-run.js'
 import { BUILD_VARIABLE } from '../../../support/processes/builds.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
-import { http, kv } from '../../../support/processes/http.js'
+import { type Ask, http, kv, type Reply } from '../../../support/processes/http.js'
 import { LAUNCHER, rotunda } from '../../../support/processes/run.js'
 import { keysOf, putAll, wrong } from '../../../support/processes/stored.js'
 import { TestNode } from '../../../support/processes/test-node.js'
@@ -92,6 +93,22 @@ class MixedCluster {
     await until(`nobody asks ${this.nodes[index]!.setup.name}`, () => (this.asked.get(index) ?? 0) === 0)
   }
 
+  /** Repeats a refused request only if the node has just suspected a member that stays, as after a stall. */
+  async request({ url, lines }: TestNode, method: string, path: string, ask?: Ask): Promise<Reply> {
+    const [sinceMs, exchanged] = [Date.now() - 5_000, this.nodes[this.busy]?.setup.name]
+    const isStall = (line: string) => {
+      const { time, name } = JSON.parse(line)
+      return name !== exchanged && Date.parse(time) > sinceMs
+    }
+    for (let attempt = 1; ; attempt++) {
+      const reply = await http(method, url + path, ask)
+      if (reply.status !== 503 || attempt === 10) return reply
+      // The log may come later than the answer.
+      await sleep(500)
+      if (!lines.some((line) => line.includes('"peer-suspected"') && isStall(line))) return reply
+    }
+  }
+
   async untilWhole(): Promise<void> {
     for (const node of this.nodes) await node.untilReady()
     for (const node of this.nodes) {
@@ -140,16 +157,16 @@ function load(mixed: MixedCluster) {
   ): Promise<string | undefined> => {
     const idle = [0, 1, 2].filter((index) => index !== mixed.busy)
     const index = idle[turn % idle.length]!
-    const { url, setup } = mixed.nodes[index]!
+    const [node, path] = [mixed.nodes[index]!, kv('', 'upgrade', key)]
     mixed.asked.set(index, (mixed.asked.get(index) ?? 0) + 1)
     const name = { 'Rotunda-Operation': `${key}-${turn}` }
     const headers = context === undefined ? name : { ...name, 'Rotunda-Context': context }
     const put = method === 'PUT' ? { body: `value ${turn} of ${key}`, headers } : {}
-    const answer = await http(method, kv(url, 'upgrade', key), put).catch((error: Error) => error)
+    const answer = await mixed.request(node, method, path, put).catch((error: Error) => error)
     mixed.asked.set(index, mixed.asked.get(index)! - 1)
     const status = answer instanceof Error ? answer.message : answer.status
     if (status === wanted) done++
-    else failures.push(`${method} through ${setup.name}: ${status}`)
+    else failures.push(`${method} through ${node.setup.name}: ${status}`)
     return answer instanceof Error ? undefined : String(answer.headers['rotunda-context'])
   }
   const client = async (number: number): Promise<void> => {
@@ -181,10 +198,10 @@ function load(mixed: MixedCluster) {
       return failures
     },
     /** The sampled keys that this node does not return as they were written. */
-    async missingAt({ url }: TestNode): Promise<readonly string[]> {
+    async missingAt(node: TestNode): Promise<readonly string[]> {
       const missing: string[] = []
       for (const [key, value] of written)
-        if ((await http('GET', kv(url, 'upgrade', key, '?r=all'))).body.toString() !== value)
+        if ((await mixed.request(node, 'GET', kv('', 'upgrade', key, '?r=all'))).body.toString() !== value)
           missing.push(key)
       return missing
     },

@@ -3,6 +3,7 @@ import test from 'ava'
 import { sized } from '../../../support/full-run.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { http, kv } from '../../../support/processes/http.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -37,8 +38,9 @@ test.serial(
   async (t) => {
     const cluster = await ProcessCluster.start(t, { nodes: 5 })
     const [n1, n2, ...others] = cluster.nodes as [TestNode, TestNode, ...TestNode[]]
+    // A coordinator that is killed leaves no hint for an owner that has not stored its write yet.
     for (let i = 0; i < KEYS; i++)
-      t.is((await http('PUT', kv(n1.url, 'b', `before${i}`), { body: 'old' })).status, 204)
+      t.is((await httpToAll('PUT', kv(n1.url, 'b', `before${i}`, '?w=all'), { body: 'old' })).status, 204)
     await Promise.all(others.map((node) => node.kill()))
     for (const node of [n1, n2]) await until('the dead are noticed', () => sees(node, [n1, n2]))
     for (let i = 0; i < KEYS; i++) {

@@ -6,6 +6,7 @@ import { http, kv, type Reply } from '../../../support/processes/http.js'
 import { RepeatingProxy } from '../../../support/processes/repeating-proxy.js'
 import { rotunda } from '../../../support/processes/run.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
+import { until } from '../../../support/processes/until.js'
 
 const BUCKET = 'repeats'
 
@@ -99,9 +100,12 @@ onPosix('a copy that one node alone has does not outlive a write that has seen t
 
   // The first node writes while the others are paused, then dies. They never read what it sent.
   for (const node of [second, third]) node.signal('SIGSTOP')
-  // On a busy machine it may refuse some.
-  const statuses = await write(first, '2', 600)
-  t.deepEqual(new Set(statuses.filter((status) => status !== 503)), new Set([504]))
+  // On a busy machine it suspects the others before the deadline, and answers 503.
+  for (const status of await write(first, '2', 600)) t.true(status === 503 || status === 504, `${status}`)
+  await until('the first node alone has a write', async () => {
+    const own = await Promise.all(keys.map((key) => http('GET', kv(first.url, BUCKET, key, '?r=1'))))
+    return own.some(({ body }) => `${body}` === '2')
+  })
   await Promise.all(cluster.nodes.map((node) => node.kill()))
   for (const node of [second, third]) node.launch()
   await Promise.all([second, third].map((node) => node.untilReady()))

@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import { RotundaStore } from '../../../../src/adapters/sessions/express-session.js'
 import { type Client, type ClientOptions, connect } from '../../../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js'
+import { fetchWrite } from '../../../support/processes/http.js'
 
 let cluster: TestCluster
 const LOCAL_READ = { r: 'local', timeoutMs: 120_000 } as const
@@ -54,7 +55,8 @@ test.serial('sites that are cut off go on with local, and have siblings afterwar
     await site.documents('d').change('k', { increment: { count: 1 } }, LOCAL_WRITE)
   }
   t.is(
-    (await fetch(`${east.urls[0]}/v1/kv/b/safe?w=zones&timeout=30000`, { method: 'PUT', body: '1' })).status,
+    (await fetchWrite(`${east.urls[0]}/v1/kv/b/safe?w=zones&timeout=30000`, { method: 'PUT', body: '1' }))
+      .status,
     503,
   )
   await cluster.heal()

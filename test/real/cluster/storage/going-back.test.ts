@@ -248,14 +248,21 @@ test.serial(
     const copy = db.bucket<string>('copy')
     await copy.setMany(['deleted', 'overwritten'].map((key) => [key, 'bad']))
     const flags = ['--bucket', 'b', '--into', 'copy', '--overwrite', '--written-after', time]
+    // Tombstone GC forgets the time of a delete after 15 s, so each restore gets a new one.
+    const deleteAgain = async () => {
+      await copy.set('deleted', 'bad')
+      await copy.delete('deleted')
+    }
     await copy.delete('deleted')
     const before = await shown('copy')
     for (const more of [[], ['--dry-run']]) {
+      await deleteAgain()
       const { code, stderr } = await rotunda(['restore', backups, ...flags, ...more, '--url', node.url])
       t.is(code, 1)
       t.regex(stderr, /whether 1 key was deleted before .* --no-revive .* --revive /)
+      t.deepEqual(await shown('copy'), before)
     }
-    t.deepEqual(await shown('copy'), before)
+    await deleteAgain()
     t.like(await restore(...flags, '--no-revive'), { changed: 1, returned: 1, deleted: 1, undated: 1 })
     t.deepEqual(Object.keys(await shown('copy')), ['deleted', 'overwritten'])
     t.regex(

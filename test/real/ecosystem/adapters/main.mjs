@@ -51,7 +51,7 @@ function passes(end) {
     if (!run(`npm install --ignore-scripts --no-audit --no-fund --loglevel=error ${packages}`)) return false
     symlinkSync(ROOT, path.join(folder, 'node_modules', 'rotunda'), 'junction')
     stageClient(path.join(folder, 'node_modules', 'rotunda-client'))
-    return run('npx vitest run --no-isolate --no-file-parallelism --test-timeout=60000')
+    return run('npx vitest run --no-isolate --no-file-parallelism --test-timeout=180000 --hook-timeout=60000')
   } finally {
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
   }

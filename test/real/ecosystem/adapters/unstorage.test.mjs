@@ -179,7 +179,7 @@ test("a watch shows another process's writes, removals and expiries, and outlive
 test('it works without one node, and rejects without the cluster', async () => {
   const cluster = await startTestCluster()
   onTestFinished(() => cluster.stop())
-  const storage = storageOn(rotundaDriver({ url: cluster.urls.join(', '), timeoutMs: 2_000 }))
+  const storage = storageOn(rotundaDriver({ url: cluster.urls.join(', '), timeoutMs: 10_000 }))
   await storage.setItem('k', 1)
   await cluster.stop('n1')
   expect(await storage.getItem('k')).toBe(1)

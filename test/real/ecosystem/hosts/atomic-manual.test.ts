@@ -133,8 +133,17 @@ withPython('the lock in Python waits for its turn, gives its token, and is relea
 
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
+/** A loaded host pauses the nodes, and they refuse writes for a moment. Those are sent again. The dot keeps line ends. */
+const CURL = `curl() {
+  while :; do
+    answer=$(command curl "$@" && echo .) || return
+    case $answer in *'The node was paused'*) sleep 0.1 ;; *) break ;; esac
+  done
+  printf %s "\${answer%.}"
+}`
+
 async function shell(script: string): Promise<string> {
-  const command = `rotunda() { "${process.execPath}" "${LAUNCHER}" "$@"; }\nset -e\n${script}`
+  const command = `rotunda() { "${process.execPath}" "${LAUNCHER}" "$@"; }\n${CURL}\nset -e\n${script}`
   return (await promisify(exec)(command, { env: cleanEnvironment({ ROTUNDA_URL: cluster.urls[0]! }) })).stdout
 }
 
@@ -201,7 +210,7 @@ onPosix(
     const stderr = 'rotunda: LOCK_HELD: the lock cron/a is not free: it is held by the test\n'
     for (const refused of await Promise.all([
       underLock('a --no-wait', 'echo ran'),
-      underLock('a --timeout 200', 'echo ran'),
+      underLock('a --timeout 5s', 'echo ran'),
     ]))
       t.deepEqual(refused, { code: 75, stdout: '', stderr })
     await until('it waits', async () => (await locks.get('a')).value?.waiting.length === 1, 60_000)

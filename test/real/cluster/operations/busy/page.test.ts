@@ -99,6 +99,8 @@ inChromium(
     for (const node of [n5!, n1, n3!, n4!]) await node.untilSettled(120_000)
     await n3!.kill()
     await untilText(page, '#verdict', /n3 has been unreachable/)
+    // The page goes by itself only to a member that was up when it last heard.
+    await untilText(page, '.members tbody', /(●\s*up.*){3}/s)
     await press(page, 'Activity')
     const stranger = createServer((_, answer) => answer.end('no node'))
     await once(stranger.listen(Number(new URL(n3!.url).port), '127.0.0.1'), 'listening')
@@ -1389,9 +1391,11 @@ async function editLargeFields(t: ExecutionContext, page: Page, node: TestNode):
     WebSocket.prototype.send = function (frame) {
       if (frame.byteLength > 100_000) {
         const vote = new XMLHttpRequest()
-        vote.open('PATCH', location.hash.replace('#/data', '/v1/kv'), false)
-        vote.setRequestHeader('content-type', 'application/json')
-        vote.send('{"increment":{"count":1}}')
+        do {
+          vote.open('PATCH', location.hash.replace('#/data', '/v1/kv'), false)
+          vote.setRequestHeader('content-type', 'application/json')
+          vote.send('{"increment":{"count":1}}')
+        } while (vote.responseText.includes('The node was paused'))
       }
       send.call(this, frame)
     }

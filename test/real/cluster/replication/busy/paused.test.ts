@@ -1,8 +1,11 @@
 /** A paused process (SIGSTOP). Its connections stay open, so only its silence shows the fault. */
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { onPosix } from '../../../../support/on-posix.js'
 import { ProcessCluster } from '../../../../support/processes/cluster.js'
 import { http, kv } from '../../../../support/processes/http.js'
+import { httpToAll } from '../../../../support/processes/stored.js'
 import type { TestNode } from '../../../../support/processes/test-node.js'
 import { until } from '../../../../support/processes/until.js'
 
@@ -35,7 +38,7 @@ onPosix('nothing waits for a paused node once it is suspected; it is up again wh
   n3.signal('SIGCONT')
   await cluster.untilWhole()
   for (let i = 0; i < 20; i++)
-    t.is((await http('GET', `${kv(n3.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
+    t.is((await httpToAll('GET', `${kv(n3.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
 })
 
 onPosix('a paused first process hands no write that has waited to its second', async (t) => {
@@ -44,11 +47,11 @@ onPosix('a paused first process hands no write that has waited to its second', a
   node.launch()
   await until('both serve', async () => (await node.isSettled()) && (await livenessOf('n1/2', node)) === 'up')
   node.signal('SIGSTOP')
-  const statuses = Array.from({ length: 40 }, async (_, at) => {
-    const response = await fetch(kv(node.url, 'b', `k${at}`), { method: 'PUT', body: 'paid' })
-    await response.arrayBuffer()
-    return response.status
-  })
+  const puts = Array.from({ length: 40 }, (_, at) =>
+    request(kv(node.url, 'b', `k${at}`), { method: 'PUT' }).end('paid'),
+  )
+  const statuses = puts.map(async (put) => (await once(put, 'response'))[0].resume().statusCode)
+  await Promise.all(puts.map((put) => once(put, 'finish')))
   await sleep(1_500)
   node.signal('SIGCONT')
   t.deepEqual(new Set(await Promise.all(statuses)), new Set([503]))

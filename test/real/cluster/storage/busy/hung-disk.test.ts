@@ -9,6 +9,7 @@ import { needing } from '../../../../support/needing.js'
 import { ProcessCluster } from '../../../../support/processes/cluster.js'
 import { http, kv } from '../../../../support/processes/http.js'
 import { rotunda } from '../../../../support/processes/run.js'
+import { httpToAll } from '../../../../support/processes/stored.js'
 import { TestNode } from '../../../../support/processes/test-node.js'
 import { canTrace, Tracer } from '../../../../support/processes/tracer.js'
 import { until } from '../../../../support/processes/until.js'
@@ -52,7 +53,7 @@ underTracer('writes and reads go on through every node while the disk of one sta
   await put(n1, 'after')
   for (const node of [n1, n2, n3]) {
     for (const key of kept.keys()) {
-      const { status, body } = await http('GET', kv(node.url, 'b', key, '?r=all'))
+      const { status, body } = await httpToAll('GET', kv(node.url, 'b', key, '?r=all'))
       t.is(status, 200, `${key}: one version`)
       t.is(body.toString(), key)
     }
@@ -81,7 +82,7 @@ underTracer(
     n3.launch()
     await cluster.untilWhole()
     for (const key of [...keys, 'without n3']) {
-      const { status, body } = await http('GET', kv(n3.url, 'b', key, '?r=all'))
+      const { status, body } = await httpToAll('GET', kv(n3.url, 'b', key, '?r=all'))
       t.is(status, 200, key)
       t.is(body.toString(), key)
     }

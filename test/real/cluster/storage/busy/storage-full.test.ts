@@ -83,6 +83,14 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   // Another program takes all free space between two measurements.
   fill(disk, 0)
   await child.putAll(keys('more', 200), VALUE_BYTES)
+  // If a measurement came first, the rows were refused and the engine has not failed.
+  for (let round = 0; child.fences.length === 0; round++) {
+    makeRoom(disk)
+    for (let probe = 0; !child.acked.has(`probe-${round}-${probe - 1}`); probe++)
+      await child.putAll([`probe-${round}-${probe}`], VALUE_BYTES)
+    fill(disk, 0)
+    await child.putAll(keys(`again-${round}`, 200), VALUE_BYTES)
+  }
   await child.until(() => child.reopens.length > 0)
   await child.putAll(keys('refused', 1), VALUE_BYTES)
   t.is(child.refused.get('refused-0'), 'full')
