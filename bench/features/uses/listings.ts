@@ -41,22 +41,25 @@ async function firstPages(stage: Stage, name: string, first: number): Promise<Jo
 }
 
 /** The nodes remove dead keys after a while, which would make the page cheap. */
-function behindDeadKeys(
-  kind: string,
-  keptMs: number,
-  bury: (stage: Stage, size: number) => Promise<unknown>,
-): Use {
+function behindDeadKeys(kind: 'expired' | 'deleted', keptMs: number): Use {
   return {
     text: [`a page of ${PAGE} behind # ${kind} keys`, 'a clean page'],
     size: 5_000,
     async prepare(stage, size) {
       const baseline = await firstPages(stage, `${stage.name}-clean`, 0)
       const use = await firstPages(stage, stage.name, size)
-      const endMs = performance.now() + keptMs
-      await bury(stage, size)
+      const [bucket, records] = [stage.db.bucket(stage.name), recordsOf(stage, size)]
+      let endMs = 0
+      const renew = async () => {
+        if (kind === 'deleted') await bucket.setMany(records)
+        endMs = performance.now() + keptMs
+        if (kind === 'deleted') await bucket.deleteMany(records.map(([key]) => key))
+        else await bucket.setMany(records, { ttlMs: 1 })
+      }
+      await renew()
       const check = async () =>
         ok(performance.now() < endMs, `the ${kind} keys may be gone: take fewer rounds`)
-      return { use, baseline, check }
+      return { use, baseline, renew, check }
     },
   }
 }
@@ -81,12 +84,6 @@ export const LISTINGS: Record<string, Use> = {
       return count
     }
   }),
-  'page-expired': behindDeadKeys('expired', limits.expiryGraceMs, (stage, size) =>
-    stage.db.bucket(stage.name).setMany(recordsOf(stage, size), { ttlMs: 1 }),
-  ),
-  'page-deleted': behindDeadKeys('deleted', limits.gcAfterMs, async (stage, size) => {
-    const [bucket, records] = [stage.db.bucket(stage.name), recordsOf(stage, size)]
-    await bucket.setMany(records)
-    await bucket.deleteMany(records.map(([key]) => key))
-  }),
+  'page-expired': behindDeadKeys('expired', limits.expiryGraceMs),
+  'page-deleted': behindDeadKeys('deleted', limits.gcAfterMs),
 }

@@ -107,9 +107,10 @@ async function warmUp(window: ReturnType<typeof windowsOf>): Promise<void> {
 }
 
 async function measure({ text, prepare }: Use, stage: Stage, size: number): Promise<void> {
-  const { use, baseline, check } = await prepare(stage, size)
+  const { use, baseline, renew, check } = await prepare(stage, size)
   const windows = [use, baseline].map((job) => windowsOf(job, stage.cluster.pids))
   for (const window of windows) await warmUp(window)
+  await renew?.()
   const rounds = await inTurns(given.rounds, windows)
   const [ofUse, ofBaseline] = rounds.map((all) => all.map(({ us }) => us))
   await check?.()

@@ -34,6 +34,8 @@ export type Item = number | string | { readonly [field: string]: Item }
 export interface Pair {
   readonly use: Job
   readonly baseline: Job
+  /** Runs after the warm-up, and restores what may have ended meanwhile. */
+  renew?(): Promise<unknown>
   /** Runs after the last window. It throws if the figures do not count. */
   check?(): Promise<unknown>
 }
