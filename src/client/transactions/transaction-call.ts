@@ -23,6 +23,8 @@ import type { Transaction } from './types.js'
 const PAUSE_COMMITS = 12
 const PAUSE_SHARE = 1 / 8
 
+const NO_TIME = { code: 'TIMEOUT', message: 'no time is left for another run' } as const
+
 export class TransactionCall {
   readonly #caller: Caller
   readonly #deadline: Deadline
@@ -112,7 +114,7 @@ export class TransactionCall {
   async #pause(refusal: ErrorReply, commitMs: number): Promise<void> {
     const spareMs = this.#deadline.leftMs - (this.#nowMs() - this.#sinceMs) - commitMs
     this.#lastRefusal = refusal
-    if (spareMs <= 0) throw unwritten({ code: 'TIMEOUT', message: 'no time is left for another run' })
+    if (spareMs <= 0) throw unwritten(refusal.after ?? NO_TIME)
     const longestMs = Math.min(PAUSE_COMMITS * commitMs, PAUSE_SHARE * spareMs)
     await this.#deadline.pause(longestMs * this.#caller.platform.random())
   }
@@ -120,9 +122,10 @@ export class TransactionCall {
   #explained(error: unknown): unknown {
     if (!this.#lastRefusal || !hasCode(error, 'TIMEOUT') || error === this.#deadline.signal?.reason)
       return error
-    // A repeat is told of a conflict, although another failure has ended the first attempt.
+    // A repeat is told of a conflict, although the first attempt has failed for lack of a majority.
     const { after } = this.#lastRefusal
-    if (after) return error.isIndeterminate ? error : unwritten(after)
+    if (after?.code === 'QUORUM_UNMET')
+      return error.isIndeterminate ? error : unwritten(after, { cause: error })
     const cause = 'other writes come too often, or the function writes a key that it reads without tx'
     const message = `keys kept changing while this transaction ran (runs: ${this.#runs}): ${cause}; ${error.message}`
     return amended(error, { message })
@@ -133,8 +136,11 @@ export class TransactionCall {
   }
 }
 
-function unwritten({ code, message }: Pick<ErrorReply, 'code' | 'message'>): RotundaError {
-  return new RotundaError({ code, message: sayingWritten(message, 'no'), isRetryable: true })
+function unwritten(
+  { code, message }: Pick<ErrorReply, 'code' | 'message'>,
+  options?: ErrorOptions,
+): RotundaError {
+  return new RotundaError({ code, message: sayingWritten(message, 'no'), isRetryable: true }, options)
 }
 
 async function versionsIn(readings: readonly Reading[]): Promise<string> {
