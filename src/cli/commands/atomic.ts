@@ -1,4 +1,4 @@
-/** `rotunda atomic get|create|replace|delete|increment`: one request for an atomic key, without retries. */
+/** `rotunda atomic get|create|replace|delete|increment`: one request for an atomic key. */
 
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'

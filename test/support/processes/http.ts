@@ -34,9 +34,10 @@ export async function http(method: string, url: string, ask: Ask = {}): Promise<
 
 /** `fetch` for a write to a real node. */
 export async function fetchWrite(url: string, init: RequestInit): Promise<Response> {
-  for (; ; await sleep(100)) {
+  for (let left = 100; ; left--, await sleep(100)) {
     const response = await fetch(url, init)
-    if (response.status !== 503 || !(await response.clone().text()).includes(WAS_PAUSED)) return response
+    const wasPaused = response.status === 503 && (await response.clone().text()).includes(WAS_PAUSED)
+    if (!wasPaused || left === 0) return response
   }
 }
 

@@ -14,6 +14,7 @@ import { needing } from '../../../support/needing.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
 import type { Manifest } from '../../../support/processes/control-plane.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { httpToAll } from '../../../support/processes/stored.js'
 import { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -258,11 +259,12 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   const token = string.trim().split('token=')[1]!
   const headers = { Authorization: `Bearer ${token}` }
   const paths = Array.from({ length: 30 }, (_, index) => `/v1/kv/b/k${index}`)
-  // `all` is refused while a stalled pod is suspected.
   for (const path of paths) {
     const wanted = { headers, body: randomBytes(60_000) }
-    const put = () => set.pods[0]!.request('PUT', `${path}?w=all&replace=true`, wanted)
-    await until(`all pods have ${path}`, async () => (await put()).status === 204)
+    const { url, setup } = set.pods[0]!
+    t.like(await httpToAll('PUT', `${url}${path}?w=all&replace=true`, { ...wanted, ca: setup.ca }), {
+      status: 204,
+    })
   }
   const hasAllKeys = async (after: string) => {
     await set.untilAllReady()

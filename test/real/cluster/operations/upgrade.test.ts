@@ -61,6 +61,8 @@ class MixedCluster {
   readonly nodes: TestNode[]
   /** The index of the node being upgraded, which gets no requests. */
   busy = -1
+  /** When the last exchange ended. */
+  #calmSinceMs = 0
   /** Requests under way by node. */
   readonly asked = new Map<number, number>()
   readonly #replaced: TestNode[] = []
@@ -86,6 +88,7 @@ class MixedCluster {
     this.nodes[index]!.launch()
     await this.untilWhole()
     this.busy = -1
+    this.#calmSinceMs = Date.now()
   }
 
   /** Drains a node's requests, as a load balancer does. */
@@ -95,14 +98,15 @@ class MixedCluster {
 
   /** Repeats a refused request only if the node has just suspected a member that stays, as after a stall. */
   async request({ url, lines }: TestNode, method: string, path: string, ask?: Ask): Promise<Reply> {
-    const [sinceMs, exchanged] = [Date.now() - 5_000, this.nodes[this.busy]?.setup.name]
+    const sinceMs = Math.max(Date.now() - 5_000, this.#calmSinceMs)
+    const exchanged = this.nodes[this.busy]?.setup.name
     const isStall = (line: string) => {
       const { time, name } = JSON.parse(line)
       return name !== exchanged && Date.parse(time) > sinceMs
     }
     for (let attempt = 1; ; attempt++) {
       const reply = await http(method, url + path, ask)
-      if (reply.status !== 503 || attempt === 10) return reply
+      if (reply.status !== 503 || !reply.body.includes('QUORUM_UNMET') || attempt === 10) return reply
       // The log may come later than the answer.
       await sleep(500)
       if (!lines.some((line) => line.includes('"peer-suspected"') && isStall(line))) return reply

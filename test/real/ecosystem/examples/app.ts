@@ -110,7 +110,8 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
   // A transaction that has lost a race on a busy host may lack the time for another run.
   const order = async (id: string, tries = 3): Promise<Response> => {
     const response = await alice.ask('PUT', `/orders/${id}`)
-    return response.status === 500 && tries > 1 ? order(id, tries - 1) : response
+    const isLate = response.status === 500 && (await response.text()).includes('"TIMEOUT"')
+    return isLate && tries > 1 ? order(id, tries - 1) : response
   }
   const orders = await statuses(4, () => order(click++ === 0 ? 'phone' : 'laptop'))
   assert.match(`${orders}`, /^200,(409,409|200,200),409$/)

@@ -135,7 +135,7 @@ const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
 /** A loaded host pauses the nodes, and they refuse writes for a moment. Those are sent again. The dot keeps line ends. */
 const CURL = `curl() {
-  while :; do
+  for _ in $(seq 100); do
     answer=$(command curl "$@" && echo .) || return
     case $answer in *'The node was paused'*) sleep 0.1 ;; *) break ;; esac
   done

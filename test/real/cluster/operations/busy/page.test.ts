@@ -1391,11 +1391,12 @@ async function editLargeFields(t: ExecutionContext, page: Page, node: TestNode):
     WebSocket.prototype.send = function (frame) {
       if (frame.byteLength > 100_000) {
         const vote = new XMLHttpRequest()
+        const untilMs = Date.now() + 10_000
         do {
           vote.open('PATCH', location.hash.replace('#/data', '/v1/kv'), false)
           vote.setRequestHeader('content-type', 'application/json')
           vote.send('{"increment":{"count":1}}')
-        } while (vote.responseText.includes('The node was paused'))
+        } while (vote.responseText.includes('The node was paused') && Date.now() < untilMs)
       }
       send.call(this, frame)
     }

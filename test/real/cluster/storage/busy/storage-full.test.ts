@@ -11,6 +11,7 @@ import { canMount, fill, makeRoom, smallDisk } from '../../../../support/process
 import { killChildren, StorageChild, writtenValue } from '../../../../support/processes/storage-child.js'
 import { rowText, StorageNode } from '../../../../support/processes/storage-node.js'
 import { canTrace } from '../../../../support/processes/tracer.js'
+import { until } from '../../../../support/processes/until.js'
 import { scratchFolder } from '../../../../support/scratch.js'
 
 const MiB = 1024 * 1024
@@ -61,12 +62,12 @@ onSmallDisk(
     await node.open()
     t.is(await node.put('a', 'v'), undefined)
     fill(disk, 8 * MiB)
-    await until(() => node.guard.refusal() === 'full')
+    await until('the disk counts as full', () => node.guard.refusal() === 'full')
     t.is((await node.put('b', 'v'))?.kind, 'full')
     t.is(node.guard.state, 'open')
     t.is(rowText((await node.read(['a']))[0]), 'v')
     rmSync(join(disk, 'ballast'))
-    await until(() => node.guard.refusal() === undefined)
+    await until('there is room', () => node.guard.refusal() === undefined, 120_000)
     t.is(await node.put('b', 'v'), undefined)
     t.deepEqual(node.fences, [])
     await node.close()
@@ -79,15 +80,19 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   const child = await StorageChild.start(disk, settings)
   const first = keys('first', 30)
   await child.putAll(first, VALUE_BYTES)
-  await until(() => existsSync(join(disk, 'reserve')) && statSync(join(disk, 'reserve')).size === 8 * MiB)
+  const reserve = join(disk, 'reserve')
+  await until('the reserve is made', () => existsSync(reserve) && statSync(reserve).size === 8 * MiB, 120_000)
   // Another program takes all free space between two measurements.
   fill(disk, 0)
   await child.putAll(keys('more', 200), VALUE_BYTES)
   // If a measurement came first, the rows were refused and the engine has not failed.
-  for (let round = 0; child.fences.length === 0; round++) {
+  for (let round = 0, probes = 0; child.fences.length === 0; round++) {
+    if (round === 10) throw new Error('the engine does not fail on a full disk')
     makeRoom(disk)
-    for (let probe = 0; !child.acked.has(`probe-${round}-${probe - 1}`); probe++)
-      await child.putAll([`probe-${round}-${probe}`], VALUE_BYTES)
+    await until('rows are taken again', async () => {
+      await child.putAll([`probe-${++probes}`], VALUE_BYTES)
+      return child.acked.has(`probe-${probes}`)
+    })
     fill(disk, 0)
     await child.putAll(keys(`again-${round}`, 200), VALUE_BYTES)
   }
@@ -107,7 +112,7 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   for (const [index, key] of acked.entries())
     t.true(rowText(rows[index]) === writtenValue(key, VALUE_BYTES), key)
   rmSync(join(disk, 'ballast'))
-  await until(() => node.guard.refusal() === undefined)
+  await until('there is room', () => node.guard.refusal() === undefined, 120_000)
   await node.close()
 })
 
@@ -199,8 +204,4 @@ async function untilReadable(child: StorageChild, acked: readonly string[]): Pro
     if (rows.some((row, index) => row !== 'unreadable' && row !== writtenValue(acked[index]!, VALUE_BYTES)))
       throw new Error('an acknowledged row is missing or wrong')
   }
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 20))
 }
