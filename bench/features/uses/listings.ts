@@ -55,10 +55,10 @@ function behindDeadKeys(kind: 'expired' | 'deleted', keptMs: number): Use {
         endMs = performance.now() + keptMs
         if (kind === 'deleted') await bucket.deleteMany(records.map(([key]) => key))
         else await bucket.setMany(records, { ttlMs: 1 })
+        await use.run(0, 0)
       }
       await renew()
-      const check = async () =>
-        ok(performance.now() < endMs, `the ${kind} keys may be gone: take fewer rounds`)
+      const check = async () => ok(performance.now() < endMs, 'the keys may be gone: take fewer rounds')
       return { use, baseline, renew, check }
     },
   }
