@@ -217,7 +217,6 @@ test.serial('a member of two processes is closed in both, and a refused upgrade 
   await until(
     'both processes serve',
     () => node.lines.filter((line) => line.includes('"event":"ready"')).length === 2,
-    90_000,
   )
   await node.untilSettled()
   for (const path of [KEY, `/2${KEY}`])

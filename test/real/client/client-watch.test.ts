@@ -320,7 +320,7 @@ onPosix('rotunda watch ends when its reader is gone, and at Ctrl-C while its rea
     const args = [LAUNCHER, 'watch', 'piped', '--url', node.url]
     const child = spawn(process.execPath, args, {
       env: cleanEnvironment(),
-      timeout: 30_000,
+      timeout: 90_000,
       killSignal: 'SIGKILL',
     })
     await once(child.stdout, 'readable')

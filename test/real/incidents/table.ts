@@ -48,7 +48,7 @@ const ended = (node: string, condition: string, member: string, failedCalls = '\
 async function restart(node: TestNode, ...flags: string[]): Promise<() => Promise<unknown>> {
   await node.stop()
   node.launch(...flags)
-  await until('it listens', () => node.passes('/health/live'), 90_000)
+  await until('it listens', () => node.passes('/health/live'))
   return () => node.stop()
 }
 

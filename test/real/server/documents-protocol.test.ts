@@ -1,8 +1,9 @@
 /** Changes of documents by plain HTTP and WebSocket, on one real node. */
 import test from 'ava'
 import { limits } from '../../../src/common/limits.js'
-import { SocketClient } from '../../support/model/socket-client.js'
-import { http } from '../../support/processes/http.js'
+import { type Said, SocketClient } from '../../support/model/socket-client.js'
+import { fetchWrite, http } from '../../support/processes/http.js'
+import { until } from '../../support/processes/until.js'
 import { hoursLeft, newBucket, node } from '../client/expiry-world.js'
 
 const MERGE_PATCH = { 'Content-Type': 'application/merge-patch+json' }
@@ -18,6 +19,17 @@ async function newKey() {
     return { ...answer, json: answer.body.length === 0 ? undefined : JSON.parse(answer.body.toString()) }
   }
   return { url, patch, read: async () => (await fetch(url)).json() }
+}
+
+/** Sends a write again if the node has refused it after a stall. A text is sent as it is, and has the id 99. */
+async function write(socket: SocketClient, request: Said | string): Promise<Said> {
+  let answer!: Said
+  await until('the node is not paused', async () => {
+    if (typeof request === 'string') socket.socket.send(request)
+    answer = await (typeof request === 'string' ? socket.answerTo(99) : socket.ask(request))
+    return !answer.message?.includes('The node was paused')
+  })
+  return answer
 }
 
 test.serial('PATCH takes operators or a merge patch, and GET answers JSON', async (t) => {
@@ -53,9 +65,10 @@ test.serial('PATCH ?create=false answers 404 until the document exists', async (
 test.serial('a chunked PATCH is a change, and one without a body is a touch', async (t) => {
   const { url, patch, read } = await newKey()
   t.is((await patch('', '?ttl=60')).status, 404)
-  const body = new Blob([ONE]).stream()
+  // Unlike a stream, it can be sent again.
+  const body = { [Symbol.asyncIterator]: () => new Blob([ONE]).stream().values() }
   const headers = { 'Content-Type': 'application/json' }
-  const changed = await fetch(`${url}?ttl=3600`, { method: 'PATCH', body, headers, duplex: 'half' })
+  const changed = await fetchWrite(`${url}?ttl=3600`, { method: 'PATCH', body, headers, duplex: 'half' })
   t.is(hoursLeft(changed.headers.get('rotunda-expires')), 1)
   t.is(hoursLeft((await patch('', '?ttl=7200')).headers['rotunda-expires'] as string), 2)
   t.is(hoursLeft((await patch(ONE)).headers['rotunda-expires'] as string), 2)
@@ -138,10 +151,10 @@ for (const protocol of ['rotunda.v1', 'rotunda.v1.json'])
     t.true(socket.received[0]!.features.includes('documents'))
     const at = { op: 'change', bucket: await newBucket(), key: 'k' }
     const bytes = (text: string) => (protocol === 'rotunda.v1' ? Buffer.from(text) : btoa(text))
-    const first = await socket.ask({ ...at, increment: { n: 1 }, add: { tags: ['a'] }, ttl: 3_600 })
+    const first = await write(socket, { ...at, increment: { n: 1 }, add: { tags: ['a'] }, ttl: 3_600 })
     t.deepEqual([first.status, hoursLeft(first.expiresAt)], ['written', 1])
-    await socket.ask({ ...at, value: bytes('{"a":1}'), contentType: MERGE_PATCH['Content-Type'] })
-    const { status, versions } = await socket.ask({ ...at, value: bytes(ONE), return: true })
+    await write(socket, { ...at, value: bytes('{"a":1}'), contentType: MERGE_PATCH['Content-Type'] })
+    const { status, versions } = await write(socket, { ...at, value: bytes(ONE), return: true })
     t.is(status, 'value')
     t.deepEqual(JSON.parse(Buffer.from(versions[0].value, 'base64').toString()), { n: 2, tags: ['a'], a: 1 })
     for (const fields of [
@@ -152,11 +165,11 @@ for (const protocol of ['rotunda.v1', 'rotunda.v1.json'])
       { set: {}, context: 'a' },
     ])
       t.like(
-        await socket.ask({ ...at, ...fields }),
+        await write(socket, { ...at, ...fields }),
         { code: 'BAD_PARAM', written: 'no' },
         JSON.stringify(fields),
       )
-    t.like(await socket.ask({ ...at, increment: { tags: 1 } }), { code: 'WRONG_TYPE', written: 'no' })
+    t.like(await write(socket, { ...at, increment: { tags: 1 } }), { code: 'WRONG_TYPE', written: 'no' })
   })
 
 const IDS = ['1234567890123456789', '1234567890123456790']
@@ -178,9 +191,9 @@ test.serial('both WebSocket formats take replace, and keep ids of 64 bits apart'
     const socket = await SocketClient.open(Number(new URL(node.url).port), protocol)
     t.teardown(() => socket.socket.terminate())
     const at = { op: 'change', bucket: await newBucket(), key: 'k' }
-    if (protocol === 'rotunda.v1') await socket.ask({ ...at, add: { ids: IDS.map(BigInt) } })
-    else socket.socket.send(`{"id":99,"add":{"ids":[${IDS}]},${JSON.stringify(at).slice(1)}`)
-    const { versions } = await socket.ask({ ...at, replace: { note: null }, return: true })
+    if (protocol === 'rotunda.v1') await write(socket, { ...at, add: { ids: IDS.map(BigInt) } })
+    else await write(socket, `{"id":99,"add":{"ids":[${IDS}]},${JSON.stringify(at).slice(1)}`)
+    const { versions } = await write(socket, { ...at, replace: { note: null }, return: true })
     t.is(Buffer.from(versions[0].value, 'base64').toString(), `{"ids":[${IDS}],"note":null}`)
   }
 })

@@ -75,7 +75,7 @@ export class ProcessCluster {
   }
 
   /** Every node is ready, and every node sees every node as a member that is up. */
-  async untilWhole(timeoutMs = 90_000): Promise<void> {
+  async untilWhole(timeoutMs?: number): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.untilReady(timeoutMs)))
     for (const node of this.nodes) {
       await until(`${node.setup.name} sees all members up`, () => this.#seesAll(node), timeoutMs)

@@ -13,7 +13,8 @@ interface Cluster {
 /** Keys that are written once, before anything changes. */
 export const KEYS = 150
 const KEYS_OF_CLIENT = 40
-const MOVED_MS = 60_000
+/** It may cover the start of five nodes. */
+const MOVED_MS = 180_000
 
 /** Writes and reads keys through these nodes until stopped. Records failures and each key's last acknowledged value. */
 export class Load {

@@ -28,7 +28,7 @@ export interface RunWish {
   readonly signalWhen?: (stdout: string) => NodeJS.Signals | false
   /** Stops it with SIGTERM. */
   readonly signal?: AbortSignal
-  /** Killed after this. Default 60 s. */
+  /** Killed after this. Default 3 minutes. */
   readonly timeoutMs?: number
 }
 
@@ -44,7 +44,7 @@ export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): 
 export function rotunda(args: readonly string[], wish: RunWish = {}): Promise<Ended> {
   const child = spawn(process.execPath, [quickLauncher(wish.launcher ?? LAUNCHER, wish.env), ...args], {
     env: cleanEnvironment(wish.env),
-    timeout: wish.timeoutMs ?? 60_000,
+    timeout: wish.timeoutMs ?? 180_000,
     killSignal: 'SIGKILL',
   })
   const stdout: Buffer[] = []

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { V8_FLAGS } from '../../../src/io/v8-flags.js'
 import { type Ask, http, type Reply } from './http.js'
 import { cleanEnvironment, LAUNCHER, quickLauncher } from './run.js'
-import { until } from './until.js'
+import { NotReady, until } from './until.js'
 
 /** The output lines kept for the report of a failed test. */
 const KEPT_LINES = 200
@@ -175,8 +175,10 @@ export class TestNode {
   /** GET of a path that answers JSON. */
   async json<T = Record<string, unknown>>(path: string): Promise<T> {
     const { status, body } = await this.request('GET', path)
-    if (status !== 200) throw new Error(`${path} of ${this.setup.name}: ${status} ${body.toString()}`)
-    return JSON.parse(body.toString()) as T
+    if (status === 200) return JSON.parse(body.toString()) as T
+    throw new (status === 503 ? NotReady : Error)(
+      `${path} of ${this.setup.name}: ${status} ${body.toString()}`,
+    )
   }
 
   /** One series of its metrics, by name and labels, without the prefix. Calls that are made together share a request. */
@@ -208,8 +210,8 @@ export class TestNode {
     return (await this.request('GET', path).catch(() => undefined))?.status === 200
   }
 
-  /** Throws at once where the process ends instead. On a busy machine, a patched build loads for half a minute. */
-  untilReady(timeoutMs = 90_000): Promise<void> {
+  /** Throws at once where the process ends instead. */
+  untilReady(timeoutMs?: number): Promise<void> {
     return this.#until('ready', timeoutMs)
   }
 

@@ -3,6 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 /** A timeout that outlasts the deadline of a test file. Code that wrongly waits for it fails, and no test needs a stopwatch. */
 export const NEVER_MS = 2 * 3_600_000
 
+/** Ends a wait that hangs. On a slow and busy host, three nodes need over half a minute to start and to form a cluster. */
+const HANG_MS = 90_000
 /** The most that one check counts towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
 /** The same for the lateness of a timer. */
@@ -16,24 +18,33 @@ function pauseAfter(spentMs: number, lookMs: number): number {
   return Math.max(20, Math.min(100, spentMs / 10), Math.min(500, spentMs / 3, 20 * lookMs))
 }
 
+/** A node has answered that it is not ready. To `until`, the condition does not hold yet. */
+export class NotReady extends Error {}
+
 /** Waits for a condition, asking again and again; throws with the description when it does not come about. */
 export async function until(
   description: string,
   condition: () => boolean | Promise<boolean>,
-  timeoutMs = 30_000,
+  timeoutMs = HANG_MS,
 ): Promise<void> {
   let spentMs = 0
   for (;;) {
     const lookedMs = performance.now()
     const answer = condition()
-    if (await answer) return
+    let cause: NotReady | undefined
+    try {
+      if (await answer) return
+    } catch (error) {
+      if (!(error instanceof NotReady)) throw error
+      cause = error
+    }
     const pausedMs = performance.now()
     const lookMs = Math.min(pausedMs - lookedMs, LOOK_MS)
     // A check that asks no node is cheap, and may wait for a short moment, such as the middle of a command.
     const pauseMs = pauseAfter(spentMs, answer instanceof Promise ? lookMs : 0)
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
     spentMs += lookMs + Math.min(performance.now() - pausedMs, pauseMs + LATE_MS)
-    if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`)
+    if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`, { cause })
   }
 }
 

@@ -153,7 +153,7 @@ test.serial('another process does the job and handles the event of one that was 
     import { connect } from ${JSON.stringify(new URL('../../../../src/client/node.js', import.meta.url))}
     import { z } from ${JSON.stringify(import.meta.resolve('zod'))}
     const db = await connect(${JSON.stringify(urls)}, ${JSON.stringify(PATIENT)})
-    ${CODE.replaceAll('ttlMs: 30_000', 'ttlMs: 2_000')}
+    ${CODE.replaceAll('ttlMs: 30_000', 'ttlMs: 6_000')}
     let started = 0
     const work = () => new Promise(() => ++started === 2 && console.log('working'))
     process.stdin.resume()

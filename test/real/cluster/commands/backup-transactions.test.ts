@@ -70,7 +70,7 @@ async function backUpAndRestore(t: ExecutionContext, nodes: 1 | 3): Promise<void
       await thinkTime(nodes * 30)
     }
   })
-  await until('transfers have begun', () => transfers > 2, 30_000)
+  await until('transfers have begun', () => transfers > 2)
   await run(0, 'backup', at('live'), '--series', '--url', url)
   await Promise.all(bank.nodes.map((node) => node.kill()))
   goesOn = false

@@ -88,7 +88,7 @@ async function killed(args: readonly string[], when: () => boolean): Promise<boo
   const ended = new Promise<NodeJS.Signals | null>((resolve) =>
     child.once('close', (_, signal) => resolve(signal)),
   )
-  await until('the command is in the midst of it', () => when() || child.exitCode !== null, 60_000)
+  await until('the command is in the midst of it', () => when() || child.exitCode !== null)
   child.kill('SIGKILL')
   return (await ended) === 'SIGKILL'
 }

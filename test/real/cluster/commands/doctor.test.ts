@@ -28,7 +28,7 @@ async function doctor({ url }: TestNode, ...flags: readonly string[]) {
 }
 
 /** Polls until the doctor prints exactly these lines, since members notice a change only after a moment. */
-async function says(t: ExecutionContext, node: TestNode, lines: readonly RegExp[]): Promise<void> {
+async function says(t: ExecutionContext, node: TestNode, lines: readonly RegExp[], code = 1): Promise<void> {
   let last = { code: null as number | null, said: '' }
   const isSaid = async () => {
     last = await doctor(node)
@@ -36,14 +36,12 @@ async function says(t: ExecutionContext, node: TestNode, lines: readonly RegExp[
     return said.length === lines.length && lines.every((line, index) => line.test(said[index]!))
   }
   await until('the doctor says what is wrong', isSaid).catch((error) => t.fail(`${error}\n${last.said}`))
-  t.is(last.code, 1)
+  t.is(last.code, code)
 }
 
 test('a whole cluster is well', async (t) => {
   const { nodes } = await ProcessCluster.start(t)
-  const { code, said } = await doctor(nodes[0]!)
-  t.regex(said, /^All is well with 3 members: .*\n$/)
-  t.is(code, 0)
+  await says(t, nodes[0]!, [/^All is well with 3 members: /], 0)
 })
 
 test('one member is gone; then one has no room, and one a wrong clock', async (t) => {

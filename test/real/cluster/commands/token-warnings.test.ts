@@ -84,7 +84,7 @@ test.serial(
   async (t) => {
     const { ask, run, read, create } = await setUp(t)
     await create('idle')
-    const shop = await create('shop', { endsAt: new Date(Date.now() + 4_000).toISOString() })
+    const shop = await create('shop', { endsAt: new Date(Date.now() + 8_000).toISOString() })
     await until('the token is refused', async () => (await read(`Bearer ${shop}`)) === 401)
     t.regex(await run('doctor'), /^now +The API token shop is in use, and expired .* ago: its calls fail/m)
     t.regex(await ask('/metrics'), /^rotunda_token_expired_refusals_total 1$/m)

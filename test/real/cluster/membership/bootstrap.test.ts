@@ -281,18 +281,14 @@ variant(test.serial)(
     )
     const [n1, n2, later] = nodes as [TestNode, TestNode, TestNode]
     const untilWhole = (some: readonly TestNode[]) =>
-      until(
-        'all processes are members and settled',
-        async () => {
-          const answers = await Promise.all(
-            some.map((node) => node.request('GET', '/health/settled').catch(() => undefined)),
-          )
-          if (answers.some((answer) => answer?.status !== 200)) return false
-          const views = await Promise.all(some.map((node) => view(node).catch(() => undefined)))
-          return views.every((one) => one?.members.length === 2 * some.length && one.transfers === 0)
-        },
-        90_000,
-      )
+      until('all processes are members and settled', async () => {
+        const answers = await Promise.all(
+          some.map((node) => node.request('GET', '/health/settled').catch(() => undefined)),
+        )
+        if (answers.some((answer) => answer?.status !== 200)) return false
+        const views = await Promise.all(some.map((node) => view(node).catch(() => undefined)))
+        return views.every((one) => one?.members.length === 2 * some.length && one.transfers === 0)
+      })
     for (const node of nodes) node.launch()
     await untilWhole(nodes)
     t.is((await http('PUT', kv(n1.url, 'birth', 'old', '?w=all'), { body: 'o' })).status, 204)

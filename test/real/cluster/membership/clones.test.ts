@@ -89,23 +89,15 @@ variant(onPosix)('a frozen member that a copy has replaced ends when it wakes', 
   const successor = await copyOf(t, n3)
   successor.launch()
   for (const node of [n1, n2])
-    await until(
-      'the successor is known',
-      async () => {
-        const { members } = await node.json<{ members: { peerAddress: string }[] }>('/v1/cluster')
-        return members.some(({ peerAddress }) => peerAddress === addressOf(successor))
-      },
-      60_000,
-    )
+    await until('the successor is known', async () => {
+      const { members } = await node.json<{ members: { peerAddress: string }[] }>('/v1/cluster')
+      return members.some(({ peerAddress }) => peerAddress === addressOf(successor))
+    })
   // A member that has only heard of the successor may still take the original back. Then the successor ends.
-  await until(
-    'both members have admitted the successor',
-    async () => {
-      const { members } = await successor.json<{ members: { liveness: string }[] }>('/v1/cluster')
-      return members.filter(({ liveness }) => liveness === 'up').length === 2
-    },
-    60_000,
-  )
+  await until('both members have admitted the successor', async () => {
+    const { members } = await successor.json<{ members: { liveness: string }[] }>('/v1/cluster')
+    return members.filter(({ liveness }) => liveness === 'up').length === 2
+  })
   n3.signal('SIGCONT')
   t.is((await n3.ended()).code, 1)
   t.is(await put(successor, 'k'), 204)
@@ -135,11 +127,7 @@ test.serial('halves that have removed each other both go on, report it, and can 
     ],
     [n3, /^now +Two clusters have one id.*This one has n3 .*The other.* has n1, n2/],
   ] as const)
-    await until(
-      'the doctor names both',
-      async () => text.test((await run('doctor', '--url', url)).said),
-      60_000,
-    )
+    await until('the doctor names both', async () => text.test((await run('doctor', '--url', url)).said))
   t.is(await n3.metric('cluster_split'), 1)
 
   const newcomer = await beside(t, n1, 'n4', 'n4')
@@ -219,7 +207,7 @@ variant(onPosix)(
     const isSetAside = (folder: string) =>
       readdirSync(join(n1.setup.directory, folder)).some((name) => name.startsWith('set-aside'))
     await until('both processes are set aside', () => ['.', 'core-2'].every(isSetAside))
-    await until('n1 is back', () => n1.passes('/health/settled'), 60_000)
+    await until('n1 is back', () => n1.passes('/health/settled'))
     const after = await countUp(n1)
     t.true(
       after.every((count, at) => count > before[at]!),

@@ -43,7 +43,7 @@ test.serial(
     await n2.stop()
     n2.launch(...seed(0), ...seed(2))
     for (const node of moved)
-      await until(`${node.setup.name} sees all four`, async () => (await up(node)).length === 4, 60_000)
+      await until(`${node.setup.name} sees all four`, async () => (await up(node)).length === 4)
     t.is((await http('PUT', kv(n1.url, 'islands', 'k'), { body: 'v' })).status, 204)
     t.is((await http('GET', kv(n4.url, 'islands', 'k'))).status, 200)
   },

@@ -97,7 +97,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   const there = await rotunda(['replace', 'n2', 'n3', '--url', n1.url])
   t.is(there.code, 2)
   t.regex(there.stderr, /n3 already exists/)
-  const waiting = rotunda(['replace', 'n2', 'n4', '--url', n1.url, '--wait'], { timeoutMs: 120_000 })
+  const waiting = rotunda(['replace', 'n2', 'n4', '--url', n1.url, '--wait'])
   await until('the place is kept', async () =>
     (await n1.json<Cluster>('/v1/cluster')).members.some(({ name }) => name === 'n4'),
   )

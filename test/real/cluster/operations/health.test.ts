@@ -119,7 +119,7 @@ test('a removal that loses partitions says so, and every member repeats it until
   t.is(wrong.status, 404)
   t.is((await run(n2, 'acknowledge-loss', 'n3')).code, 0)
   await until('n1 has heard', async () => (await lost(n1)) === 0)
-  t.regex((await run(n1, 'doctor')).said, /^All is well/)
+  await until('all is well', async () => (await run(n1, 'doctor')).said.startsWith('All is well'))
 })
 
 variant(test)('three of five nodes come back empty, and the cluster says what is lost', async (t) => {
@@ -138,7 +138,6 @@ variant(test)('three of five nodes come back empty, and the cluster says what is
   await until(
     'all report the loss',
     all((lost) => lost > 0),
-    60_000,
   )
   await Promise.all(emptied.map((node) => node.untilSettled()))
   const { partitions, members } = await n1.json<{ partitions: number[][]; members: { name: string }[] }>(

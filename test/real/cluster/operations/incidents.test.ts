@@ -18,7 +18,7 @@ async function check(t: ExecutionContext, { says, never }: Cell, read: () => Pro
     text = await read()
     return says.every((pattern) => pattern.test(text))
   }
-  await until('it is said', saysAll, 60_000).catch((error) => t.log(error))
+  await until('it is said', saysAll).catch((error) => t.log(error))
   for (const pattern of says) t.regex(text, pattern)
   if (never !== undefined) t.notRegex(text, never)
 }

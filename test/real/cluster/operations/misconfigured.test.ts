@@ -41,24 +41,33 @@ test('an open member and a certificate without the advertised address are report
       .filter(({ problem }) => pattern.test(problem))
       .map(({ urgency, members }) => `${urgency} ${members}`)
   }
+  // The doctor does not ask a member that is suspected after a stall.
+  const reported = async (pattern: RegExp) => {
+    let found: string[] = []
+    await until(`the doctor reports ${pattern}`, async () => {
+      found = await urgent(pattern)
+      return found.length > 0
+    })
+    return found
+  }
   const metrics = async (node: TestNode) =>
     `${(await node.request('GET', '/metrics', { headers: { authorization: `Bearer ${token}` } })).body}`
   const logs = (node: TestNode, pattern: RegExp) =>
-    until(`${node.setup.name} logs ${pattern}`, () => node.lines.some((line) => pattern.test(line)), 60_000)
+    until(`${node.setup.name} logs ${pattern}`, () => node.lines.some((line) => pattern.test(line)))
 
   for (const node of nodes) {
     await logs(node, /"warn".*"condition":"member-open","member":"n2"/)
     // Its second process may have logged that before the first one knows it.
     const isCounted = async () => /^rotunda_member_open\{member="n2"\} 1$/m.test(await metrics(node))
-    await until(`${node.setup.name} counts the open member`, isCounted, 60_000)
+    await until(`${node.setup.name} counts the open member`, isCounted)
   }
-  t.deepEqual(await urgent(/anyone can|require-auth|certificate does/i), ['now n2'])
+  t.deepEqual(await reported(/anyone can|require-auth|certificate does/i), ['now n2'])
   t.regex(await metrics(n2), /^rotunda_tls_certificate_lacks_address 0$/m)
 
   const lacking = /"warn".*"node":"n2",.*does not name 127\.0\.0\.1/
   install(wrong)
   await logs(n2, lacking)
-  t.deepEqual(await urgent(/certificate does not name 127\.0\.0\.1/), ['now n2'])
+  t.deepEqual(await reported(/certificate does not name 127\.0\.0\.1/), ['now n2'])
 
   await n2.stop()
   n2.lines.length = 0
@@ -67,7 +76,6 @@ test('an open member and a certificate without the advertised address are report
   await until(
     'the doctor reports it after a start',
     async () => (await urgent(/certificate does/)).length === 1,
-    60_000,
   )
   await logs(n1, /condition-ended.*"member-open"/)
   t.deepEqual(await urgent(/anyone can|require-auth/i), [])

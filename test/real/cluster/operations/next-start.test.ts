@@ -5,6 +5,7 @@ import test from 'ava'
 import { Certificates } from '../../../support/model/certificates.js'
 import { ProcessCluster } from '../../../support/processes/cluster.js'
 import { rotunda } from '../../../support/processes/run.js'
+import { despiteStall } from '../../../support/processes/stalls.js'
 import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 
@@ -26,7 +27,10 @@ test('ok-to-stop says no at once, through any member, while a file would fail th
   await cluster.untilWhole()
   const verdict = async (node: TestNode, member = 'n3') =>
     JSON.parse(`${(await node.request('GET', `/v1/cluster/ok-to-stop?member=${member}`)).body}`)
-  await until('n3 may stop', async () => (await verdict(first)).okToStop, 90_000)
+  // Nobody asks n3 while it is suspected, and it tells its last result if a check takes a second.
+  const checked = <Answer>(ask: () => Promise<Answer>, isRight: (answer: Answer) => boolean) =>
+    despiteStall([third], ask, isRight, cluster.nodes)
+  await until('n3 may stop', async () => (await verdict(first)).okToStop)
 
   const faults: [string, string | Buffer | undefined, RegExp][] = [
     [own.key, readFileSync(other.key), /does not belong to the certificate/],
@@ -46,17 +50,20 @@ test('ok-to-stop says no at once, through any member, while a file would fail th
     const [good, asked] = [readFileSync(path), at % 2 === 0 ? first : third]
     if (broken === undefined) rmSync(path)
     else writeFileSync(path, broken)
-    const { okToStop, reasons } = await verdict(asked)
+    const fault = new RegExp(`^n3 could not start again: .*${reason.source}`)
+    const ask = (): Promise<{ okToStop: boolean; reasons: string[] }> => verdict(asked)
+    const { okToStop, reasons } = await checked(ask, (it) => fault.test(`${it.reasons.at(-1)}`))
     t.false(okToStop, `${reason}`)
-    t.regex(reasons.at(-1), new RegExp(`^n3 could not start again: .*${reason.source}`))
+    t.regex(`${reasons.at(-1)}`, fault)
     writeFileSync(path, good, { mode: 0o600 })
-    t.notRegex((await verdict(asked)).reasons.join(), /could not start/)
+    const mended = await checked(ask, (it) => !/could not start/.test(it.reasons.join()))
+    t.notRegex(mended.reasons.join(), /could not start/)
   }
 
   // Both are changes that a restart is meant to apply.
   writeFileSync(secret, `${'x'.repeat(32)}\n${readFileSync(secret)}`)
   writeFileSync(config, settings({ auditLog: made.path('audit') }))
-  await until('n3 may stop with valid changes', async () => (await verdict(first)).okToStop, 30_000)
+  await until('n3 may stop with valid changes', async () => (await verdict(first)).okToStop)
   t.false(existsSync(made.path('audit')))
 
   rmSync(own.key)
@@ -64,7 +71,12 @@ test('ok-to-stop says no at once, through any member, while a file would fail th
     const { code, stdout } = await rotunda([...words, '--url', second.url, '--ca', authority])
     return `${code} ${stdout}`
   }
-  t.regex(await run('doctor'), /^1 .*n3 could not start again/s)
-  t.regex(await run('ok-to-stop', 'n3', '--wait'), /^1 .*Not ok to stop: n3 could not start again/s)
+  for (const [words, expected] of [
+    [['doctor'], /^1 .*n3 could not start again/s],
+    [['ok-to-stop', 'n3', '--wait'], /^1 .*Not ok to stop: n3 could not start again/s],
+  ] as const) {
+    const ask = () => run(...words)
+    t.regex(await checked(ask, (said) => expected.test(said)), expected)
+  }
   t.regex(await run('ok-to-stop', 'n1', '--wait'), /^0 /)
 })

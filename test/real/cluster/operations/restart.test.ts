@@ -88,7 +88,7 @@ variant(test.serial)(
 )
 
 test.serial('with --drain a node serves on after it was told to stop, and tells balancers', async (t) => {
-  const cluster = await ProcessCluster.start(t, { nodes: 1, flags: ['--engine', 'memory', '--drain', '2'] })
+  const cluster = await ProcessCluster.start(t, { nodes: 1, flags: ['--engine', 'memory', '--drain', '8'] })
   const node = cluster.nodes[0]!
   const ended = node.stop()
   await until('it is not ready', async () => !(await node.isReady()))

@@ -104,16 +104,12 @@ variant(onPosix)('the steps for a site that is gone for good leave the other sit
   const passing = async (path: string) =>
     (await Promise.all(east.map((node) => node.passes(path)))).filter(Boolean).length
   for (const node of nodes) node.launch('--zone', east.includes(node) ? 'east' : 'west')
-  await until(
-    'all have joined',
-    async () => {
-      const view = await n1
-        .json<{ members: unknown[]; transfers: number }>('/v1/cluster')
-        .catch(() => undefined)
-      return view?.members.length === 6 && view.transfers === 0
-    },
-    90_000,
-  )
+  await until('all have joined', async () => {
+    const view = await n1
+      .json<{ members: unknown[]; transfers: number }>('/v1/cluster')
+      .catch(() => undefined)
+    return view?.members.length === 6 && view.transfers === 0
+  })
   await n1.request('PUT', '/v1/buckets/all', { body: '{"w":"all","sloppy":false}' })
   t.regex((await okToStop(n1, 'n2', '--wait')).join(), /^1,.*w=all with sloppy=false of the bucket "all"/s)
   t.like(await okToStop(n1, 'n2', '--majority-only', '--wait'), [0])
@@ -132,10 +128,6 @@ variant(onPosix)('the steps for a site that is gone for good leave the other sit
   t.like(await lowered, { code: 0 })
   await until('all are settled', async () => (await passing('/health/settled')) === 3)
   // The member that was frozen may count as sick for half a minute.
-  await until(
-    'all pods are ready',
-    async () => (await passing('/health/settled?probe=readiness')) === 3,
-    60_000,
-  )
+  await until('all pods are ready', async () => (await passing('/health/settled?probe=readiness')) === 3)
   for (const key of keys) t.is(`${(await n1.request('GET', `${key}?r=all`)).body}`, key)
 })

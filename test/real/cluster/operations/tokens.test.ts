@@ -73,7 +73,7 @@ test('tokens are created, spread and revoked in a cluster that requires them, an
     body: JSON.stringify({ name: 'once', scopes: ['read=catalog'] }),
   }
   const answers = await Promise.all(
-    nodes.map((node) => node.request('POST', '/v1/tokens?timeout=60000', wanted)),
+    nodes.map((node) => node.request('POST', '/v1/tokens?timeout=60000', { ...wanted, timeoutMs: 70_000 })),
   )
   t.deepEqual(answers.map(({ status }) => status).sort(), [200, 400, 400])
   t.regex(await run('token list', env), /once .* reads the bucket catalog/)

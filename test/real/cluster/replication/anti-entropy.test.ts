@@ -72,7 +72,7 @@ test.serial('a node that was away holds the same bytes as the others again, and 
   for (const key of keys.slice(45)) await put(n1, key, `value of ${key}`)
   n3.launch()
   await cluster.untilWhole()
-  await until('all three hold the same of every key', () => isAlike(n1, keys), 60_000)
+  await until('all three hold the same of every key', () => isAlike(n1, keys))
   // The killed node rebuilds its trees by a scan.
   t.true(n3.lines.some((line) => line.includes('trees-building')))
   await until('three exchanges have found no difference', async () => {

@@ -9,7 +9,6 @@ import { until } from '../../../support/processes/until.js'
 const BUCKET = 'graves'
 const KEYS = Array.from({ length: 20 }, (_, index) => `key-${index}`)
 /** A tombstone is left alone for fifteen seconds, and a round begins every five or so. */
-const COLLECTED_MS = 60_000
 const LONG_ENOUGH_MS = 25_000
 
 interface Cluster {
@@ -48,7 +47,7 @@ test.serial(
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     await putAndDelete(n1)
     t.true((await clusterOf(n1)).tombstones > 0)
-    await until('all tombstones are gone', () => isCollected(cluster.nodes), COLLECTED_MS)
+    await until('all tombstones are gone', () => isCollected(cluster.nodes))
     const counts = await Promise.all(cluster.nodes.map((node) => node.metric('tombstones_reaped_total')))
     t.is(
       counts.reduce((sum, count) => sum + count, 0),
@@ -72,7 +71,7 @@ test.serial(
 
     n3.launch()
     await cluster.untilWhole()
-    await until('all tombstones are gone', () => isCollected(cluster.nodes), COLLECTED_MS)
+    await until('all tombstones are gone', () => isCollected(cluster.nodes))
 
     // A key that is written again stays.
     const url = kv(n3.url, BUCKET, KEYS[0]!)

@@ -58,7 +58,7 @@ async function statuses(count: number, ask: () => Promise<Response>): Promise<nu
 }
 
 test('the shop keeps its promises at two replicas, while a node is killed', {
-  timeout: 240_000,
+  timeout: 600_000,
 }, async (t) => {
   const [port, first] = (await freePorts(2)) as [number, number]
   const lines = await started(

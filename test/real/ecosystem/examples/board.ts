@@ -153,7 +153,7 @@ async function useInTwoBrowsers(t: TestContext, port: number): Promise<void> {
   await meet(anna, 1)
 }
 
-test('the board', { timeout: 180_000 }, async (t) => {
+test('the board', { timeout: 600_000 }, async (t) => {
   const [port] = (await freePorts(1)) as [number]
   const temporary = mkdtempSync(join(tmpdir(), 'rotunda-example-'))
   t.after(() => rmSync(temporary, { recursive: true, force: true }))

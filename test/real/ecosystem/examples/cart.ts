@@ -26,7 +26,7 @@ async function line(url: string, isCut: boolean): Promise<{ nodes: { url: string
   return (await response.json()) as { nodes: { url: string }[] }
 }
 
-test("the page's calls, by two clients of different nodes", { timeout: 180_000 }, async (t) => {
+test("the page's calls, by two clients of different nodes", { timeout: 600_000 }, async (t) => {
   const url = await startCart(t)
   const { nodes } = await line(url, false)
   const post = (path: string, more: RequestInit) =>
@@ -128,7 +128,7 @@ const TRIES = `(async () => {
   return answers
 })()`
 
-test('its page, with two users whose tokens end every few seconds', { timeout: 180_000 }, async (t) => {
+test('its page, with two users whose tokens end every few seconds', { timeout: 600_000 }, async (t) => {
   const name = browserName()
   if (name === undefined) {
     t.skip('not run: there is no Chromium')

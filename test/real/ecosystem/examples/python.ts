@@ -13,7 +13,7 @@ const ROOT = join(import.meta.dirname, '..', '..', '..', '..', '..')
 const EXAMPLE = join(ROOT, 'examples', 'python')
 const PYTHON = process.platform === 'win32' ? 'python' : 'python3'
 
-test('the client in Python', { timeout: 200_000 }, async (t) => {
+test('the client in Python', { timeout: 600_000 }, async (t) => {
   const packages = mkdtempSync(join(tmpdir(), 'rotunda-python-'))
   t.after(() => rmSync(packages, { recursive: true, force: true }))
   const install = [

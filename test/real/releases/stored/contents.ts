@@ -126,19 +126,11 @@ export async function hintsOf(nodes: readonly TestNode[]): Promise<number> {
 export async function untilUp(nodes: readonly TestNode[], count = nodes.length): Promise<void> {
   for (const node of nodes) {
     await node.untilReady()
-    await until(
-      `${node.setup.name} sees ${count} members up`,
-      async () => {
-        const { members } = await node.json<{ members: { status: string; liveness: string }[] }>(
-          '/v1/cluster',
-        )
-        const up = members.filter(
-          ({ status, liveness }) => status === 'member' && /^(self|up)$/.test(liveness),
-        )
-        return up.length === count
-      },
-      90_000,
-    )
+    await until(`${node.setup.name} sees ${count} members up`, async () => {
+      const { members } = await node.json<{ members: { status: string; liveness: string }[] }>('/v1/cluster')
+      const up = members.filter(({ status, liveness }) => status === 'member' && /^(self|up)$/.test(liveness))
+      return up.length === count
+    })
   }
 }
 

@@ -107,7 +107,7 @@ class Maker {
         filter: (file) => !LEFT_OUT.test(file),
       })
     await start(nodes)
-    await until('the hints are delivered', async () => (await hintsOf(nodes)) === 0, 90_000)
+    await until('the hints are delivered', async () => (await hintsOf(nodes)) === 0)
     const contents = await contentsOf(n1, this.#has)
     const held = { ...granted, ...watched, ...(await heldOf(n1)) }
     for (const node of nodes) {
@@ -189,7 +189,7 @@ async function start(nodes: readonly TestNode[]): Promise<void> {
 
 async function untilMoved(nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes)
-    await until('no partitions move', async () => (await node.json('/v1/cluster')).move === null, 90_000)
+    await until('no partitions move', async () => (await node.json('/v1/cluster')).move === null)
 }
 
 async function takeLock(node: TestNode): Promise<NonNullable<Held['lock']>> {

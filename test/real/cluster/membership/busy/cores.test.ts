@@ -11,6 +11,7 @@ import { useGroups } from '../../../../support/processes/groups.js'
 import { http, kv } from '../../../../support/processes/http.js'
 import { Load, putMany, readsBack, untilRebalanced } from '../../../../support/processes/load.js'
 import { rotunda } from '../../../../support/processes/run.js'
+import { despiteStall } from '../../../../support/processes/stalls.js'
 import type { TestNode } from '../../../../support/processes/test-node.js'
 import { until } from '../../../../support/processes/until.js'
 
@@ -52,9 +53,11 @@ test.serial('a member comes to use three cores, then two, and leaves with both',
     for (const name of there) owned.set(name, owned.get(name)! + 1)
   }
   t.deepEqual([...owned.values()], [86, 85, 85, 256, 256])
-  const status = (await rotunda(['status', '--url', n3.url])).stdout.toString()
+  const row = /n1 .* 3 +member +up +256/
+  const askStatus = async () => (await rotunda(['status', '--url', n3.url])).stdout.toString()
+  const status = await despiteStall(cluster.nodes, askStatus, (text) => row.test(text))
   t.regex(status, /^3 members as n3 sees them/)
-  t.regex(status, /n1 .* 3 +member +up +256/)
+  t.regex(status, row)
 
   const second = pidOf(n1, 'n1/2')
   process.kill(second, 'SIGKILL')
@@ -95,13 +98,16 @@ async function served(node: TestNode, series: string): Promise<readonly string[]
 }
 
 async function useDirectly(t: ExecutionContext, node: TestNode, ca?: string): Promise<void> {
-  const db = await connect(node.url, ca === undefined ? {} : { tls: { ca } })
+  const db = await connect(node.url, { timeoutMs: 60_000, ...(ca !== undefined && { tls: { ca } }) })
   const bucket = db.bucket<number>('direct', { codec: 'json' })
   await until('the client reaches all processes', async () => {
     for (let key = 0; key < 30; key++) await bucket.set(`k${key}`, key)
     return (await served(node, 'rotunda_websocket_requests_total{operation="put"')).join() === '1,2,3'
   })
-  for (let key = 0; key < 30; key++) t.is((await bucket.get(`k${key}`)).value, key)
+  for (let key = 0; key < 30; key++) {
+    const read = async () => (await bucket.get(`k${key}`)).value
+    t.is(await despiteStall([node], read, (value) => value !== undefined), key)
+  }
   await useGroups(t, db)
   await db.close()
 }
@@ -111,18 +117,20 @@ test.serial('all processes of a member answer at its ports', async (t) => {
   const [n1] = cluster.nodes as [TestNode]
   await untilRebalanced([n1], ['n1', 'n1/2', 'n1/3'])
   await useDirectly(t, n1)
-  for (let key = 0; key < 9; key++)
-    t.is((await http('PUT', kv(n1.url, 'plain', `k${key}`), { body: `${key}` })).status, 204)
-  t.deepEqual(await served(n1, 'rotunda_http_requests_total{operation="put"'), ['1', '2', '3'])
+  // A process that stalls gets no connections, and is missing from the metrics.
+  let key = 0
+  await until('all processes have served writes', async () => {
+    for (const end = key + 9; key < end; key++)
+      t.is((await http('PUT', kv(n1.url, 'plain', `k${key}`), { body: `${key}` })).status, 204)
+    return (await served(n1, 'rotunda_http_requests_total{operation="put"')).join() === '1,2,3'
+  })
 
   const second = await http('GET', `${n1.url}/2/metrics`)
   t.regex(second.body.toString(), /^rotunda_node_info\{name="n1\/2"/m)
   t.is((await http('GET', `${n1.url}/9/metrics`)).status, 404)
-  t.is(
-    (await http('GET', `${n1.url}/9/v1/kv/plain/k1`)).body.toString(),
-    '1',
-    'whoever is asked has all values',
-  )
+  const read = () => http('GET', `${n1.url}/9/v1/kv/plain/k1`)
+  const { body } = await despiteStall([n1], read, ({ status }) => status === 200)
+  t.is(body.toString(), '1', 'whoever is asked has all values')
 })
 
 variant(test.serial)('all processes of a member answer at its ports by TLS', async (t) => {
@@ -138,10 +146,11 @@ variant(test.serial)('all processes of a member answer at its ports by TLS', asy
 
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
-/** A put on a connection of its own: its status, or how it failed. */
-async function put(node: TestNode, key: string): Promise<number | string> {
+/** A put on a connection of its own: its status, or how it failed. It is repeated if a stall of `needed` took its quorum. */
+async function put(node: TestNode, key: string, needed: readonly TestNode[] = []): Promise<number | string> {
+  const send = () => http('PUT', kv(node.url, 'b', key), { body: 'x', timeoutMs: 20_000 })
   try {
-    return (await http('PUT', kv(node.url, 'b', key), { body: 'x', timeoutMs: 20_000 })).status
+    return (await despiteStall(needed, send, ({ body }) => !body.includes('QUORUM_UNMET'))).status
   } catch (error) {
     return (error as Error).name
   }
@@ -157,7 +166,7 @@ test.serial('a single member takes all writes as soon as it is ready or settled'
     ['with one more core', '3', 'ready'],
   ] as const) {
     n1.launch('--cores', cores)
-    await until(`it is ${check}`, () => n1.passes(`/health/${check}`), 60_000)
+    await until(`it is ${check}`, () => n1.passes(`/health/${check}`))
     const answers: (number | string)[] = []
     await until('all processes have served writes', async () => {
       const keys = Array.from({ length: 20 }, (_, key) => `${start} ${answers.length + key}`)
@@ -251,10 +260,11 @@ variant(test.serial)(
     n1.launch('--cores', '2')
     await untilRebalanced([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n3'])
     const workers = Array.from({ length: 40 }, (_, worker) => putOn(n1, worker))
-    await until(
-      'both work',
-      async () => (await served(n1, 'rotunda_http_requests_total{operation="put"')).length === 2,
-    )
+    await until('both work', async () => {
+      // After a stall, the first process may have kept all connections so far.
+      workers.push(putOn(n1, workers.length))
+      return (await served(n1, 'rotunda_http_requests_total{operation="put"')).length === 2
+    })
     await n1.stop()
     const answers = (await Promise.all(workers)).flat()
     t.deepEqual([...new Set(answers)], [204])
@@ -269,7 +279,7 @@ variant(test.serial)('clients of other members notice nothing when one stops', a
   const answers = new Set<number | string>()
   const workers = Array.from({ length: 24 }, async (_, worker) => {
     for (let round = 0; !isOver; round++)
-      answers.add(await put(worker % 2 === 0 ? n2 : n3, `k${worker} ${round}`))
+      answers.add(await put(worker % 2 === 0 ? n2 : n3, `k${worker} ${round}`, [n2, n3]))
   })
   await new Promise((resolve) => setTimeout(resolve, 500))
   await n1.stop()

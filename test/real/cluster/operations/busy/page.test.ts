@@ -692,7 +692,7 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
     for (let ticks = 0; ticks < 8; ticks++) await tick()
     return sent.every((what) => /ping/.test(what))
   }
-  await until('the page sends only pings', isQuiet, 90_000)
+  await until('the page sends only pings', isQuiet)
 
   await press(page, 'Delete the key')
   await press(page, 'Delete it')

@@ -47,7 +47,7 @@ async function using(t: ExecutionContext, urls: readonly string[], ca: string) {
   await until('the client is connected', () => said.includes('connected') || child.exitCode !== null)
   return async (nodes: readonly TestNode[]) => {
     for (const { url } of nodes)
-      await until(`the client has reached ${url}`, () => said.includes(`reached ${url}\n`), 60_000)
+      await until(`the client has reached ${url}`, () => said.includes(`reached ${url}\n`))
     child.stdin.end()
     await ended
     return JSON.parse(said.slice(said.indexOf('{'))) as Told
@@ -82,97 +82,103 @@ class Mounted {
   }
 }
 
-test('values by HTTP, WebSocket, library and command, and a certificate that is renewed under load', async (t) => {
-  const made = new Certificates((remove) => t.teardown(remove))
-  const authority = made.authority.certificate
-  const ca = readFileSync(authority, 'utf8')
-  const mounted = new Mounted(made.path('.'), made.make('first', { days: 10 }))
-  const flags = ['--engine', 'memory', ...tlsFlags(mounted.pair)]
-  const { nodes } = await ProcessCluster.start(t, { flags, ca, byList: true })
-  const [first, second, third] = nodes as [TestNode, TestNode, TestNode]
+test.serial(
+  'values by HTTP, WebSocket, library and command, and a certificate that is renewed under load',
+  async (t) => {
+    const made = new Certificates((remove) => t.teardown(remove))
+    const authority = made.authority.certificate
+    const ca = readFileSync(authority, 'utf8')
+    const mounted = new Mounted(made.path('.'), made.make('first', { days: 10 }))
+    const flags = ['--engine', 'memory', ...tlsFlags(mounted.pair)]
+    const { nodes } = await ProcessCluster.start(t, { flags, ca, byList: true })
+    const [first, second, third] = nodes as [TestNode, TestNode, TestNode]
 
-  t.is((await first.request('PUT', '/v1/kv/b/k', { body: 'v' })).status, 204)
-  t.is((await second.request('GET', '/v1/kv/b/k')).body.toString(), 'v')
-  const socket = new WebSocket(`${third.url.replace('http', 'ws')}/v1/ws`, 'rotunda.v1.json', { ca })
-  socket.once('message', () => socket.send(JSON.stringify({ id: 1, op: 'get', bucket: 'b', key: 'k' })))
-  const [, answer] = [await once(socket, 'message'), await once(socket, 'message')]
-  t.is(JSON.parse(String(answer[0])).status, 'value')
-  socket.close()
-  const status = await rotunda(['status', '--url', first.url, '--ca', authority])
-  t.regex(status.stdout.toString(), /^3 members as n1 sees them/)
-  const backup = await rotunda(['backup', made.path('backup'), '--url', first.url, '--ca', authority])
-  t.regex(backup.stdout.toString(), /^1 key/)
-  t.true((await first.metric('tls_certificate_days_left')) < 11)
+    t.is((await first.request('PUT', '/v1/kv/b/k', { body: 'v' })).status, 204)
+    t.is((await second.request('GET', '/v1/kv/b/k')).body.toString(), 'v')
+    const socket = new WebSocket(`${third.url.replace('http', 'ws')}/v1/ws`, 'rotunda.v1.json', { ca })
+    socket.once('message', () => socket.send(JSON.stringify({ id: 1, op: 'get', bucket: 'b', key: 'k' })))
+    const [, answer] = [await once(socket, 'message'), await once(socket, 'message')]
+    t.is(JSON.parse(String(answer[0])).status, 'value')
+    socket.close()
+    const status = await rotunda(['status', '--url', first.url, '--ca', authority])
+    t.regex(status.stdout.toString(), /^3 members as n1 sees them/)
+    const backup = await rotunda(['backup', made.path('backup'), '--url', first.url, '--ca', authority])
+    t.regex(backup.stdout.toString(), /^1 key/)
+    t.true((await first.metric('tls_certificate_days_left')) < 11)
 
-  const end = await using(t, [first.url], authority)
-  const failures: string[] = []
-  let isOver = false
-  const load = Promise.all(
-    nodes.map(async (node) => {
-      for (let turn = 0; !isOver; turn++) {
-        const path = kv('', 'load', `${node.setup.name}-${turn % 20}`, '?replace=true')
-        const { status } = await node
-          .request('PUT', path, { body: `${turn}`, timeoutMs: 30_000 })
-          .catch((error) => ({ status: String(error) }))
-        if (status !== 204) failures.push(`${node.setup.name}: ${status}`)
-        await thinkTime()
-      }
-    }),
-  )
-  mounted.replace(made.make('second', { days: 20 }))
-  for (const node of nodes) {
-    await until(`${node.setup.name} has the new one`, () => hasLogged(node, 'certificate-renewed'), 60_000)
-    t.true((await node.metric('tls_certificate_days_left')) > 19)
-  }
-  mounted.replace({ certificate: made.make('third').certificate, key: made.make('stranger').key })
-  for (const node of nodes)
-    await until(`${node.setup.name} objects`, () => hasLogged(node, 'certificate-not-renewed'), 60_000)
-  t.true((await first.metric('tls_certificate_days_left')) < 21)
-  isOver = true
-  await load
-  t.deepEqual(failures, [])
-  const told = await end(nodes)
-  t.deepEqual(told.failures, [])
-  t.deepEqual([...told.connected].sort(), nodes.map(({ url }) => url).sort(), 'straight to each owner')
-})
+    const end = await using(t, [first.url], authority)
+    const failures: string[] = []
+    let isOver = false
+    const load = Promise.all(
+      nodes.map(async (node) => {
+        for (let turn = 0; !isOver; turn++) {
+          const path = kv('', 'load', `${node.setup.name}-${turn % 20}`, '?replace=true')
+          const { status } = await node
+            .request('PUT', path, { body: `${turn}`, timeoutMs: 30_000 })
+            .catch((error) => ({ status: String(error) }))
+          if (status !== 204) failures.push(`${node.setup.name}: ${status}`)
+          await thinkTime()
+        }
+      }),
+    )
+    mounted.replace(made.make('second', { days: 20 }))
+    for (const node of nodes) {
+      await until(`${node.setup.name} has the new one`, () => hasLogged(node, 'certificate-renewed'))
+      t.true((await node.metric('tls_certificate_days_left')) > 19)
+    }
+    mounted.replace({ certificate: made.make('third').certificate, key: made.make('stranger').key })
+    for (const node of nodes)
+      await until(`${node.setup.name} objects`, () => hasLogged(node, 'certificate-not-renewed'))
+    t.true((await first.metric('tls_certificate_days_left')) < 21)
+    isOver = true
+    await load
+    t.deepEqual(failures, [])
+    const told = await end(nodes)
+    t.deepEqual(told.failures, [])
+    t.deepEqual([...told.connected].sort(), nodes.map(({ url }) => url).sort(), 'straight to each owner')
+  },
+)
 
-test('commands reach each process of a member, so a backup outlasts the node that it asks', async (t) => {
-  const made = new Certificates((remove) => t.teardown(remove))
-  const authority = made.authority.certificate
-  const flags = ['--cores', '2', '--partitions', '16', ...tlsFlags(made.make('nodes'))]
-  const { nodes } = await ProcessCluster.start(t, {
-    flags,
-    ca: readFileSync(authority, 'utf8'),
-    byList: true,
-  })
-  const [first, second] = nodes as [TestNode, TestNode]
-  const isWhole = async (node: TestNode) => {
-    const { members, transfers } = await node.json<ClusterJson>('/v1/cluster')
-    return transfers === 0 && members.filter(({ status }) => status === 'member').length === 6
-  }
-  for (const node of nodes) await until('all processes have joined', () => isWhole(node), 180_000)
-  // Six processes that share the cores may take one another for down, and `all` is refused meanwhile.
-  const isStored = async (key: number) => {
-    const path = kv('', 'b', `${key}`, '?w=all&replace=true&timeout=30000')
-    const { status, body } = await first.request('PUT', path, { body: 'v', timeoutMs: 60_000 })
-    if (status !== 204) t.log(body.toString())
-    return status === 204
-  }
-  for (let key = 0; key < 40; key++) await until(`all owners have key ${key}`, () => isStored(key), 120_000)
-  const status = await rotunda(['status', '--url', `${second.url}/2`, '--ca', authority])
-  t.regex(status.stdout.toString(), /as n2\/2 sees them/, status.stderr)
+test.serial(
+  'commands reach each process of a member, so a backup outlasts the node that it asks',
+  async (t) => {
+    const made = new Certificates((remove) => t.teardown(remove))
+    const authority = made.authority.certificate
+    const flags = ['--cores', '2', '--partitions', '16', ...tlsFlags(made.make('nodes'))]
+    const { nodes } = await ProcessCluster.start(t, {
+      flags,
+      ca: readFileSync(authority, 'utf8'),
+      byList: true,
+    })
+    const [first, second] = nodes as [TestNode, TestNode]
+    const isWhole = async (node: TestNode) => {
+      const { members, transfers } = await node.json<ClusterJson>('/v1/cluster')
+      return transfers === 0 && members.filter(({ status }) => status === 'member').length === 6
+    }
+    for (const node of nodes) await until('all processes have joined', () => isWhole(node), 180_000)
+    // Six processes that share the cores may take one another for down, and `all` is refused meanwhile.
+    const isStored = async (key: number) => {
+      const path = kv('', 'b', `${key}`, '?w=all&replace=true&timeout=30000')
+      const { status, body } = await first.request('PUT', path, { body: 'v', timeoutMs: 60_000 })
+      if (status !== 204) t.log(body.toString())
+      return status === 204
+    }
+    for (let key = 0; key < 40; key++) await until(`all owners have key ${key}`, () => isStored(key), 120_000)
+    const status = await rotunda(['status', '--url', `${second.url}/2`, '--ca', authority])
+    t.regex(status.stdout.toString(), /as n2\/2 sees them/, status.stderr)
 
-  const folder = made.path('backup')
-  const command = ['backup', folder, '--url', first.url, '--ca', authority, '--json']
-  const backup = rotunda(command, { timeoutMs: 300_000 })
-  const hasBegun = () => existsSync(folder) && readdirSync(folder).some((name) => name.endsWith('.rows'))
-  await until('the backup has begun', hasBegun, 120_000)
-  await first.kill()
-  const { stdout, stderr } = await backup
-  t.like(JSON.parse(stdout.toString()), { rows: 40, absent: ['n1', 'n1/2'] }, stderr)
-})
+    const folder = made.path('backup')
+    const command = ['backup', folder, '--url', first.url, '--ca', authority, '--json']
+    const backup = rotunda(command, { timeoutMs: 300_000 })
+    const hasBegun = () => existsSync(folder) && readdirSync(folder).some((name) => name.endsWith('.rows'))
+    await until('the backup has begun', hasBegun, 120_000)
+    await first.kill()
+    const { stdout, stderr } = await backup
+    t.like(JSON.parse(stdout.toString()), { rows: 40, absent: ['n1', 'n1/2'] }, stderr)
+  },
+)
 
-test('from clear to TLS, node by node, while clients go on', async (t) => {
+test.serial('from clear to TLS, node by node, while clients go on', async (t) => {
   const made = new Certificates((remove) => t.teardown(remove))
   const authority = made.authority.certificate
   const pair = made.make('node')
@@ -186,7 +192,7 @@ test('from clear to TLS, node by node, while clients go on', async (t) => {
   for (const node of nodes) {
     await node.stop()
     node.launch(...tlsFlags(pair))
-    await cluster.untilWhole(60_000)
+    await cluster.untilWhole()
     const { members } = await nodes[2]!.json<{ members: { name: string; address: string; tls: boolean }[] }>(
       '/v1/cluster',
     )
@@ -208,45 +214,48 @@ test('from clear to TLS, node by node, while clients go on', async (t) => {
   t.deepEqual(told.failures, [])
 })
 
-test('files that are no certificate with its key: one sentence, exit code 1, and nothing is made', async (t) => {
-  const made = new Certificates((remove) => t.teardown(remove))
-  const good = made.make('good')
-  const data = made.path('data')
-  const start = (...flags: string[]) =>
-    rotunda([
-      'start',
-      '--name',
-      'n1',
-      '--data',
-      data,
-      '--listen',
-      '127.0.0.1:0',
-      '--peer-listen',
-      '127.0.0.1:0',
-      ...flags,
-    ])
-  writeFileSync(made.path('empty'), '')
-  const cases: [Pair, RegExp][] = [
-    [{ ...good, certificate: made.path('nothing') }, /the certificate file .*nothing does not exist/],
-    [{ ...good, key: made.directory }, /the key file .* is not a file/],
-    [{ ...good, certificate: made.path('empty') }, /holds no certificate in PEM/],
-    [{ ...good, key: made.make('other').key }, /does not belong to the certificate/],
-    [made.make('ended', { days: 0 }), /expired on .*: renew it/],
-  ]
-  for (const [pair, sentence] of cases) {
-    const { code, stdout, stderr } = await start(...tlsFlags(pair))
-    t.is(code, 1)
-    t.regex(stderr, sentence)
-    t.regex(stderr, /^rotunda: [^\n]+\n$/)
-    t.is(stdout.toString(), '')
-  }
-  const alone = await start('--tls-cert', good.certificate)
-  t.is(alone.code, 2)
-  t.regex(alone.stderr, /--tls-cert needs --tls-key FILE/)
-  t.false(existsSync(data))
-})
+test.serial(
+  'files that are no certificate with its key: one sentence, exit code 1, and nothing is made',
+  async (t) => {
+    const made = new Certificates((remove) => t.teardown(remove))
+    const good = made.make('good')
+    const data = made.path('data')
+    const start = (...flags: string[]) =>
+      rotunda([
+        'start',
+        '--name',
+        'n1',
+        '--data',
+        data,
+        '--listen',
+        '127.0.0.1:0',
+        '--peer-listen',
+        '127.0.0.1:0',
+        ...flags,
+      ])
+    writeFileSync(made.path('empty'), '')
+    const cases: [Pair, RegExp][] = [
+      [{ ...good, certificate: made.path('nothing') }, /the certificate file .*nothing does not exist/],
+      [{ ...good, key: made.directory }, /the key file .* is not a file/],
+      [{ ...good, certificate: made.path('empty') }, /holds no certificate in PEM/],
+      [{ ...good, key: made.make('other').key }, /does not belong to the certificate/],
+      [made.make('ended', { days: 0 }), /expired on .*: renew it/],
+    ]
+    for (const [pair, sentence] of cases) {
+      const { code, stdout, stderr } = await start(...tlsFlags(pair))
+      t.is(code, 1)
+      t.regex(stderr, sentence)
+      t.regex(stderr, /^rotunda: [^\n]+\n$/)
+      t.is(stdout.toString(), '')
+    }
+    const alone = await start('--tls-cert', good.certificate)
+    t.is(alone.code, 2)
+    t.regex(alone.stderr, /--tls-cert needs --tls-key FILE/)
+    t.false(existsSync(data))
+  },
+)
 
-test('client certificates: by commands, with scopes for a name, on all members', async (t) => {
+test.serial('client certificates: by commands, with scopes for a name, on all members', async (t) => {
   const made = new Certificates((remove) => t.teardown(remove))
   const authority = made.authority.certificate
   const { certificate, key } = made.make('carts')

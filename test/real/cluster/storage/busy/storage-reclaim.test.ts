@@ -122,7 +122,7 @@ async function fillUp(node: TestNode, prefix = 'k'): Promise<string[]> {
 }
 
 function untilWritable(node: TestNode): Promise<void> {
-  return until('it takes rows again', async () => (await put(node, 'probe', VALUE)).status === 204, 60_000)
+  return until('it takes rows again', async () => (await put(node, 'probe', VALUE)).status === 204)
 }
 
 function freeBytes(node: TestNode): number {
