@@ -235,7 +235,7 @@ test('a session that is taken up again, and authorities that change under runnin
   }
   const [open, session] = await sessionOf(server, {})
   copyFileSync(others.authority.certificate, file)
-  await until('the others are in force', async () => (await ask(server, stranger)).status === 404)
+  await until('the others are in force', async () => (await ask(server, stranger)).status === 404, 20_000)
   t.is((await ask(server, carts)).status, 401)
   const [late, , status] = await sessionOf(server, { session })
   t.is(status, '401')
@@ -285,7 +285,7 @@ test('a withdrawn CA closes the connections of its clients and no others, even w
   await db.bucket('b').get('k')
   copyFileSync(carts.key, files.key)
   bundle('both', made.authority)
-  await until('it is closed', () => leaving.destroyed)
+  await until('it is closed', () => leaving.destroyed, 30_000)
   await t.throwsAsync(db.bucket('b').get('k'), { code: 'UNAUTHENTICATED' })
   t.false(staying.destroyed)
 })

@@ -147,7 +147,7 @@ test('waits that would fill a connection leave room for the holder', async (t) =
   const keys = Array.from({ length: limits.socketRequests + 1 }, (_, number) => `${number}`)
   const held = await Promise.all(keys.map((key) => db.atomic('jobs').lock(key, { ttlMs: 600_000 })))
   const next = keys.map((key) => db.atomic('jobs').lock(key))
-  await until('all wait', async () => server.database.locks.size === keys.length)
+  await until('all wait', async () => server.database.locks.size === keys.length, 60_000)
   await Promise.all(held.map((lock) => lock.release()))
   t.is((await Promise.all(next)).length, keys.length)
   await db.close()

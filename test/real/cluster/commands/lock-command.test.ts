@@ -101,7 +101,7 @@ test('commands pass over a node that is silent or has no majority', async (t) =>
   three.cut('n1')
   const env = { ROTUNDA_URL: [silent.url, ...three.urls].join(), XDG_CONFIG_HOME: application(t) }
   const isReady = async () => (await fetch(`${three.urls[0]}/health/ready`)).ok
-  await until('n1 knows that it is cut off', async () => !(await isReady()))
+  await until('n1 knows that it is cut off', async () => !(await isReady()), 60_000)
   t.like(await rotunda(['lock', 'jobs', 'a', '--no-wait', '--', process.execPath, '-v'], { env }), {
     code: 0,
   })

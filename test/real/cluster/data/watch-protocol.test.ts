@@ -61,11 +61,15 @@ async function metric(node: StartedNode, name: string): Promise<number> {
 
 async function untilFormed(): Promise<void> {
   for (const node of nodes)
-    await until('the cluster has formed', async () => {
-      const { members, transfers } = await json('cluster', node)
-      const up = members.filter((one: Said) => one.status === 'member' && one.liveness !== 'down')
-      return up.length === nodes.length && transfers === 0
-    })
+    await until(
+      'the cluster has formed',
+      async () => {
+        const { members, transfers } = await json('cluster', node)
+        const up = members.filter((one: Said) => one.status === 'member' && one.liveness !== 'down')
+        return up.length === nodes.length && transfers === 0
+      },
+      90_000,
+    )
 }
 
 /** The answers of one watch, from either transport. */

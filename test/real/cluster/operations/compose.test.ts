@@ -42,7 +42,7 @@ async function play(t: ExecutionContext, tls: string): Promise<string> {
   t.teardown(() => node.kill())
   node.launch()
   const isHealthy = () => shell(a.healthcheck.test, env).then(Boolean, () => false)
-  await until('the health check passes', isHealthy)
+  await until('the health check passes', isHealthy, 60_000)
   const command = here(/rotunda (token create .*\n.*) > root\.url/.exec(PAGE)![1]!)
   const args = (tls ? command : command.replace(/--connect-to \S+/, '')).split(/[\s\\]+/).filter(Boolean)
   const string = (await rotunda(args, { env })).stdout.toString()

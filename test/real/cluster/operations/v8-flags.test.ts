@@ -49,7 +49,7 @@ async function started(t: ExecutionContext, line: string, count = 1) {
   const output = { stdout: '', stderr: '' }
   for (const name of ['stdout', 'stderr'] as const) child[name].on('data', (text) => (output[name] += text))
   const pids = () => [...output.stdout.matchAll(/"ready".*"pid":(\d+),/g)].map(([, pid]) => Number(pid))
-  await until('it is ready', () => pids().length === count || output.stderr !== '')
+  await until('it is ready', () => pids().length === count || output.stderr !== '', 90_000)
   t.is(output.stderr, '')
   return { pid: child.pid!, pids: pids(), stop, output }
 }

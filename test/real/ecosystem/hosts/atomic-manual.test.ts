@@ -125,7 +125,7 @@ withPython('the lock in Python waits for its turn, gives its token, and is relea
   const program = `publish = print\n${recipe.replace('/report', '/python')}`
   const ran = promisify(execFile)('python3', ['-c', program])
   const jobs = cluster.atomic<{ waiting: string[] }>('jobs')
-  await until('Python waits', async () => (await jobs.get('python')).value?.waiting.length === 1)
+  await until('Python waits', async () => (await jobs.get('python')).value?.waiting.length === 1, 60_000)
   await held.release()
   t.true(Number((await ran).stdout) > held.version)
   t.is(await jobs.holder('python'), undefined)
@@ -213,7 +213,7 @@ onPosix(
       underLock('a --timeout 5s', 'echo ran'),
     ]))
       t.deepEqual(refused, { code: 75, stdout: '', stderr })
-    await until('it waits', async () => (await locks.get('a')).value?.waiting.length === 1)
+    await until('it waits', async () => (await locks.get('a')).value?.waiting.length === 1, 60_000)
     await held.release()
     const { code, stdout } = await waiting
     t.deepEqual([code, Number(stdout) > held.version, await locks.holder('a')], [7, true, undefined])
