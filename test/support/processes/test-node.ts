@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { V8_FLAGS } from '../../../src/io/v8-flags.js'
 import { type Ask, http, type Reply } from './http.js'
 import { cleanEnvironment, LAUNCHER, quickLauncher } from './run.js'
-import { NotReady, until } from './until.js'
+import { allowForProcesses, NotReady, until } from './until.js'
 
 /** The output lines kept for the report of a failed test. */
 const KEPT_LINES = 200
@@ -78,6 +78,7 @@ export class TestNode {
   /** Starts the process, without waiting for anything. `extra` flags are for this start only. */
   launch(...extra: string[]): void {
     if (this.#child !== undefined) throw new Error(`${this.setup.name} runs already`)
+    allowForProcesses()
     const { name, port, peerPort, directory, flags } = this.setup
     const listen = extra.includes('--listen') ? [] : ['--listen', `127.0.0.1:${port}`]
     const own = ['--name', name, '--data', directory, ...listen]

@@ -3,8 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 /** A timeout that outlasts the deadline of a test file. Code that wrongly waits for it fails, and no test needs a stopwatch. */
 export const NEVER_MS = 2 * 3_600_000
 
-/** Ends a wait that hangs. On a slow and busy host, three nodes need over half a minute to start and to form a cluster. */
-const HANG_MS = 90_000
 /** The most that one check counts towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
 /** The same for the lateness of a timer. */
@@ -18,6 +16,14 @@ function pauseAfter(spentMs: number, lookMs: number): number {
   return Math.max(20, Math.min(100, spentMs / 10), Math.min(500, spentMs / 3, 20 * lookMs))
 }
 
+/** Short enough that a server's timeouts for idle connections cannot stand in for what a test waits for. */
+let usualTimeoutMs = 30_000
+
+/** Lengthens the later waits of this test file. On a slow and busy host, node processes need over 30 s to form a cluster. */
+export function allowForProcesses(): void {
+  usualTimeoutMs = 90_000
+}
+
 /** A node has answered that it is not ready. To `until`, the condition does not hold yet. */
 export class NotReady extends Error {}
 
@@ -25,7 +31,7 @@ export class NotReady extends Error {}
 export async function until(
   description: string,
   condition: () => boolean | Promise<boolean>,
-  timeoutMs = HANG_MS,
+  timeoutMs = usualTimeoutMs,
 ): Promise<void> {
   let spentMs = 0
   for (;;) {

@@ -21,7 +21,6 @@ async function asked(node: TestNode, query: string): Promise<number> {
 }
 
 onPosix('no member may go while another is down, draining, or empty in one of its processes', async (t) => {
-  t.timeout(180_000)
   const flags = ['--transfer-rate', '1MiB', '--partitions', '16']
   const { nodes } = await ProcessCluster.prepare(t, { flags, byList: true })
   const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode]
@@ -79,7 +78,6 @@ onPosix('no member may go while another is down, draining, or empty in one of it
 })
 
 test('a node that restarts is settled once it has the writes that it missed', async (t) => {
-  t.timeout(120_000)
   const { nodes } = await ProcessCluster.start(t, { nodes: 2, byList: true })
   const [n1, n2] = nodes as [TestNode, TestNode]
   t.regex((await okToStop(n1, 'n2', '--wait')).join(), /^1,.*with N = 2 a majority needs every owner/)
@@ -95,7 +93,6 @@ test('a node that restarts is settled once it has the writes that it missed', as
 })
 
 variant(onPosix)('the steps for a site that is gone for good leave the other site in service', async (t) => {
-  t.timeout(180_000)
   const flags = ['--n', '4', '--partitions', '16']
   const { nodes } = await ProcessCluster.prepare(t, { nodes: 6, flags, byList: true })
   const [east, west] = [nodes.slice(0, 3), nodes.slice(3)]

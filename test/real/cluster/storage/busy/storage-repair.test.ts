@@ -150,7 +150,6 @@ for (const cores of [...inFullRun(1), 2])
   test.serial(
     `a node alone keeps a damaged table and its clients, until repair and a backup make it whole (${cores} cores)`,
     async (t) => {
-      t.timeout(180_000)
       const flags = ['--engine', 'rocksdb', '--cores', `${cores}`]
       const cluster = await ProcessCluster.prepare(t, { nodes: 1, flags })
       const [n1] = cluster.nodes as [TestNode]
