@@ -296,7 +296,7 @@ export class Life {
     const { stderr } = await this.#cluster.first.attempt(
       `env -u ROTUNDA_CONFIG -u ROTUNDA_TOKEN_FILE ROTUNDA_URL=${urls} rotunda status`,
     )
-    assert.match(stderr, /not trusted/)
+    assert.match(stderr, /is not from the CA in the connection string/)
   }
 
   /** Follows "A cluster without tls: auto", with the CA that has signed the certificates. */
