@@ -338,7 +338,8 @@ export class Life {
   }
 
   async #refill(): Promise<void> {
-    const host = this.#cluster.hosts.at(-1)!
+    // The last host was replaced twice, and after a third loss within the hour the doctor names it.
+    const host = this.#cluster.hosts[1]!
     await host.run(MANUAL.emptyDisk)
     await this.#cluster.untilHealthy(host, 'settled')
     assert.match(journalOf(host), /"event":"rebuild-complete"/)
