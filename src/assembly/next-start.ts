@@ -20,7 +20,7 @@ export interface SettingsFile {
   read(): NodeConfig
 }
 
-/** A status waits this long for the files. On a hung disk it then tells the last result. */
+/** A status waits this long for the files. On a hung disk it then tells the last result, and that the check is late. */
 const WAIT_MS = 1_000
 /** Unchanged files are checked again after this long, since a certificate also expires. */
 const VALID_MS = 30_000
@@ -28,6 +28,7 @@ const VALID_MS = 30_000
 const MAX_FILE_BYTES = 4 * 1024 * 1024
 
 export class NextStartCheck implements NextStart {
+  isLate = false
   readonly #running: NodeConfig
   readonly #secret: Secret
   readonly #file: SettingsFile | undefined
@@ -53,9 +54,13 @@ export class NextStartCheck implements NextStart {
 
   check(done: () => void): void {
     this.#checking ??= new Promise((resolve) => {
-      const late = setTimeout(resolve, WAIT_MS).unref()
+      const late = setTimeout(() => {
+        this.isLate = true
+        resolve()
+      }, WAIT_MS).unref()
       void this.#checkIfChanged().finally(() => {
         clearTimeout(late)
+        this.isLate = false
         this.#checking = undefined
         resolve()
       })

@@ -500,6 +500,10 @@ const CONDITION_FIELDS = object(CONDITION_ALWAYS, {
     FLAG,
     "It issues its certificate from the cluster's CA, whose end then counts as the certificate's.",
   ),
+  isCheckingFiles: described(
+    FLAG,
+    'Set while its check of the files that a start needs has taken over a second. `placement` has the last result.',
+  ),
   stuckTransactions: described(
     STUCK_TRANSACTIONS,
     'Set while it knows of transactions that have been open for over 30 seconds.',

@@ -22,7 +22,7 @@ export interface StopRequest {
   /** Names or ids. */
   readonly members: readonly string[]
   readonly zones: readonly string[]
-  /** Listings, queries and atomic keys may fail, and slow members count. */
+  /** Listings, queries and atomic keys may fail, slow members count, and those that stop need not answer. */
   readonly majorityOnly?: boolean
 }
 
@@ -75,7 +75,7 @@ export async function judgeStop(
     shortQuorums(stop, []) ??
     impairedQuorums(stop, accepted) ??
     unseenClients(stop) ??
-    (request.majorityOnly ? undefined : (hungListings(stop) ?? failingIndexes(stop)))
+    (request.majorityOnly ? undefined : (hungListings(stop) ?? failingIndexes(stop) ?? uncheckedFiles(stop)))
   const faults = startFaults(stop)
   if (refusal !== undefined || faults.length > 0) {
     const reasons = [...(refusal?.reasons ?? []), ...faults]
@@ -90,6 +90,15 @@ export async function judgeStop(
     waitingHelps: true,
     ...(warnings.length > 0 && { warnings }),
   }
+}
+
+/** A member that is down loses nothing by a stop. */
+function uncheckedFiles({ going }: Stop): Refusal {
+  const reasons = going
+    .filter(({ liveness, report }) => (report ? report.condition.isCheckingFiles : liveness !== 'down'))
+    .map(({ name }) => `${name} has not said yet whether it could start again`)
+  const advice = 'to stop without that check, add --majority-only'
+  return reasons.length === 0 ? undefined : { reasons: [...reasons, advice], waitingHelps: true }
 }
 
 function startFaults({ going }: Stop): string[] {

@@ -20,6 +20,8 @@ export type { ReplacedMember }
 export interface NextStart {
   /** Why it could not, as last checked. */
   readonly fault: string | undefined
+  /** A check has taken too long and still runs, so `fault` may be out of date. */
+  readonly isLate: boolean
   /** Brings `fault` up to date. Calls `done` within a second. */
   check(done: () => void): void
 }

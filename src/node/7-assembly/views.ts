@@ -235,6 +235,7 @@ function conditionOf(running: NodeParts): Condition {
       ...misnamedCertificate(options.name, ports.certificate?.lacksHost),
       ...cannotStart(options.name, ports.nextStart?.fault),
     ],
+    isCheckingFiles: ports.nextStart?.isLate || undefined,
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),

@@ -1,5 +1,6 @@
 /** For an answer that must be right at once, but is rightly otherwise while a process is suspected. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { hostName } from '../../../src/common/core-names.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
 
@@ -9,8 +10,7 @@ const LATELY_MS = 10_000
 function tellsStall(line: string, names: readonly string[], sinceMs: number): boolean {
   if (!/"event":"(stood-still|peer-suspected)"/.test(line)) return false
   const { time, event, node, name = '' } = JSON.parse(line)
-  const [member] = (event === 'stood-still' ? node : name).split('/')
-  return Date.parse(time) > sinceMs && names.includes(member)
+  return Date.parse(time) > sinceMs && names.includes(hostName(event === 'stood-still' ? node : name))
 }
 
 /** The first answer counts, unless it is wrong and the logs of `witnesses` show that one of `needed` has just stalled. */

@@ -73,6 +73,21 @@ test('a member that could not start again may not stop, and others may', async (
   t.like(await judge(['b'], { own: { b: { condition: { placement } } } }), { okToStop: true })
 })
 
+const UNCHECKED: Record<string, Told> = {
+  'is suspected': { gossip: { b: { liveness: 'suspected' } } },
+  'is silent but not suspected yet': { own: { b: null } },
+  'is slow to read its files': { own: { b: { condition: { isCheckingFiles: true } } } },
+}
+for (const [what, told] of Object.entries(UNCHECKED))
+  test(`a member that ${what} may stop only with --majority-only`, async (t) => {
+    const { okToStop, reasons, waitingHelps } = await judge(['b'], told)
+    t.deepEqual(
+      [okToStop, reasons[0], waitingHelps],
+      [false, 'b has not said yet whether it could start again', true],
+    )
+    t.like(await judge(['b'], { ...told, majorityOnly: true }), { okToStop: true })
+  })
+
 const UNCOUNTED: Record<string, [Told, string]> = {
   'is down': [{ gossip: { b: { liveness: 'down' } } }, 'b is down'],
   'is silent but not suspected yet': [{ own: { b: null } }, 'b does not answer'],

@@ -27,7 +27,7 @@ test('ok-to-stop says no at once, through any member, while a file would fail th
   await cluster.untilWhole()
   const verdict = async (node: TestNode, member = 'n3') =>
     JSON.parse(`${(await node.request('GET', `/v1/cluster/ok-to-stop?member=${member}`)).body}`)
-  // Nobody asks n3 while it is suspected, and it tells its last result if a check takes a second.
+  // n3 gives no result while it is suspected, or if a check takes a second.
   const checked = <Answer>(ask: () => Promise<Answer>, isRight: (answer: Answer) => boolean) =>
     despiteStall([third], ask, isRight, cluster.nodes)
   await until('n3 may stop', async () => (await verdict(first)).okToStop)
