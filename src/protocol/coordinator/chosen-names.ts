@@ -22,13 +22,15 @@ export interface Named {
 
 export const OPERATION_REUSED: Failure = { status: 'error', code: 'OPERATION_REUSED' }
 
+const [NAME_AT, CONTENT_AT, ENTRY_BYTES] = [6, 12, 16]
 /** A new entry takes one of the `spare` oldest slots, so that concurrent writes seldom take the same. */
-export const OF_VALUES = { firstType: 80, kept: 16, spare: 8 }
-export const OF_CHANGES = { firstType: 128, kept: limits.documentOperations, spare: 32 }
+export const OF_VALUES = { firstType: 80, kept: 16, spare: 8, bytes: ENTRY_BYTES }
+export const OF_CHANGES = { ...OF_VALUES, firstType: 128, kept: limits.documentOperations, spare: 32 }
 export const OF_UPDATES = { ...OF_CHANGES, firstType: 416 }
+/** The further byte hides these entries from 0.11.0, whose process ends if it finds one for an update of a document. */
+export const OF_DOCUMENT_UPDATES = { ...OF_UPDATES, bytes: ENTRY_BYTES + 1 }
 /** Added to the remembered digest of an exact update, which no other kind of write repeats. */
 const BY_UPDATE = 2 ** 32
-const [NAME_AT, CONTENT_AT, ENTRY_BYTES] = [6, 12, 16]
 /** The lowest bit of a digest. One that a client has given cannot be compared with one of the node's. */
 const BY_CLIENT = 1
 
@@ -105,7 +107,10 @@ function nameOf(operation: Uint8Array): Uint8Array {
 function entriesOf(object: Uint8Array): Map<number, Buffer> {
   const entries = new Map<number, Buffer>()
   for (const [type, bytes] of extensionsOf(object))
-    if (type >= OF_VALUES.firstType && bytes.length === ENTRY_BYTES)
+    if (
+      type >= OF_VALUES.firstType &&
+      (bytes.length === ENTRY_BYTES || bytes.length === OF_DOCUMENT_UPDATES.bytes)
+    )
       entries.set(type, Buffer.from(bytes.buffer, bytes.byteOffset, ENTRY_BYTES))
   return entries
 }
@@ -125,14 +130,14 @@ export function withChosenName(object: Uint8Array, named: Named, table: typeof O
   const { operation, wallMs, content } = named
   if (content === undefined || !isChosen(operation) || rememberedContent(object, named) !== undefined)
     return object
-  const { firstType, kept, spare } = table
+  const { firstType, kept, spare, bytes } = table
   const [entries, name] = [entriesOf(object), nameOf(operation)]
   const slots = Array.from({ length: kept + spare }, (_, at) => {
     const type = firstType + ((name[0]! + at) % (kept + spare))
     return { type, timeMs: entries.get(type)?.readUIntBE(0, NAME_AT) ?? 0 }
   }).sort((a, b) => a.timeMs - b.timeMs)
   const { type } = slots[slots[0]!.timeMs === 0 ? 0 : name[1]! % spare]!
-  const entry = Buffer.alloc(ENTRY_BYTES)
+  const entry = Buffer.alloc(bytes)
   entry.writeUIntBE(Math.max(Math.floor(wallMs), slots.at(-1)!.timeMs + 1), 0, NAME_AT)
   entry.set(name, NAME_AT)
   entry.writeUInt32BE(content, CONTENT_AT)

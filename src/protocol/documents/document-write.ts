@@ -16,7 +16,7 @@ import {
   type Prunable,
   type Sibling,
 } from '../../kernel/index.js'
-import { OF_CHANGES, OF_UPDATES, withChosenName } from '../coordinator/chosen-names.js'
+import { OF_CHANGES, OF_DOCUMENT_UPDATES, withChosenName } from '../coordinator/chosen-names.js'
 import { withRetryMark } from '../coordinator/retry-marks.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { isSameDot } from '../updates/ballots.js'
@@ -141,7 +141,7 @@ export class DocumentWrite implements Deriver {
           ? named
           : withRetryMark(named, { ...order, operation: attemptName(order, isExact) })
       const isLasting = !isExact || (hasCounted && !this.refusalsAfterWrite.has(order))
-      return isLasting ? withChosenName(marked, order, isExact ? OF_UPDATES : OF_CHANGES) : marked
+      return isLasting ? withChosenName(marked, order, isExact ? OF_DOCUMENT_UPDATES : OF_CHANGES) : marked
     }, object)
   }
 

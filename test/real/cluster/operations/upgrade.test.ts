@@ -337,6 +337,23 @@ testWith(PREVIOUS, 'exact updates of all kinds count once through either release
   t.deepEqual(mixed.faults, [])
 })
 
+testWith(PREVIOUS, "after a rollback, the repeat of a document's update counts once", async (t) => {
+  const mixed = new MixedCluster(t, await ProcessCluster.prepare(t, { nodes: 1 }))
+  await mixed.start()
+  const deliver = async () => {
+    await using db = await connect(mixed.nodes[0]!.url, { timeoutMs: 60_000 })
+    const orders = db.documents<{ n: number }>('orders')
+    await orders.update('k', (order) => ({ n: (order?.n ?? 0) + 1 }), { operation: 'event-1' })
+    return (await orders.get('k')).value
+  }
+  t.deepEqual(await deliver(), { n: 1 })
+  for (const build of [PREVIOUS, undefined]) {
+    await mixed.exchange(0, build)
+    t.deepEqual(await deliver(), { n: 1 })
+  }
+  t.deepEqual(mixed.faults, [])
+})
+
 testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', async (t) => {
   const mixed = new MixedCluster(t, await ProcessCluster.prepare(t, { nodes: 2 }))
   mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
