@@ -19,7 +19,7 @@ import type { Entries } from './next-entries.js'
 import { nowMs } from './next-line.js'
 import type { Freshness, Stamp, Tags } from './next-tags.js'
 
-/** What Next.js gives to a new handler. The edge runtime has no files. */
+/** What Next.js gives to a new handler. The handler of images gets no `fs`, and the edge runtime has no files. */
 export interface HandlerContext {
   readonly fs?: {
     readFile(path: string, encoding: 'utf8'): Promise<string>
@@ -82,9 +82,15 @@ function tagsOf(value: CacheValue): string[] {
  */
 async function readBuild({ fs, serverDistDir }: HandlerContext): Promise<string> {
   const files = ['BUILD_ID', 'required-server-files.json', 'prerender-manifest.json']
-  const texts = fs
-    ? await Promise.all(files.map((file) => fs.readFile(`${serverDistDir}/../${file}`, 'utf8')))
-    : [process.env.__NEXT_BUILD_ID, process.env.__NEXT_PREVIEW_MODE_ID]
+  const read = (file: string) =>
+    (fs ?? globalThis.process.getBuiltinModule('node:fs/promises')).readFile(
+      `${serverDistDir}/../${file}`,
+      'utf8',
+    )
+  const texts =
+    serverDistDir === undefined
+      ? [process.env.__NEXT_BUILD_ID, process.env.__NEXT_PREVIEW_MODE_ID]
+      : await Promise.all(files.map(read))
   const bytes = new TextEncoder().encode([...texts, process.env.NEXT_DEPLOYMENT_ID || ''].join('\0'))
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes), 0, 12).toHex()
 }

@@ -1,5 +1,7 @@
 /** The cache of Next.js, called as Next.js calls it. test/real/ecosystem/frameworks/next runs it in the real one. */
-import { basename } from 'node:path'
+import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
 import test from 'ava'
 import {
   type CacheHandlerClass,
@@ -118,6 +120,23 @@ test('in the default bucket, only the replicas of one build share data and image
     t.truthy(await replica(db, {}).request().get(kind, { kind }))
     for (const files of OTHER_BUILDS) t.is(await replica(db, {}, files).request().get(kind, { kind }), null)
   }
+})
+
+test('a process whose first call is for an image, without fs, still knows its build', async (t) => {
+  const folder = mkdtempDisposableSync(join(tmpdir(), 'rotunda-next-'))
+  t.teardown(folder.remove)
+  const serverDistDir = join(folder.path, 'server')
+  mkdirSync(serverDistDir)
+  for (const files of OTHER_BUILDS) writeFileSync(join(folder.path, Object.keys(files)[0]!), 'one')
+  const [first, IMAGE] = [replica(db, {}), { kind: 'IMAGE' }]
+  await new first.Handler({ serverDistDir }).set('logo', IMAGE, {})
+  await first.request().set('/after-image', page('mine'), {})
+  t.is(await replica(db, {}).html('/after-image'), 'mine')
+
+  const image = () => new (replica(db, {}).Handler)({ serverDistDir }).get('logo', IMAGE)
+  t.truthy(await image())
+  writeFileSync(join(folder.path, 'BUILD_ID'), 'two')
+  t.is(await image(), null)
 })
 
 test('a large page is cached, and writing it again leaves no more keys', async (t) => {
