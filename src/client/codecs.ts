@@ -2,6 +2,7 @@
  * Codecs, which turn values into bytes and back, and schemas, which validate them. The codec belongs to the bucket and
  * is never guessed from the bytes.
  */
+import { STRING_OR_NUMBER } from '../common/encoding/json-scan.js'
 import {
   decoder,
   type Extension,
@@ -275,7 +276,7 @@ function mayHaveRounded(value: unknown, depth: number): boolean {
 /** JSON.parse, but a long integer becomes a bigint, which `jsonText` writes as it was. */
 export function parseJson(text: string): unknown {
   const parsed = JSON.parse(text)
-  if (!mayHaveRounded(parsed, 0)) return parsed
+  if (!mayHaveRounded(parsed, 0) || !text.match(STRING_OR_NUMBER)?.some(isLongInteger)) return parsed
   return JSON.parse(text, (_, value, context?: { source: string }) => {
     if (!isUnsafe(value)) return value
     if (context === undefined) throw new TypeError(`this runtime may have rounded ${value}`)

@@ -36,3 +36,16 @@ test('the JSON codec refuses a bigint by its size, and not by its digits', (t) =
   for (const id of [2n ** 53n, 1234567890123456800n, -1234567890123456789n])
     t.is(String(Object(parseJson(jsonText({ id }))).id), `${id}`)
 })
+
+test.serial('a runtime that shows a reviver no source refuses only long integers', (t) => {
+  const { parse } = JSON
+  JSON.parse = (text, reviver) =>
+    parse(text, reviver && ((name, value) => Reflect.apply(reviver, undefined, [name, value])))
+  try {
+    const numbers = [Number.MAX_VALUE, 1e21, 2 ** 60]
+    t.deepEqual(parseJson(jsonText(numbers)), numbers)
+    t.throws(() => parseJson('[1234567890123456789]'), { message: /may have rounded/ })
+  } finally {
+    JSON.parse = parse
+  }
+})
