@@ -14,26 +14,33 @@ const TIMEOUT_MS = 2_000
 /** For the routes that ask other members. */
 export const WITHIN = { timeout: `${TIMEOUT_MS}` }
 
-/** Undefined unless a node answers with a value. */
-export async function probe(url: URL, method: 'GET' | 'HEAD', path: string, query = {}) {
+/** Undefined unless a node answers with one of `statuses`, by default with a value. */
+export async function probe(
+  url: URL,
+  method: 'GET' | 'HEAD',
+  path: string,
+  query = {},
+  statuses = [200, 300],
+) {
   const answer = await ask(url, { method, path, query, timeoutMs: TIMEOUT_MS }).catch(ignoreFault)
   if (answer?.headers['rotunda-api'] === undefined) return undefined
-  return [200, 300].includes(answer.status) ? answer : undefined
+  return statuses.includes(answer.status) ? answer : undefined
 }
 
-/** False also if the cluster cannot tell, or the token may not read. */
+/** Undefined if the cluster cannot tell, or the token may not read. */
 export async function hasKey(
   space: 'kv' | 'atomic',
   bucket: string,
   key: string,
   settings: Settings,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   const timeout = `${Math.min(TIMEOUT_MS, settings.timeout ?? TIMEOUT_MS)}`
   const path = keyPath(space, bucket, key, settings.key64)
-  return (await probe(settings.url, 'HEAD', path, { timeout })) !== undefined
+  const answer = await probe(settings.url, 'HEAD', path, { timeout }, [200, 300, 404])
+  return answer && answer.status !== 404
 }
 
-/** Throws Fault if only an atomic key has the name, and names the atomic `command`. True if both kinds have it. */
+/** Throws Fault if only an atomic key has the name, and names the atomic `command`. True if both kinds may have it. */
 export async function checkKindOfKey(
   bucket: string,
   key: string,
@@ -42,7 +49,7 @@ export async function checkKindOfKey(
 ): Promise<boolean> {
   if (settings.plain || settings.context !== undefined) return false
   if (!(await hasKey('atomic', bucket, key, settings))) return false
-  if (await hasKey('kv', bucket, key, settings)) return true
+  if ((await hasKey('kv', bucket, key, settings)) !== false) return true
   throw new Fault(
     `${shownKey(bucket, key)} is an atomic key; nothing was changed. Use "rotunda atomic ${command}", or add --plain for the plain key of that name`,
   )

@@ -16,3 +16,17 @@ for (const [timeout, allowed] of [
       [allowed],
     )
   })
+
+for (const [status, isSent] of [
+  [404, false],
+  [503, true],
+] as const)
+  test(`beside an atomic key, a put is ${isSent ? 'sent' : 'refused'} if the plain key answers ${status}`, async (t) => {
+    const headers = { ...ofNode, 'Rotunda-Api': '1' }
+    const { url, asked } = await node((path) => {
+      const isPut = asked.at(-1)!.method === 'PUT'
+      return { status: isPut ? 204 : path.startsWith('/v1/atomic/') ? 200 : status, headers }
+    })
+    const { code } = await rotunda(['put', 'b', 'k', 'v', '--url', url])
+    t.deepEqual([code === 0, asked.some(({ method }) => method === 'PUT')], [isSent, isSent])
+  })
