@@ -58,6 +58,8 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
 
 /** Timers stand still while a machine sleeps, and its clock may be set. */
 const LONGEST_EXPIRY_WAIT_MS = 10_000
+/** If its node takes longer to refill a window, the window shows the changes so far, and is short of keys meanwhile. */
+const LONGEST_STEP_MS = 3_000
 /** The program's two clocks may differ by this much without a jump. */
 const JUMP_MS = 1_000
 
@@ -146,6 +148,7 @@ class LiveCopy<Value> implements Mirror<Value> {
   #isSorted = true
   /** A live window's changes since `restart` or the last step, by key, with their positions. */
   #held: Map<unknown, [WatchChange<Value> | WatchError, string | undefined]> | undefined
+  #stepTimer: Timer | undefined
   /** For each value, a text that is equal if its versions are. */
   readonly #digests = new Map<string, string>()
   readonly #expiries = new ExpiryQueue()
@@ -187,10 +190,7 @@ class LiveCopy<Value> implements Mirror<Value> {
       this.#settle()
       this.#tellStatus()
     }
-    watch.onStep = () => {
-      this.#takeHeld()
-      this.#settle()
-    }
+    watch.onStep = () => this.#endStep()
     this.#ended = this.#follow(timeoutMs, complete, fail)
   }
 
@@ -290,6 +290,7 @@ class LiveCopy<Value> implements Mirror<Value> {
     }
     patience?.cancel()
     this.#expiryTimer?.cancel()
+    this.#stepTimer?.cancel()
     fail(this.error ?? closedError())
     if (this.#wasCurrent || this.error !== undefined) this.#statusListeners.tell()
   }
@@ -297,11 +298,15 @@ class LiveCopy<Value> implements Mirror<Value> {
   #apply(event: WatchEvent<Value>): void {
     const { position, isAmid } = this.#watch
     if (event.type === 'change' || event.type === 'error') {
-      if (isAmid) this.#held ??= new Map()
+      if (isAmid && !this.#held) {
+        this.#held = new Map()
+        this.#stepTimer = answerTimer(this.#watch.platform, LONGEST_STEP_MS, () => this.#endStep())
+      }
       if (!this.#held) this.#take(event, position)
       else this.#hold(event, position)
       if (!isAmid && !this.#unconfirmed) this.#takeHeld()
     } else if (event.type === 'restart') {
+      this.#stepTimer?.cancel()
       this.#unconfirmed = new Set([...this.#values.keys(), ...this.errors.keys()])
       if (this.#direction) this.#held = new Map()
     } else {
@@ -327,7 +332,13 @@ class LiveCopy<Value> implements Mirror<Value> {
     else this.#held!.delete(key)
   }
 
+  #endStep(): void {
+    this.#takeHeld()
+    this.#settle()
+  }
+
   #takeHeld(): void {
+    this.#stepTimer?.cancel()
     for (const change of this.#held?.values() ?? []) this.#take(...change)
     this.#held = undefined
   }

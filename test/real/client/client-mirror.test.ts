@@ -167,6 +167,25 @@ test('a live window takes each step at once', async (t) => {
   t.deepEqual([...seen], ['ab', 'bd', 'd'])
 })
 
+test('a live window shows a step that has not ended after three seconds, unless it is closed', async (t) => {
+  const { bucket, streams, clock } = played(t, [[RESTART, placed('a'), placed('b'), READY]], {}, true)
+  const mirror = await bucket.mirror({ limit: 2 })
+  const seen: string[] = []
+  mirror.subscribe(() => seen.push([...mirror.keys()].join('')))
+  streams[0]!.send(gone('a', true))
+  await turn()
+  clock.pass(2_999)
+  t.deepEqual(seen, [])
+  await clock.passUntil(() => seen.length > 0)
+  t.deepEqual([seen, mirror.isCurrent], [['b'], true])
+  streams[0]!.send(gone('b', true))
+  await turn()
+  await mirror.close()
+  clock.pass(10_000)
+  await turn()
+  t.deepEqual(seen, ['b'])
+})
+
 test('a full window leaves an expiry to its node, unless it is disconnected', async (t) => {
   const { bucket, streams, clock } = played(t, [[RESTART, expiring('a', 1_100, 1_000), READY]], {}, true)
   const mirror = await bucket.mirror({ limit: 1 })
