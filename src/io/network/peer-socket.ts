@@ -147,7 +147,7 @@ export class PeerSocket {
 
   /** It is open and encrypted, and its handshake has succeeded. */
   get canRenewProof(): boolean {
-    return this.#trusted && !this.#ended && this.isEncrypted
+    return this.#trusted && !this.#ended && !this.raw.destroyed && this.isEncrypted
   }
 
   /** The other side is proven: from now on it may send as much as it likes, and is told why when it is closed. */
