@@ -28,6 +28,10 @@ const SINCE = {
   groups: 16,
   exactUpdates: 20,
   chosenNames: 20,
+  transactions: 21,
+  indexesOfFields: 21,
+  chosenUpdates: 21,
+  keptExpiry: 21,
 } as const
 
 export type Has = (feature: keyof typeof SINCE) => boolean

@@ -26,6 +26,8 @@ export interface AtomicValue {
 export interface Contents {
   readonly buckets: Readonly<Record<string, Bucket>>
   readonly atomic: Readonly<Record<string, AtomicValue>>
+  /** A second atomic bucket, which transactions have written together with the first. */
+  readonly accounts?: Contents['atomic']
   readonly properties: Readonly<Record<string, object>>
   /** By path: the keys that a listing or a query of an index gives. */
   readonly queries: Readonly<Record<string, unknown>>
@@ -46,10 +48,12 @@ export async function contentsOf(node: TestNode, has: Has): Promise<Contents> {
     '/v1/kv/orders@grouped?prefix=ann/',
     ...(has('indexes') ? ['/v1/kv/values?index=status&equals=%22paid%22', '/v1/atomic/names?index=id'] : []),
     ...(has('groups') ? ['/v1/kv/orders@grouped?index=total&grouped=true&prefix=ann/'] : []),
+    ...(has('indexesOfFields') ? ['/v1/kv/values?index=.status,.round&equals=[%22paid%22]&from=0'] : []),
   ]
   return {
     buckets: await byName(BUCKETS, (name) => bucketOf(node, name)),
     atomic: has('atomicKeys') ? await atomicOf(node, 'names') : {},
+    ...(has('transactions') && { accounts: await atomicOf(node, 'accounts') }),
     properties: await byName(['strict', 'cache', 'reset'], (name) => propertiesOf(node, name)),
     queries: await byName(queries, (path) => keysOf(node, path)),
   }

@@ -8,7 +8,14 @@ import type { TestNode } from '../../../support/processes/test-node.js'
 import { until } from '../../../support/processes/until.js'
 import type { Has } from './archive.js'
 import { ask, base64url } from './contents.js'
-import { createNamed, incrementExactly, putExactly } from './repeated-writes.js'
+import {
+  chosenUpdate,
+  createNamed,
+  incrementExactly,
+  openAccounts,
+  putExactly,
+  putKeepingExpiry,
+} from './repeated-writes.js'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const FAR_AWAY = 'expiresAt=2999-01-31T12:00:00Z'
@@ -50,6 +57,9 @@ export class Sample {
     if (this.#has('atomicKeys')) await this.#writeAtomicKeys()
     if (this.#has('exactUpdates')) await this.#updateExactly()
     if (this.#has('chosenNames')) await this.#outliveNames()
+    if (this.#has('chosenUpdates')) await this.#updateUnderChosenName()
+    if (this.#has('keptExpiry')) await this.#keepExpiry()
+    if (this.#has('transactions')) await this.#transact()
     if (this.#has('indexes')) await this.#createIndexes()
   }
 
@@ -166,12 +176,41 @@ export class Sample {
     }
   }
 
+  /** Later updates displace the first from the 32 names that a plain key's version has. */
+  async #updateUnderChosenName(): Promise<void> {
+    const node = this.#nodes[0]!
+    await this.#put('values', 'updated', '0')
+    await putExactly(node, 'updated', 'first', chosenUpdate('first'))
+    for (let count = 0; count < 40; count++)
+      await putExactly(node, 'updated', `${count}`, { 'rotunda-operation': `${count}~` })
+    await this.#patch('updated document', { increment: { count: 1 } })
+    await incrementExactly(node, 'updated document', chosenUpdate('first'))
+  }
+
+  async #keepExpiry(): Promise<void> {
+    await this.#send('PUT', `/v1/kv/values/kept?${FAR_AWAY}`, 'first')
+    for (const node of this.#nodes) await putKeepingExpiry(node, node.setup.name)
+  }
+
+  /** The second transaction checks one key of the first, replaces one and deletes one. */
+  async #transact(): Promise<void> {
+    const { status, body } = await openAccounts(this.#nodes[0]!)
+    if (status !== 200) throw new Error(`the transaction has failed: ${status} ${body}`)
+    const checks = [{ bucket: 'names', key: 'bo', version: JSON.parse(`${body}`).written[0].version }]
+    const writes = [
+      { bucket: 'accounts', key: 'bo', value: btoa('15') },
+      { bucket: 'accounts', key: 'closed', delete: true },
+    ]
+    await this.#send('POST', '/v1/transactions', JSON.stringify({ checks, writes }), JSON_TYPE)
+  }
+
   async #createIndexes(): Promise<void> {
     const indexes = ['values/indexes/status', 'values/indexes/round', 'names/indexes/id?atomic=true']
     if (this.#has('groups')) indexes.push('orders@grouped/indexes/total?grouped=true')
+    if (this.#has('indexesOfFields')) indexes.push('values/indexes/.status,.round')
     for (const index of indexes) {
       await this.#send('PUT', `/v1/buckets/${index}`)
-      const list = `/v1/buckets/${index.replace(/indexes\/\w+(\?grouped=true)?/, 'indexes')}`
+      const list = `/v1/buckets/${index.replace(/indexes\/[\w.,]+(\?grouped=true)?/, 'indexes')}`
       for (const node of this.#nodes)
         await until(`${index} is built`, async () => {
           const listed = (await node.json<{ indexes: { ready: boolean }[] }>(list)).indexes

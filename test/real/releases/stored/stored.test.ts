@@ -26,7 +26,14 @@ import {
   untilUp,
   watch,
 } from './contents.js'
-import { createNamed, incrementExactly, putExactly } from './repeated-writes.js'
+import {
+  chosenUpdate,
+  createNamed,
+  incrementExactly,
+  openAccounts,
+  putExactly,
+  putKeepingExpiry,
+} from './repeated-writes.js'
 
 /** An unpacked archive. Its nodes are killed, and its folder is removed, when the test ends. */
 class Unpacked {
@@ -207,6 +214,35 @@ async function goesOn(t: ExecutionContext, node: TestNode, has: Has, contents: C
     t.is((await repeat('first')).status, 204)
     t.like(await node.request('GET', '/v1/kv/values/chosen'), { status: 200, body: Buffer.from('39') })
   }
+  if (has('chosenUpdates')) {
+    const reused = { message: /OPERATION_REUSED/ }
+    await t.throwsAsync(putExactly(node, 'updated', 'again', chosenUpdate('again')), reused)
+    await t.throwsAsync(incrementExactly(node, 'updated document', chosenUpdate('again')), reused)
+    t.like(await node.request('GET', '/v1/kv/values/updated'), { status: 200, body: Buffer.from('39') })
+    t.is(await incrementExactly(node, 'updated document'), 3)
+  }
+  if (has('keptExpiry')) {
+    await putKeepingExpiry(node, 'later')
+    const { body, headers } = await ask(node, 'GET', '/v1/kv/values/kept')
+    t.is(`${body}`, 'later')
+    t.is(new Date(`${headers['rotunda-expires']}`).getUTCFullYear(), 2999)
+  }
+  if (has('transactions')) await transactsOn(t, node, contents)
+}
+
+/** The record of a transaction lasts ten minutes. A repeat that tells its age is recognised until then, and refused later. */
+async function transactsOn(t: ExecutionContext, node: TestNode, contents: Contents): Promise<void> {
+  const ageMs = Math.max(0, Date.now() - Date.parse(contents.buckets.values!.named![0]!.writtenAt))
+  const repeat = await openAccounts(node, `&age=${ageMs}`)
+  t.regex(`${repeat.body}`, /"status":"committed"|REPEAT_TOO_LATE/)
+  t.deepEqual(await atomicOf(node, 'accounts'), contents.accounts)
+  const checks = [
+    { bucket: 'names', key: 'bo', version: Number(JSON.parse(contents.atomic.bo!.etag)) },
+    { bucket: 'accounts', key: 'closed', version: null },
+  ]
+  const writes = [{ bucket: 'accounts', key: 'bo', value: btoa('20') }]
+  await ask(node, 'POST', '/v1/transactions', { body: JSON.stringify({ checks, writes }) })
+  t.is(`${(await ask(node, 'GET', '/v1/atomic/accounts/bo')).body}`, '20')
 }
 
 async function honours(t: ExecutionContext, node: TestNode, held: Held): Promise<void> {
