@@ -44,7 +44,7 @@ export function checkDoctor(cluster: Deployment, expected: readonly RegExp[]): P
 function isOfOwnRestarts({ hosts }: Deployment, problem: string): boolean {
   const [, name, count] = /^(\S+) \w+ restarting: (\d+) times in the last hour, last /.exec(problem) ?? []
   const host = hosts.find((each) => each.name === name)
-  return host !== undefined && Number(count) < journalOf(host).split('ExecStart exited with 0').length
+  return host !== undefined && Number(count) < journalOf(host).split('ExecStart exited with').length
 }
 
 /** The same requests succeed with a token, so a refusal is not that of a wrong path. */
@@ -102,8 +102,9 @@ export function checkShares(cluster: Deployment, coresOf = (_host: Machine) => C
   })
 }
 
-/** No node has crashed or logged an error, and no stop guard has failed. */
-export function checkJournal(host: Machine): void {
+/** No node has crashed unless it was killed, none has logged an error, and no stop guard has failed. */
+export function checkJournal(host: Machine, killed: readonly Machine[] = []): void {
   const isBad = (line: string) => /^systemd: .* exited with (?!0$)|"level":"(error|fatal)"/.test(line)
-  assert.deepEqual(journalOf(host).split('\n').filter(isBad), [], `the journal of ${host.name}`)
+  const kills = killed.filter((one) => one === host).map(() => 'systemd: ExecStart exited with 137')
+  assert.deepEqual(journalOf(host).split('\n').filter(isBad), kills, `the journal of ${host.name}`)
 }

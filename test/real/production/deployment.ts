@@ -12,6 +12,8 @@ const EXAMPLE_ADDRESS = '10.0.0.1'
 export class Deployment {
   /** The machines of the members. */
   hosts: Machine[] = []
+  /** A host for each time that its node was killed. */
+  readonly killed: Machine[] = []
   /** The operator's own machine. It has the checkout, and the CA of a setup by hand. */
   readonly desk: Machine
   scheme: 'http' | 'https' = 'https'
@@ -71,8 +73,8 @@ export class Deployment {
   }
 
   /** Sets up n1 to n3 with `init` and `join`. */
-  async init(launcher: string): Promise<void> {
-    await this.collect(launcher)
+  async init(launcher: string, manual?: HandSetup): Promise<void> {
+    await this.collect(launcher, manual)
     this.hosts = []
     await this.#setUp('n1', 1, MANUAL.init)
     for (const number of [2, 3]) await this.invite(number)
@@ -132,6 +134,15 @@ export class Deployment {
     const journal = journalOf(host).slice(before)
     if (!journal.includes(`Ok to stop ${host.name}`) || !journal.includes('ExecStop exited with 0'))
       throw new Error(`the stop guard of ${host.name} has failed:\n${journal}`)
+  }
+
+  /** The same, with a SIGKILL for all processes of the member in place of the stop. */
+  async killAndStart(host: Machine): Promise<void> {
+    const kill = `pid=$(cat /run/rotunda.pid) && kill -KILL $pid $(pgrep --parent $pid) &&
+      while [ -e /run/rotunda.pid ]; do sleep 0.05; done && systemctl start rotunda`
+    const commands = filledIn(MANUAL.restart, EXAMPLE_ADDRESS, host.address)
+    this.killed.push(host)
+    await host.run(filledIn(commands, 'systemctl restart rotunda', kill))
   }
 
   async rollingRestart(): Promise<void> {

@@ -17,8 +17,11 @@ const SERIES = '/var/lib/rotunda-backups'
 
 const CA = '/etc/rotunda/ca.pem'
 
-/** How a cluster begins: with `rotunda init`, by the manual of the last release, or that without TLS and tokens. */
-export const BEGINNINGS = ['init', 'last-release', 'open'] as const
+/**
+ * How a cluster begins: with `rotunda init`, by the manual of the last release, that without TLS and tokens, or with the
+ * `init` of the last release.
+ */
+export const BEGINNINGS = ['init', 'last-release', 'open', 'last-init'] as const
 export type Beginning = (typeof BEGINNINGS)[number]
 
 type Steps = Record<string, () => Promise<unknown>>
@@ -88,6 +91,11 @@ export class Life {
       'turn tokens on': () => this.#turnTokensOn(),
       'require client certificates': () => this.#requireCertificates(),
     },
+    'last-init': {
+      'found a cluster with init and join of the last release': () => this.#init(this.#previous),
+      'upgrade with kills': () => this.#installByKills(LAUNCHER),
+      'roll all nodes back with kills': () => this.#installByKills(this.#previous),
+    },
   }
 
   /** Throws unless all is well. Returns the number of the shop's calls since the last check. */
@@ -104,7 +112,7 @@ export class Life {
       ...(new Set(versions).size === 1 ? [] : [MIXED]),
     ])
     for (const host of cluster.hosts) {
-      checkJournal(host)
+      checkJournal(host, cluster.killed)
       if (cluster.scheme === 'https') await checkTlsOnly(host)
       if (this.#isClosed) await checkClosed(cluster, host)
       const anonymous = await this.#shop.tryToRead({ urls: [cluster.urlOf(host)], ca: host.read(CA) })
@@ -131,9 +139,11 @@ export class Life {
     await this.#shop.start(this.#settings())
   }
 
-  async #init(): Promise<void> {
-    await this.#cluster.init(LAUNCHER)
-    await this.#cluster.first.run(MANUAL.timer + MANUAL.shopToken)
+  async #init(launcher = LAUNCHER): Promise<void> {
+    const old = launcher === LAUNCHER ? undefined : this.#oldManual
+    const { timer, shopToken } = old ?? MANUAL
+    await this.#cluster.init(launcher, old)
+    await this.#cluster.first.run(timer + shopToken)
     await this.#restartShop('shop.url')
     this.#isClosed = true
   }
@@ -181,16 +191,26 @@ export class Life {
     this.#isClosed = true
   }
 
-  async #install(launcher: string, hosts: readonly Machine[], editUnit?: typeof openUnit): Promise<void> {
+  async #install(
+    launcher: string,
+    hosts: readonly Machine[],
+    editUnit?: typeof openUnit,
+    restart = (host: Machine) => this.#cluster.restart(host, this.#cluster.scheme),
+  ): Promise<void> {
     const cluster = this.#cluster
     await cluster.collect(launcher, launcher === LAUNCHER ? undefined : this.#oldManual)
     for (const host of hosts) {
       cluster.copyRelease(host)
       editUnit?.(host)
       await host.run(MANUAL.upgrade)
-      await cluster.restart(host, cluster.scheme)
+      await restart(host)
       await host.run(`grep --fixed-strings '${dirname(launcher)}/kernel/' /proc/$(cat /run/rotunda.pid)/maps`)
     }
+  }
+
+  #installByKills(launcher: string): Promise<void> {
+    const cluster = this.#cluster
+    return this.#install(launcher, cluster.hosts, undefined, (host) => cluster.killAndStart(host))
   }
 
   async #upgrade(): Promise<void> {

@@ -1,8 +1,8 @@
 /**
- * Plays the lives of three production clusters, with the manual's commands and the systemd units' lines.
+ * Plays the lives of four production clusters, with the manual's commands and the systemd units' lines.
  *
  *     npm run part -- life                                 all steps
- *     npm run part -- life --from last-release          one cluster: init, last-release or open
+ *     npm run part -- life --from last-release          one cluster: init, last-release, open or last-init
  *     npm run part -- life --skip secret,certificates   without the steps that have these words
  *
  * The journals of a run that fails are kept in target/life. Exit code 77: this machine cannot run it.
