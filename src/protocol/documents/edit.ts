@@ -105,13 +105,16 @@ export class Edit {
     return { cells: cells.filter(({ kind }) => kind === CELL.OBJECT), members: NO_FIELDS, fields }
   }
 
-  /** Notes cuts for the totals of other writers. This writer's later totals already lack what it removes. */
+  /**
+   * Notes cuts for the totals of other writers. This writer's later totals already lack what it removes. But an exact update
+   * may be taken back elsewhere, and a cut that is made there then spans what it has removed. So it notes its own counts too.
+   */
   noteCuts(removed: Field, path: number): void {
     if (removed.fields.isEmpty && !removed.cells.some(isCount)) return
     const writer = ordinaryOf(this.#document, termOf(this.#document, this.dot.term)!.writer)
     for (const cut of cutsOf(this.#document, removed, path)) {
       if (this.cuts.length >= limits.documentCuts) return
-      if (ordinaryOf(this.#document, cut.writer) !== writer) this.cuts.push(cut)
+      if (this.isExact || ordinaryOf(this.#document, cut.writer) !== writer) this.cuts.push(cut)
     }
   }
 

@@ -313,7 +313,10 @@ export function withGhostsBack(document: Document, trace: Field, donor: Place): 
   return root === document.root ? document : { ...document, cuts, root }
 }
 
-/** The donor's cell, as far as the own version lacks it only because of an update. */
+/**
+ * The donor's cell, as far as the own version lacks it only because of an update. An array loses no element here, or
+ * `joinTraces` would take that for a change's removal. Those that the donor lacks go in the join, so their place is free.
+ */
 function cellBack(cell: Cell, own: readonly Cell[], ghosts: readonly Cell[]): Cell | undefined {
   const kind = isArray(cell) ? CELL.VALUE : CELL.PRESENT
   const ghost = ghosts.find((one) => one.kind === kind && isSameChange(one, cell))
@@ -322,6 +325,7 @@ function cellBack(cell: Cell, own: readonly Cell[], ghosts: readonly Cell[]): Ce
   if (copy?.text === cell.text) return undefined
   if (!isArray(cell)) return cell
   const [isDropped, keys, kept] = [testOf(ghost), keysOfArray(cell), new Set(copy && elementsOf(copy.text))]
-  const elements = elementsOf(cell.text).filter((element, at) => kept.has(element) || isDropped(keys[at]!))
-  return { ...cell, text: arrayOf(elements) }
+  const theirs = elementsOf(cell.text)
+  const elements = theirs.filter((element, at) => kept.has(element) || isDropped(keys[at]!))
+  return { ...cell, text: arrayOf([...elements, ...kept.difference(new Set(theirs))]) }
 }

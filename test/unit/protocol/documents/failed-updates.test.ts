@@ -110,6 +110,22 @@ test('a counter that a failed update has set keeps every increment, in totals to
   }
 })
 
+test('a removal takes the increments that it has seen on both sides of a failed update', (t) => {
+  const increment = { increment: { n: 1 } }
+  for (const to of [{ n: 100 }, {}] as JsonObject[]) {
+    const { a, b } = pair((at) => at.change({ increment: { n: 1_000 } }))
+    update(a, 1, to)
+    a.change(increment)
+    update(b, 2)
+    b.merge(a.object)
+    b.change({ set: { n: null } })
+    // These make a total that begins with the increment which `b` has removed.
+    for (let count = 0; count < 20; count++) a.change(increment)
+    exchange(a, b)
+    t.deepEqual(b.json, { n: 20 })
+  }
+})
+
 test('three updates that have failed in a row are taken back', (t) => {
   const both = pair()
   update(both.a, 1, { ...FIRST, list: ['b'], n: 2 })
@@ -127,6 +143,18 @@ test('an update that was taken back returns with a still higher ballot that has 
   update(c, 10)
   exchange(both.b, c)
   t.deepEqual(c.json, { ...FAILED.rewrites, note: 1 })
+})
+
+test('an element comes back that a failed update has removed, though it had passed over another removal', (t) => {
+  const { a, b } = pair()
+  update(a, 1, { ...FIRST, list: ['a'] })
+  a.change(NOTE)
+  update(b, 2, { ...FIRST, list: [] })
+  b.merge(a.object)
+  b.change({ increment: { n: 10 } })
+  update(a, 3)
+  exchange(a, b)
+  t.deepEqual(b.json, { ...FIRST, list: ['a'], n: 11, note: 1 })
 })
 
 test('a removal beside a failed update holds, though a change has joined the two', (t) => {
